@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together what protocols and connectors publish and consume through. Names every part and decides nothing.
+// Wires up the publish and consume paths that protocols and connectors share.
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
@@ -23,12 +23,12 @@ import type { ShareEvents } from './share/share-group.ts'
 import { ShareGroups, type ShareMetrics, type ShareSettings } from './share/share-groups.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
 
-/** One for each node, whatever its clients speak. */
+/** The messaging services of one node, shared by all protocols. */
 export interface Messaging {
   readonly store: ShardStore
-  /** The store as sessions read it. */
+  /** The store as sessions read it: temporary failures are retried. */
   readonly reads: PatientReads
-  /** Logs that outlive the process. The others begin anew with it: there is nothing in them to come back to. */
+  /** Logs that survive a restart. Cursors are saved only for these. */
   readonly durableLogs: LogSet
   readonly router: ShardRouter
   readonly laggards: Laggards
@@ -41,28 +41,27 @@ export interface Messaging {
   readonly shares: ShareRegistry
 }
 
-/** Those that may be replaced while the node runs. */
+/** Settings that can be reloaded at runtime. */
 export interface MessagingSettings extends RetainedLimits, ShareSettings {
-  /** Subscribers that are served in one turn of the loop at most. */
+  /** Maximum subscribers served per event-loop turn. */
   readonly fanOutTurn: number
 }
 
-/** What messaging asks of those who serve the clients. */
+/** What messaging needs from the broker. */
 export interface MessagingHost {
   readonly logger: Logger
   readonly metrics: ShareMetrics & { readonly unretained: RetainedQuotaCounters; readonly answered: AnswerMeter }
   readonly events: ShareEvents
-  /** Lets go of what the logs remember of delayed messages. On a single node that is the store itself. */
+  /** Releases the deduplication sequences of delayed messages. On a single node this is the store itself. */
   readonly sequences: Pick<ShardStore, 'release'>
-  /** Tells of what other brokers have taken to be published later; undefined on a single node. */
+  /** Reports delayed messages accepted by any broker; undefined on a single node. */
   readonly delayedWatch: DelayedWatch | undefined
-  /** In force now. */
   readonly settings: () => MessagingSettings
   readonly mayPublishDelayed: DelayedPermission
   readonly guardOf: GuardOf
-  /** Writes what subscribers have been given. */
+  /** Flushes buffered output to subscribers. */
   flush(): void
-  /** By which the brokers of a cluster share groups. Absent on a single node. */
+  /** Cluster services for shared subscriptions. Absent on a single node. */
   readonly side?: ShareSide | undefined
 }
 

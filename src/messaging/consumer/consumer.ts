@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One subscriber's progress through the logs (D5). At the tail it is fed from memory; when it has no room it keeps a position and nothing
-// else, and reads from the log until it has caught up.
+// Tracks one subscriber's progress through the logs. At the tail it is fed from memory. Under backpressure it keeps only a position,
+// and later reads from the log until it has caught up.
 import { LazyMap, LazySet } from '#base/collection/lazy-map'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Loss } from '#contract/client/loss'
@@ -14,31 +14,34 @@ import { Pages } from './pages.ts'
 
 /** The receiving end of a consumer: a session. */
 export interface Outlet {
-  /** How it is called where it is told that it is held up. */
+  /** Name under which stalled reads are reported. */
   readonly reader?: string
-  /** Filters of the subscriptions that are owed records of QoS 1 and 2; all of them when messages of QoS 0 are stored. A long array is the same one until they change. */
+  /**
+   * Filters of the QoS 1 and 2 subscriptions, or of all subscriptions if QoS 0 is stored. A long array keeps its identity until the
+   * filters change.
+   */
   filters(): readonly string[]
-  /** Messages of QoS 0 are stored for clients that are away. */
+  /** Whether QoS 0 messages are stored for offline sessions. */
   readonly storesQos0: boolean
-  /** Stored records are owed at QoS 0 as they are at the others, whether or not the client was away. */
+  /** Deliver every stored record, including QoS 0, whether or not the session was offline. */
   readonly owesEverything?: boolean
-  /** The claim on a record by the subscriptions that had begun at its position; undefined when there is none. */
+  /** Merges the matching subscriptions that had started at this position; undefined if there are none. */
   claim(topic: string, log: LogId, position: Position): Target | undefined
-  /** Sends a record, or refuses it for want of room: then it comes again after `resume`. */
+  /** Sends a record. Returns false under backpressure; the record is offered again after `resume`. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
-  /** The first committed record of a log that is still to come live, to a subscriber that is served in turns; absent or undefined when there is none. */
+  /** The first committed record still queued for this subscriber in the fan-out scheduler, if any. */
   waitsFrom?(log: LogId): Position | undefined
-  /** Bytes it could take now, about. */
+  /** Approximate bytes the sink can accept now. */
   appetiteBytes(): number
-  /** Records it could take now. */
+  /** Records the sink can accept now. */
   readonly appetite: number
-  /** Limits on what it gets of the time when it was away; absent or undefined for none. Asked once. */
+  /** Limits on the offline backlog, if any. Read once. */
   offlineLimits?(): OfflineLimits | undefined
-  /** So many records were left out by these limits. */
+  /** Reports records dropped by the offline limits. */
   dropped?(reason: OfflineReason, count: number): void
-  /** So many records that were owed were removed by the retention of their topics, as far as that is known. */
+  /** Reports undelivered records known to have been removed by topic retention. */
   removed?(count: number): void
-  /** Where it is noted that a connected client is behind; absent when nobody has to know. */
+  /** Where to register that a connected client is lagging. */
   readonly laggards?: Laggards
   /** More of a log has been read and offered. */
   advanced?(log: LogId): void
@@ -47,40 +50,40 @@ export interface Outlet {
   failed(error: unknown): void
 }
 
-/** What it reads. */
+/** The part of the store that a consumer reads. */
 export type ConsumedStore = Pick<ShardStore, 'read' | 'extent' | 'describe'>
 
 interface Follower {
   readonly log: LogId
   /** Fed by `live`. */
   live: boolean
-  /** Everything before it was offered or is not for this consumer. While live, so may be what comes after it. */
+  /** Earlier records were offered or do not match. While live, this is only a lower bound. */
   next: Position
-  /** Records of QoS 0 are owed from here on: those before were sent when they were live, or went by while the client was away and are not stored for it. */
+  /** QoS 0 records are delivered from here on. Earlier ones were sent live, or were not stored for the offline session. */
   qos0From: Position
-  /** What came before went by while the client was away. */
+  /** End of the offline backlog. */
   awayUntil: Position
   reading: boolean
 }
 
-/** Logs read at the same time for one consumer: each read holds a page of its log in memory. */
+/** Maximum concurrent reads per consumer; each holds one page in memory. */
 const READINGS_MAX = 8
 
 export class Consumer {
   readonly #store: ConsumedStore
   readonly #outlet: Outlet
-  /** Of the logs it has had to do with. One that is not among them is followed live. */
+  /** Created on demand. A log without an entry is consumed live. */
   readonly #followers = new LazyMap<LogId, Follower>()
-  /** Those that are not live, whose turn it is to be read first. */
+  /** Logs that are not live, in round-robin read order. */
   readonly #behind = new LazySet<Follower>()
   #readings = 0
-  /** While it is behind. */
+  /** Exists only while catching up. */
   #pages: Pages | undefined
-  /** What went by while the client was away has not been counted yet. */
+  /** Set until the offline backlog has been counted. */
   #unmeasured: OfflineLimits | undefined
   #measuring = false
   #cut: OfflineCut | undefined
-  /** Not told yet. */
+  /** Drop counts not reported yet. */
   readonly #drops = new LazyMap<OfflineReason, number>()
   #closed = false
   /** Where live records had got to in each log when the consumer was closed. */
@@ -91,21 +94,21 @@ export class Consumer {
     this.#outlet = outlet
   }
 
-  /** A live record that is owed at QoS 1 or 2. */
+  /** Handles a live record to be delivered at QoS 1 or 2. */
   live(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
     const follower = this.#followers.get(log) ?? this.#follow(log)
-    // What has been read from the log may still come live to a subscriber that is served in turns.
+    // The fan-out scheduler may deliver a record that was already read from the log.
     if (!follower.live || cursor.position < follower.next || this.#closed) return
     if (!this.#outlet.offer(target, log, batch, cursor)) this.#fallBehindAt(follower, cursor.position)
   }
 
-  /** A live record for which nobody is there any more, though the consumer is not closed yet: it is owed when the client comes back. */
+  /** Leaves a live record in the backlog, because the connection is gone but the consumer is not closed yet. */
   postpone(log: LogId, position: Position): void {
     const follower = this.#followers.get(log) ?? this.#follow(log)
     if (follower.live && position >= follower.next && !this.#closed) this.#fallBehindAt(follower, position)
   }
 
-  /** Records from `from` on did not come live: they are read, unless it is behind already. */
+  /** Catches up from `from` after a gap in live delivery. Does nothing if already catching up. */
   skipped(log: LogId, from: Position): void {
     const follower = this.#followers.get(log) ?? this.#follow(log)
     if (!follower.live || this.#closed) return
@@ -114,8 +117,8 @@ export class Consumer {
   }
 
   /**
-   * Whether a live record that is sent at QoS 0 may be sent now. If not, it is read from the log in its turn: messages from before it are still there, of its topic
-   * too when the subscription is of a higher QoS. A log in memory does not keep every batch.
+   * Whether a live QoS 0 delivery may be sent now. If it could overtake the backlog of its topic, it is read from the log in order
+   * instead. Memory logs may discard QoS 0 batches, so those are always sent.
    */
   liveQos0(claimedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
     const follower = this.#followers.get(log)
@@ -124,7 +127,7 @@ export class Consumer {
     return batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory'
   }
 
-  /** Goes on where an earlier connection of the session stopped, which had seen all that was live before `seen`. Reading begins with `resume`. */
+  /** Restores a saved cursor. The previous connection saw all live records before `seen`. Reading starts with `resume`. */
   restore(log: LogId, next: Position, seen: Position): void {
     const follower = this.#follow(log)
     const { end } = this.#store.extent(log)
@@ -135,7 +138,7 @@ export class Consumer {
     this.#unmeasured ??= this.#outlet.offlineLimits?.()
   }
 
-  /** There is room again: reads on in the logs that are behind, a few at a time, in turns. */
+  /** Continues catching up after backpressure, a few logs at a time. */
   resume(): void {
     if (this.#closed) return
     if (this.#unmeasured !== undefined) {
@@ -152,39 +155,37 @@ export class Consumer {
     this.#closed = true
   }
 
-  /** Where the consumer stands in each log it has had to do with: everything before it was offered. */
+  /** The next position to offer in each tracked log. */
   positions(): readonly { readonly log: LogId; readonly next: Position }[] {
     return [...this.#followers.keys()].map((log) => ({ log, next: this.position(log) }))
   }
 
-  /** The logs that it has not read to their end, and where it stands in them. */
+  /** The next position in each log that has a backlog. */
   *behind(): IterableIterator<{ readonly log: LogId; readonly next: Position }> {
     for (const { log, next } of this.#behind) yield { log, next }
   }
 
-  /** Where it stands in one log. */
   position(log: LogId): Position {
     const follower = this.#followers.get(log)
     if (follower === undefined) return this.#liveUpTo(log)
     return follower.live ? Math.max(follower.next, this.#liveUpTo(log)) : follower.next
   }
 
-  /** Everything in a log before it has come live, whether or not it was wanted. */
+  /** The position that live delivery has reached in a log. */
   #liveUpTo(log: LogId): Position {
     return this.#closedAt?.get(log) ?? this.#outlet.waitsFrom?.(log) ?? this.#store.extent(log).end
   }
 
-  /** Records of QoS 0 before this place were sent, as far as they were owed. */
+  /** The position before which all deliverable QoS 0 records were sent. */
   seen(log: LogId): Position {
     return this.#outlet.storesQos0 ? this.position(log) : this.#store.extent(log).end
   }
 
-  /** Whether it has had to do with a log. */
   follows(log: LogId): boolean {
     return this.#followers.has(log)
   }
 
-  /** Notes that the consumer begins at the tail of a log, so that `positions` tells of it. */
+  /** Starts tracking a log at its tail, so that `positions` includes it. */
   follow(log: LogId): void {
     if (!this.#followers.has(log)) this.#follow(log)
   }
@@ -220,7 +221,7 @@ export class Consumer {
     }
   }
 
-  /** Everything committed up to its place has passed `live` already, and what comes next will. */
+  /** At the end of the log, every later record will arrive through `live`. */
   #isAtEnd({ log, next }: Follower): boolean {
     return next >= this.#store.extent(log).end
   }
@@ -257,12 +258,12 @@ export class Consumer {
         if (!isAccepted) {
           pages.keep(log, filters, result, page.batchIndex)
           this.#outlet.advanced?.(log)
-          // The others have their turn first when there is room again.
+          // Move to the back, so that the other logs are read first on resume.
           this.#behind.delete(follower)
           this.#behind.add(follower)
           return
         }
-        // Told only of what has been passed: a range that is read again is counted again.
+        // Reported only for a fully consumed page, because rereading would count the records twice.
         if (result.removed !== undefined) this.#outlet.removed?.(result.removed)
         follower.next = result.next
         if (this.#isAtEnd(follower)) this.#goLive(follower)
@@ -314,7 +315,7 @@ export class Consumer {
     this.#drops.clear()
   }
 
-  /** False when the outlet had no room; the follower then stands at the record it refused. */
+  /** Returns false under backpressure, leaving `progress` at the refused record. */
   #offerAll(follower: Follower, page: PageReader): boolean {
     while (page.next(follower.next)) {
       const { batch, topic, record: cursor } = page

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Saves the cursors of sessions: those that moved every 100 ms, and at once when somebody waits for it (D5).
+// Saves session cursors to the meta service: dirty ones every 100 ms, or immediately on request.
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -11,19 +11,19 @@ import type { Cursor } from '#contract/record/session'
 export interface CursorSource {
   readonly uid: number
   readonly epoch: number
-  /** Sources that are saved first, because they must know of everything that this one does not hold any more. They have none themselves. */
+  /** Sources to save first, because they must record everything this one no longer holds. Their own `before` is empty. */
   readonly before: readonly CursorSource[]
-  /** Whether it is saved itself, not only those before it. */
+  /** False if only the sources in `before` are saved. */
   readonly stored: boolean
-  /** What has changed since it was last saved, as it is now. */
+  /** Snapshots the cursors that changed since the last save. */
   unsaved(): UnsavedCursors
-  /** Asked of a source that has others before it, when these are saved. True: the cursors are written now. False: they are outdated, and taken anew. */
+  /** Called once the sources in `before` are saved. Returns false if the snapshot is stale and must be retaken. */
   beginWrite?(cursors: readonly Cursor[]): boolean
-  /** What `unsaved` told of up to this mark is committed. */
+  /** The snapshot with this mark is committed. */
   saved(mark: number): void
-  /** Somebody else has it by now, and what it has is not saved any more. */
+  /** The save was fenced: the source has a new owner. */
   displaced?(): void
-  /** Saves the source where that is not done by this saver; resolves when it is committed. True: meanwhile those that it comes before may have lost something to others. */
+  /** Replaces the default save. Resolves on commit, with true if dependent sources may have lost records and need a new snapshot. */
   save?(): Promise<boolean>
 }
 
@@ -33,13 +33,13 @@ export interface UnsavedCursors {
 }
 
 const SAVE_INTERVAL_MS = 100
-/** Sessions saved by one call: what one entry should hold. */
+/** Maximum sessions per call, which bounds the Raft entry size. */
 const SOURCES_MAX = 500
-/** Failures that a change of leader brings. A save may be done twice. */
+/** Errors caused by a leader change. Saves are idempotent, so they can be retried. */
 const PASSING: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
-/** Longer than an election takes when all goes well. */
+/** Longer than a normal election. */
 const PATIENCE_MS = 5_000
-/** Longer than a node needs to find that it has lost the metadata. */
+/** Longer than a node needs to detect a metadata outage. */
 const OUTAGE_PATIENCE_MS = 10_000
 /** The pause between two attempts is a quarter of the time since the first, within these bounds: thousands of sessions may wait. */
 const RETRY_MS_MIN = 50
@@ -50,9 +50,9 @@ export class CursorSaver {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #dirty = new Set<CursorSource>()
-  /** Saves of sources that have others before them: one at a time for each, so that a later one never holds older cursors. */
+  /** Serializes the saves of each source with dependencies, so that a later save never writes older cursors. */
   readonly #turns = new Map<CursorSource, Promise<void>>()
-  /** Saves that begin with the next microtask, for all who want them. */
+  /** Coalesced saves that start in the next microtask. */
   readonly #joint = new Map<CursorSource, Promise<boolean>>()
   #scheduled = false
 
@@ -62,7 +62,7 @@ export class CursorSaver {
     this.#logger = logger
   }
 
-  /** The source has moved: it is saved soon. */
+  /** Marks the source dirty for the next periodic save. */
   mark(source: CursorSource): void {
     this.#dirty.add(source)
     if (this.#scheduled) return
@@ -75,12 +75,12 @@ export class CursorSaver {
     return this.#repeat(() => this.#saveOnce(source), PATIENCE_MS)
   }
 
-  /** Like `saveNow`, but does not give up while `isOutage` says that the node has no metadata, nor soon after. */
+  /** Like `saveNow`, but keeps retrying during a metadata outage and shortly after it. */
   saveThroughOutage(source: CursorSource, isOutage: () => boolean): Promise<void> {
     return this.#repeat(() => this.#saveOnce(source), OUTAGE_PATIENCE_MS, isOutage)
   }
 
-  /** Each attempt takes the cursors anew. With those of the first, it would overwrite what a later save has committed meanwhile. */
+  /** Each attempt takes a new snapshot; reusing the first could overwrite a later save. */
   async #repeat(attempt: () => Promise<void>, patienceMs: number, isOutage?: () => boolean): Promise<void> {
     const beganMs = this.#clock.monotonic()
     let giveUpAtMs = beganMs + patienceMs
@@ -116,7 +116,7 @@ export class CursorSaver {
     }
   }
 
-  /** The session has ended or is somebody else's. */
+  /** Call when the session has ended or was taken over. */
   forget(source: CursorSource): void {
     this.#dirty.delete(source)
   }
@@ -127,7 +127,7 @@ export class CursorSaver {
     let save: Save
     let isOutdated: boolean
     do {
-      // Taken before those of the others: what is not in it, they know of.
+      // Snapshot before saving the dependencies, so that they cover every record missing from it.
       save = saveOf(source)
       isOutdated = (await Promise.all(source.before.map((other) => this.#saveJointly(other)))).includes(true)
     } while (isOutdated || source.beginWrite?.(save.cursors) === false)
@@ -180,7 +180,7 @@ export class CursorSaver {
       }
       await Promise.all(following.map((source) => this.saveNow(source)))
     } catch (error) {
-      // Older cursors mean that more is sent again, nothing else: the next save makes up for it.
+      // Stale cursors only cause redelivery, and the next save corrects them.
       this.#logger.log('warn', 'cursors were not saved, trying again', { sessions: sources.length, error: messageOf(error) })
       for (const source of sources) this.#dirty.add(source)
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a client that comes back does not get any more (Q20): messages that are too old, and those beyond the newest ones. The oldest go first.
+// Applies age and count limits to the backlog of a resumed session, dropping the oldest messages first.
 //
-// Messages wait in the logs, so there is no queue to drop from: the backlog is read twice, first to count it and then to deliver what is left. That happens
-// only where their number is limited, and costs no memory but 16 bytes for each message that the limit lets through.
+// The backlog lives in the logs, so there is no queue to trim. With a count limit it is read twice: once to count and once to deliver.
+// Counting takes 16 bytes of memory per message within the limit.
 import { Heap } from '#base/collection/heap'
 import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
@@ -10,18 +10,18 @@ import type { RecordCursor } from '#contract/record/record-batch'
 import type { OfflineLimit } from '../directory/shard-router.ts'
 
 export interface OfflineLimits extends OfflineLimit {
-  /** False when no limit on the number of messages can concern the client. */
+  /** False if no count limit can apply to the client. */
   readonly isCounted: boolean
-  /** When the client came back, ms since 1970: ages are as of then. */
+  /** Reconnect time in Unix ms, against which ages are measured. */
   readonly nowMs: number
-  /** Those of a topic, besides; undefined when it has none. */
+  /** Additional limits of a topic, if any. */
   ofTopic(topic: string): OfflineLimit | undefined
 }
 
 /** Reason of a drop, as the metric and the event name it. */
 export type OfflineReason = 'offline_age' | 'offline_count'
 
-/** What went by in a log while the client was away: [from, until). */
+/** The range [from, until) appended to a log while the session was offline. */
 export interface Stretch {
   readonly log: LogId
   readonly from: Position
@@ -34,19 +34,19 @@ export interface BacklogReader {
 
 export interface BacklogOwner {
   filters(): readonly string[]
-  /** Whether the record is owed, as far as it matters here. */
+  /** Whether the record would be delivered if there were no limits. */
   owes(topic: string, log: LogId, cursor: RecordCursor): boolean
   closed(): boolean
 }
 
 const READ_BYTES = 256 * 1024
 
-/** Decides which records of a backlog are left out. Ask once for each record that is owed, in the order of each log. */
+/** Decides which backlog records are dropped. Call `reason` once per deliverable record, in log order. */
 export class OfflineCut {
   readonly #limits: OfflineLimits
-  /** Position in each log before which records are beyond the newest ones. */
+  /** By log: records before this position exceed the count limit. */
   readonly #newestFrom: ReadonlyMap<LogId, Position>
-  /** How many of the oldest are still to be left out, by topic. */
+  /** By topic: how many of the oldest records remain to be dropped. */
   readonly #excess: Map<string, number>
 
   constructor(limits: OfflineLimits, newestFrom: ReadonlyMap<LogId, Position>, excess: Map<string, number>) {
@@ -65,7 +65,7 @@ export class OfflineCut {
   }
 }
 
-/** Counts the backlog. Records of QoS 0 and others are treated alike, as far as they are owed. */
+/** Counts the deliverable records of a backlog, at any QoS. */
 export async function measureBacklog(
   store: BacklogReader,
   owner: BacklogOwner,
@@ -113,11 +113,11 @@ function count(
 const isTooOld = (limits: OfflineLimits, topic: string, ageMs: number): boolean =>
   ageMs > limits.maxAge || ageMs > (limits.ofTopic(topic)?.maxAge ?? Number.POSITIVE_INFINITY)
 
-/** The newest places of one log, oldest first: a ring. */
+/** Ring buffer of the newest positions in one log. */
 interface Ring {
   readonly positions: number[]
   readonly timesMs: number[]
-  /** Of the oldest. */
+  /** Index of the oldest entry. */
   head: number
   overflowed: boolean
 }
@@ -149,7 +149,7 @@ class Newest {
     ring.overflowed = true
   }
 
-  /** The first position of each log that is among the newest. Nothing is said of logs of which all are. */
+  /** The first position to keep in each log. Logs that are kept entirely are omitted. */
   begins(): ReadonlyMap<LogId, Position> {
     const rings = [...this.#rings].map(([log, ring]) => ({ log, ring, taken: 0 }))
     let over = rings.reduce((sum, { ring }) => sum + ring.positions.length, 0) - this.#countMax

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The reads of one consumer. A read costs in proportion to its filters, above all when another node is asked: so a consumer with thousands of them reads in proportion
-// too, however little its client takes at a time, and keeps the rest for the next time (D-518).
+// Read-ahead for one consumer. The cost of a read grows with its filter count, especially on a remote node. A consumer with thousands
+// of filters therefore reads larger pages and caches what its client cannot accept yet (D-518).
 import type { LogId, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { ShardStore } from '../directory/shard-store.ts'
 
-/** With so many filters, a consumer reads what it has room for and keeps nothing. */
+/** Up to this many filters there is no read-ahead. */
 const FEW_FILTERS_MAX = 256
 const BYTES_OF_FILTER = 64
 const PAGE_BYTES_MAX = 1024 * 1024
-/** Logs of which the rest of a page is kept. */
+/** Maximum logs with a cached page. */
 const RESTS_MAX = 8
 
 interface Rest {
@@ -24,7 +24,7 @@ export class Pages {
     this.#store = store
   }
 
-  /** A rest may have records before `request.from`. */
+  /** A cached page may contain records before `request.from`. */
   read(request: ReadRequest): Promise<ReadResult> {
     const { log, filters, bytesMax } = request
     const rest = this.#rests.get(log)
@@ -35,12 +35,12 @@ export class Pages {
     return this.#store.read({ ...unlimited, bytesMax: Math.max(bytesMax, Math.min(filters.length * BYTES_OF_FILTER, PAGE_BYTES_MAX)) })
   }
 
-  /** The consumer has stopped in the batch with this index, and its next read of the log begins there. */
+  /** Caches the page from `batchIndex` on, where the next read of the log starts. */
   keep(log: LogId, filters: readonly string[], page: ReadResult, batchIndex: number): void {
     if (this.#keeps(filters)) this.#rests.set(log, { filters, page: { ...page, batches: page.batches.slice(batchIndex) } })
   }
 
-  /** The consumer has left the place at which it stopped in the log. */
+  /** Discards the cached page of a log. */
   forget(log: LogId): void {
     this.#rests.delete(log)
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads for clients that stay connected while their older messages can't be had: an archive is away, or the nodes that keep them are. Such a client goes on publishing, and
-// gets what other logs have for it.
+// Keeps clients connected while their backlog is unreadable because an archive or the replicas are down. They can still publish and
+// receive from other logs.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -14,7 +14,7 @@ const PAUSE_MS = 1_000
 
 type Store = ConsumedStore & Pick<ShardStore, 'fetch'>
 
-/** What fails for a while comes back empty after a pause, so that the reader asks again for what it wants by then. */
+/** Turns a temporary failure into an empty result after a pause, so that the reader retries with its current filters. */
 export class PatientReads implements ConsumedStore {
   readonly #store: Store
   readonly #clock: Pick<Clock, 'after'>
@@ -29,7 +29,7 @@ export class PatientReads implements ConsumedStore {
     return this.#store.read(request).catch((error: unknown) => this.#pause(error, { batches: [], next: from, atEnd: false, from }))
   }
 
-  /** Undefined when the records can't be had now. */
+  /** Undefined when the records are temporarily unavailable. */
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[] | undefined> {
     return this.#store.fetch(log, positions).catch((error: unknown) => this.#pause(error, undefined))
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A subscription that reads the stored history of its topics first and then goes on live (D8). It is a consumer of its own: its place in each log is
-// its cursor, and it shares nothing with the other subscriptions of the session but the window.
+// A subscription that replays the stored history of its topics and then continues live. It has its own consumer and cursors, and
+// shares only the in-flight window with the rest of the session.
 //
 // An offset is the position of a message in the log of its topic: it rises within the topic, is never used twice, and has gaps, because a log is shared by
 // many topics.
@@ -22,8 +22,8 @@ export type ReplayStart =
   | { readonly kind: 'time'; readonly timeMs: number }
 
 /**
- * Where to begin in each log. `began`: the ends of the logs when the interest took effect, beyond which nothing may begin. Logs that are only in memory are
- * left out: they have no history, and go live at once.
+ * Resolves the start position in each log, capped by `ends`, the log ends when the interest took effect. Memory logs have no history
+ * and are omitted.
  */
 export async function replayStarts(
   store: Pick<ShardStore, 'extent' | 'positionAt'>,
@@ -56,15 +56,15 @@ async function wantedPosition(store: Pick<ShardStore, 'positionAt'>, start: Repl
 /** The session that a replay belongs to. */
 export interface ReplaySession {
   readonly uid: number
-  /** Sends a record, or refuses it for want of room: then it comes again after `resume`. */
+  /** Sends a record. Returns false under backpressure; the record is offered again after `resume`. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
   appetiteBytes(): number
   readonly appetite: number
   missed(log: LogId, from: Position, to: Position, lost: Loss): void
-  /** The first record of a log that is still to come live to one of its subscribers. */
+  /** The first record still queued for the subscriber in the fan-out scheduler, if any. */
   waitsFrom(log: LogId, subscriber: Subscriber): Position | undefined
   failed(error: unknown): void
-  /** A replay has got further. */
+  /** The cursor of a replay has advanced. */
   advanced(log: LogId): void
 }
 
@@ -76,11 +76,11 @@ export class Replay implements Subscriber, Outlet {
   readonly #consumer: Consumer
   #subscription: Subscription
   #filters: readonly string[]
-  /** The claim on stored messages, which have an offset, and on those that pass by. */
+  /** Targets for stored messages, which carry an offset, and for transient ones. */
   #stored: Target
   #passing: Target
 
-  /** `starts`: where it goes on in each durable log. Reading begins with `resume`. */
+  /** `starts` holds the position in each durable log. Reading starts with `resume`. */
   constructor(
     store: ConsumedStore,
     durableLogs: LogSet,
@@ -106,7 +106,7 @@ export class Replay implements Subscriber, Outlet {
     return this.#subscription
   }
 
-  /** The client has asked for the same filter with other options: it goes on where it is. */
+  /** Applies new options after a resubscribe, keeping the position. */
   update(subscription: Subscription): void {
     this.#subscription = subscription
     this.#passing = mergeClaims(this, [subscription])
@@ -129,12 +129,12 @@ export class Replay implements Subscriber, Outlet {
     this.#consumer.close()
   }
 
-  /** Its place in a durable log; undefined in one that it has had nothing to do with. */
+  /** The position in a durable log; undefined if the log is not tracked. */
   placeIn(log: LogId): Position | undefined {
     return this.#consumer.follows(log) ? this.#consumer.position(log) : undefined
   }
 
-  // ---- the consumer's questions
+  // ---- ConsumerSink
 
   filters(): readonly string[] {
     return this.#filters
@@ -170,7 +170,7 @@ export class Replay implements Subscriber, Outlet {
     this.#session.failed(error)
   }
 
-  /** More of its history has been read; some of it may be for nobody. */
+  /** Also called when none of the records read matched. */
   advanced(log: LogId): void {
     this.#session.advanced(log)
   }

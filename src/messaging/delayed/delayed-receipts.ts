@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the publishers of delayed messages must not lose, and when it may go: packet ids of QoS 2 that are stored and not released, and messages
-// that are being published under their sequences. Meta has the packet ids; they are few, and known here too, so that sessions without any cost nothing.
+// Deduplication state of delayed publishers: unreleased QoS 2 packet ids, and the messages being appended under their sequences. The
+// packet ids are stored in the meta service and cached here, so that sessions without any need no lookup.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DelayedClient, DelayedReceipt } from '#contract/client/delayed-client'
 import type { SessionKey } from '#contract/record/session'
 
-/** Pages through all sessions there are, by key. */
+/** Pages through all sessions in key order. */
 export type SessionPages = (after: SessionKey | undefined, count: number) => Promise<readonly (SessionKey & { readonly uid: number })[]>
 
 interface Forgetting {
@@ -19,13 +19,13 @@ const PAGE = 1_000
 
 export class DelayedReceipts {
   readonly #meta: Pick<DelayedClient, 'receipts' | 'receiptsOf' | 'release' | 'forget'>
-  /** Also of publishers that have let go of all: meta remembers something of them until they are forgotten. */
+  /** By publisher. An empty set remains, because the meta service keeps state for a publisher until `forget`. */
   readonly #packetIds = new Map<number, Set<number>>()
-  /** Ids of messages that may be in their log and not yet out of meta, by publisher. */
+  /** By publisher: ids of messages that may be appended but not yet removed from the meta service. */
   readonly #begun = new Map<number, Set<number>>()
   /** The publishers of these messages, by id. */
   readonly #publishers = new Map<number, number>()
-  /** Calls of `forget` that wait for messages, and those that have got past that. */
+  /** Calls of `forget` that are blocked by such messages. */
   #forgetting: Forgetting[] = []
   readonly #underWay = new Set<{ readonly publishers: readonly number[]; readonly ended: Promise<void> }>()
 
@@ -33,7 +33,7 @@ export class DelayedReceipts {
     this.#meta = meta
   }
 
-  /** Takes up what there is, without what a crash has left of sessions that have ended. */
+  /** Loads the stored receipts and deletes those of ended sessions, which a crash can leave behind. */
   async load(sessions: SessionPages): Promise<void> {
     const receipts = await this.#meta.receipts()
     if (receipts.length === 0) return
@@ -49,12 +49,12 @@ export class DelayedReceipts {
     await this.forget([...ended])
   }
 
-  /** Whoever waits is told so. */
+  /** Rejects blocked calls of `forget`. */
   stop(): void {
     const waiting = this.#forgetting
     this.#forgetting = []
     for (const { fail } of waiting)
-      fail(new PlatformError(ERROR_CODES.stopping, 'the node stops before its delayed messages are published'))
+      fail(new PlatformError(ERROR_CODES.stopping, 'the node is stopping before its delayed messages are published'))
   }
 
   add({ publisher, packetId }: DelayedReceipt): void {
@@ -67,7 +67,7 @@ export class DelayedReceipts {
     return [...(this.#packetIds.get(publisher) ?? [])]
   }
 
-  /** The same, with what other brokers have stored. */
+  /** Like `of`, but includes packet ids stored by other brokers. */
   async ofAll(publisher: number): Promise<readonly number[]> {
     const packetIds = await this.#meta.receiptsOf(publisher)
     for (const packetId of packetIds) this.add({ publisher, packetId })
@@ -80,8 +80,8 @@ export class DelayedReceipts {
   }
 
   /**
-   * Forgets the packet ids of these publishers, and calls `forgetSequences`. Waits for messages that are being published: until they are out of meta, their sequences
-   * keep them from coming twice.
+   * Deletes the packet ids of these publishers and calls `forgetSequences`. First waits for messages being published, whose sequences
+   * prevent duplicates until they are removed from the meta service.
    */
   async forget(publishers: readonly number[], forgetSequences?: () => Promise<void>): Promise<void> {
     while (publishers.some((publisher) => this.#begun.has(publisher))) {
@@ -104,13 +104,13 @@ export class DelayedReceipts {
     for (const publisher of known) this.#packetIds.delete(publisher)
   }
 
-  /** The end of a `forget` of any of these publishers; undefined when none is under way. No message of theirs may begin before it: it would take the new sequence too. */
+  /** A running `forget` of any of these publishers. Await it before publishing their messages, or it would delete the new sequence too. */
   forgetUnderWay(publishers: ReadonlySet<number>): Promise<void> | undefined {
     for (const one of this.#underWay) if (one.publishers.some((publisher) => publishers.has(publisher))) return one.ended
     return undefined
   }
 
-  /** A message is about to be published. Once more after a failure changes nothing. */
+  /** Marks a message as being published. Idempotent. */
   begin(publisher: number, id: number): void {
     this.#publishers.set(id, publisher)
     const begun = this.#begun.get(publisher)
@@ -118,7 +118,7 @@ export class DelayedReceipts {
     else begun.add(id)
   }
 
-  /** A message is out of meta, whoever has taken it out. Nothing happens when it was not begun here. */
+  /** Marks a message as removed from the meta service, by any node. Ignores unknown ids. */
   finish(id: number): void {
     const publisher = this.#publishers.get(id)
     if (publisher === undefined) return

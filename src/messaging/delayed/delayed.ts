@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delayed publish: messages that are acknowledged now and published later. They lie in meta until then; here is when each is due, and nothing else.
+// Delayed publish: messages are acknowledged now and published later. The meta service stores them; this module holds only the
+// schedule.
 //
-// A message of QoS 1 or 2 is published once, as a will is: it is appended under a sequence that its log remembers, then taken out of meta, then
-// the sequence is released. After a crash in between it is found again, and its second append is not stored. One of QoS 0 is taken first: it may be
-// lost in a crash, and never comes twice.
+// A QoS 1 or 2 message is published exactly once: it is appended under a deduplication sequence, removed from the meta service, and
+// then the sequence is released. After a crash in between, the log discards the second append. A QoS 0 message is removed first, so a
+// crash may lose it but never duplicates it.
 //
-// In a cluster every broker knows all that wait, and the node with the duties of their data group publishes them.
+// In a cluster every broker holds the full schedule, and the node with the duties of a message's data group publishes it.
 import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -27,31 +28,30 @@ import { DelayedReceipts, type SessionPages } from './delayed-receipts.ts'
 export interface DelayedLimits {
   /** Longest delay, in ms. */
   readonly delayedMax: number
-  /** Most messages that wait. */
+  /** Maximum pending messages. */
   readonly delayedMessagesMax: number
 }
 
-/** A message as a client hands it over; the buffers are not used again by the caller. */
+/** A delayed message received from a client. The caller must not reuse its buffers. */
 export interface DelayedPublish extends DelayedMessage {
   readonly delaySeconds: number
-  /** Of QoS 2, else undefined: the same id stores nothing more until it is released. */
+  /** Set for QoS 2: repeats of this id are discarded until it is released. */
   readonly packetId: number | undefined
-  /** Of the connection that hands it over; 0 when no other node can have the session. */
+  /** Session epoch of the publishing connection; 0 if no other node can own the session. */
   readonly epoch: number
 }
 
-/** Whether who gave a message may publish it now (Q22). */
+/** Whether the author is still authorized to publish the message. */
 export type DelayedPermission = (message: DelayedMessage) => boolean
 
-/** Stands where the log of a message is named, for one that is in no log yet. */
+/** Placeholder log id for a message that is not in a log yet. */
 export const DELAYED_LOG: LogId = -1
 
-/** Above all packet ids, and above the sequences of wills, which count openings of sessions. */
+/** Above all packet ids and all will message sequences, which are session epochs. */
 const SEQUENCE_FIRST = 0x8000_0000
-/** Published in one go. */
 const BATCH_MESSAGES = 256
 const BATCH_BYTES = 1 << 20
-/** Timers are set at most this far ahead: they have a limit. */
+/** Caps the timer delay, because timers have a limited range. */
 const TIMER_MS_MAX = 60_000
 const RETRY_MS = 1_000
 const PAGE = 1_000
@@ -60,14 +60,13 @@ const APPENDED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 
 const UNKNOWN: AppendOutcome = Object.freeze({ kind: 'unknown' })
 const rejected = (reason: 'busy' | 'stopping' | 'limit'): AppendOutcome => ({ kind: 'rejected', reason })
 
-/** A message that waits. */
 interface Waiting {
   readonly key: DelayedKey
   readonly publisher: number
   readonly sizeBytes: number
-  /** When it is tried, by the monotonic clock: when it is due, or later after a failure. */
+  /** Time of the next attempt on the monotonic clock. */
   atMs: number
-  /** It is out of meta, or being taken out. */
+  /** The message is removed, or being removed, from the meta service. */
   cancelled: boolean
 }
 
@@ -81,15 +80,15 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   readonly #logger: Logger
   readonly #receipts: DelayedReceipts
   readonly #mayPublish: DelayedPermission
-  /** Undefined on a single node, which has taken all messages itself. */
+  /** Undefined on a single node. */
   readonly #watch: DelayedWatch | undefined
   readonly #duty: Duty<Waiting> | undefined
   readonly #waiting = new Map<number, Waiting>()
-  /** Those that are being published or cancelled here, by id. After a failure they wait again, unless they have left meta meanwhile. */
+  /** Messages being published or cancelled here, by id. After a failure they are rescheduled unless they were removed meanwhile. */
   readonly #inHand = new Map<number, DelayedKey>()
   readonly #due = new Heap<Waiting>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key.id < b.key.id))
   #limits: DelayedLimits
-  /** Handed over, and not yet in meta. */
+  /** Messages received but not yet committed. */
   #arriving = 0
   #pendingBytes = 0
   #timer: Timer | undefined
@@ -126,22 +125,22 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     this.#duty = new Duty(watch, clock, { isLive: (entry) => this.#isLive(entry), takeUp })
   }
 
-  /** Messages that wait. */
+  /** Number of pending messages. */
   get count(): number {
     return this.#waiting.size + this.#arriving
   }
 
-  /** Bytes handed over and not settled: the measure for back-pressure on publishers. */
+  /** Bytes received but not yet committed, used for backpressure on publishers. */
   get pendingBytes(): number {
     return this.#pendingBytes
   }
 
-  /** Holds for messages from now on. */
+  /** Applies to new messages only. */
   setLimits(limits: DelayedLimits): void {
     this.#limits = limits
   }
 
-  /** Takes up what waits, and publishes what has become due meanwhile. Before any session is ended: what was begun is finished first. */
+  /** Loads the schedule and publishes overdue messages. Call before any session is ended, so that interrupted publishes finish first. */
   async start(sessions: SessionPages): Promise<void> {
     let after: DelayedKey | undefined
     for (;;) {
@@ -154,14 +153,14 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     try {
       await this.#receipts.load(sessions)
     } catch (error) {
-      // In a cluster they are read when their client comes; what ended sessions have left stays until the next start.
+      // In a cluster, receipts are also read on connect. Those of ended sessions remain until the next start.
       if (this.#watch === undefined || !isPlatformError(error)) throw error
     }
     this.#fire()
     await this.#publishing
   }
 
-  /** A message of the cluster waits, or does so no more, whichever broker has done it. */
+  /** Applies the addition or removal of a message by any broker. */
   changed({ id }: DelayedKey, entry: DelayedEntry | undefined): void {
     if (entry !== undefined) {
       this.#found(entry)
@@ -183,7 +182,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     for (const key of this.#inHand.values()) review(key)
   }
 
-  /** What waits stays in meta. */
+  /** Pending messages remain stored. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#duty?.stop()
@@ -192,18 +191,18 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     await this.#publishing
   }
 
-  /** By which limit a message cannot be taken; undefined when it can. */
+  /** The config key of the limit that a new message would exceed, if any. */
   limitReached(delaySeconds: number): string | undefined {
     if (delaySeconds * 1000 > this.#limits.delayedMax) return 'mqtt.delayed_max'
     return this.count >= this.#limits.delayedMessagesMax ? 'mqtt.delayed_messages_max' : undefined
   }
 
-  /** Stores a message; `owner` is told under `tag` when it is committed, or not to be. Not before this returns. */
+  /** Stores a message and reports the outcome to `owner` under `tag`, always asynchronously. */
   accept(message: DelayedPublish, owner: PublishOwner | undefined, tag: number): void {
     void this.#accept(message).then((outcome) => owner?.published(tag, outcome))
   }
 
-  /** The packet id of a stored message may stand for another one. */
+  /** Releases a QoS 2 packet id for reuse. */
   release(publisher: number, packetId: number): Promise<void> {
     return this.#receipts.release({ publisher, packetId })
   }
@@ -213,21 +212,21 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     return this.#watch === undefined ? this.#receipts.of(publisher) : this.#receipts.ofAll(publisher)
   }
 
-  /** The sessions of these publishers have ended. `forgetSequences` runs while no message of theirs is half published here. */
+  /** Cleans up after ended sessions. `forgetSequences` runs while none of their messages is being published here. */
   forget(publishers: readonly number[], forgetSequences?: () => Promise<void>): Promise<void> {
     return this.#receipts.forget(publishers, forgetSequences)
   }
 
-  /** What waits, in the order of its time, in pages. */
+  /** Pages through pending messages by due time. */
   list(after: DelayedKey | undefined, count: number): Promise<readonly DelayedEntry[]> {
     return this.#meta.entries(after, count)
   }
 
-  /** False when it did not wait any more: it is published, or about to be. */
+  /** Returns false if the message is already published or being published. */
   async cancel(key: DelayedKey): Promise<boolean> {
     const entry = this.#waiting.get(key.id)
     if (entry === undefined) return false
-    // From here on it is not begun, whatever time it takes to remove it.
+    // Prevents publishing, however long the removal takes.
     entry.cancelled = true
     this.#takeInHand(entry)
     try {
@@ -254,7 +253,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     try {
       const key = await this.#meta.put(message, this.#clock.realtime() + delaySeconds * 1000, packetId, epoch)
       if (packetId !== undefined) this.#receipts.add({ publisher, packetId })
-      // In a cluster it was told already, and may even be published.
+      // In a cluster the watch has already scheduled the message, and it may even be published.
       if (this.#watch === undefined) {
         this.#add(key, publisher, sizeBytes, atMs)
         this.#arm()
@@ -270,7 +269,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     }
   }
 
-  /** It waits since before this process, or since another broker took it: only the time of day can tell how long it has waited. */
+  /** Schedules a message accepted by another process, converting its wall-clock due time to the monotonic clock. */
   #found({ dueMs, id, publisher, sizeBytes }: DelayedEntry): void {
     this.#add({ dueMs, id }, publisher, sizeBytes, this.#clock.monotonic() + dueMs - this.#clock.realtime())
   }
@@ -320,7 +319,6 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     }
   }
 
-  /** What is due, up to a bound. */
   #nextBatch(): readonly Waiting[] {
     const nowMs = this.#clock.monotonic()
     const batch: Waiting[] = []
@@ -335,11 +333,11 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     return batch
   }
 
-  /** Those that this node is to publish: they wait no more. */
+  /** Claims the due messages that this node must publish. */
   async #ownOf(due: readonly Waiting[]): Promise<readonly Waiting[]> {
     const [watch, duty] = [this.#watch, this.#duty]
     const isHere = watch && duty && (await Promise.all(due.map((entry) => duty.isHere(watch.groupOf(entry.key), entry))))
-    // One that was cancelled meanwhile is not among those that wait.
+    // Skip messages cancelled meanwhile.
     const own = due.filter((entry, at) => isHere?.[at] !== false && this.#isLive(entry))
     for (const entry of own) this.#takeInHand(entry)
     return own
@@ -352,7 +350,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
 
   #putBack(entry: Waiting): void {
     if (!this.#inHand.has(entry.key.id)) {
-      // It may have been begun here after the news of its removal.
+      // Publishing may have started here after the removal was reported.
       this.#receipts.finish(entry.key.id)
       return
     }
@@ -367,7 +365,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
       const message = found[at]
       return message === undefined ? [] : [{ key, message }]
     })
-    // An attempt before this one may have taken them out without learning of it.
+    // An earlier attempt with an unknown outcome may have removed them.
     for (const [at, { key }] of batch.entries()) if (found[at] === undefined) this.#receipts.finish(key.id)
     const allowed = messages.filter(({ message }) => this.#mayPublish(message))
     if (allowed.length < messages.length) await this.#drop(messages.filter((message) => !allowed.includes(message)))
@@ -388,24 +386,24 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     )
   }
 
-  /** What was given by somebody who may not publish it any more. */
+  /** Drops messages whose author is no longer authorized. */
   async #drop(refused: readonly { readonly key: DelayedKey; readonly message: DelayedMessage }[]): Promise<void> {
     await this.#meta.take(refused.map(({ key }) => key))
-    // An attempt before this one may have begun.
+    // An earlier attempt may have started publishing them.
     for (const { key } of refused) this.#receipts.finish(key.id)
   }
 
-  /** In the order in which they are due, whatever their levels. Resolves with the log of each that is not of QoS 0, when all of these are committed. */
+  /** Appends in due order, regardless of QoS. Resolves with the log of each QoS 1 or 2 message once all of those are committed. */
   #appendAll(due: readonly { readonly key: DelayedKey; readonly message: DelayedMessage }[]): Promise<readonly LogId[]> {
     return new Promise((resolve, reject) => {
       const logs: LogId[] = []
       const lasting = due.filter(({ message }) => message.qos > 0)
       let left = lasting.length
       const published = (tag: number, outcome: AppendOutcome): void => {
-        const message = must(lasting[tag], 'the tag is a place in the list').message
+        const message = must(lasting[tag], 'the tag is an index into the list').message
         if (outcome.kind === 'appended' || (outcome.kind === 'rejected' && outcome.reason === 'invalid')) left--
         else if (outcome.kind === 'rejected' && outcome.reason === 'too-large') {
-          this.#logger.log('error', 'a delayed message is larger than its log takes, and is dropped', { topic: message.topic })
+          this.#logger.log('error', 'dropped a delayed message that exceeds the size limit of its log', { topic: message.topic })
           left--
         } else {
           const code = outcome.kind === 'unknown' ? ERROR_CODES.outcomeUnknown : ERROR_CODES.proposalDropped
@@ -424,7 +422,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   #append(message: DelayedMessage, sequence: number, owner: PublishOwner | undefined, tag: number): LogId {
     const { topic, qos, retain, publisher, clientId, messageExpirySeconds, headers, payload } = message
     const author = { clientId, address: '', ...message.author }
-    // Its life begins now.
+    // The Message Expiry Interval starts now.
     const expiryMs = messageExpirySeconds === undefined ? 0 : this.#clock.realtime() + messageExpirySeconds * 1000
     return this.#publisher.publishMessage(
       this.#router.shard(topic),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The live end of the delivery path: each committed batch, once, to the subscribers of this broker (D3). At once where they are few; where they are many, they are served
-// in turns of the loop (`fan-out-turns`), and so is whoever has not had an earlier batch yet.
+// Live delivery: routes each committed batch once to this broker's subscribers. Small fan-outs are delivered inline. Large ones go
+// through the fan-out scheduler, as does any subscriber that already has batches queued there.
 
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
@@ -9,11 +9,11 @@ import type { DeferredReads } from './deferred-reads.ts'
 import type { FanOutTurns } from './fan-out-turns.ts'
 import type { Route, SubscriptionTable } from './subscription-table.ts'
 
-/** Copies delivered at once in one turn of the loop, about. The first of each message is not counted: it costs less than reading the message did. */
+/** Approximate budget of inline copies per event-loop turn. The first copy of a message is free: it costs less than parsing did. */
 const TURN_COPIES_MAX = 65_536
-/** So many bytes of a message cost as much as one more copy. */
+/** Message bytes that count as one more copy. */
 const COPY_BYTES = 256
-/** The scratch array is let go when one batch made it large. */
+/** The scratch array is discarded when it grows beyond this length. */
 const ROUTES_KEPT = 1024
 
 export class Delivery implements TailSink {
@@ -23,7 +23,7 @@ export class Delivery implements TailSink {
   readonly #deferred: DeferredReads | undefined
   readonly #cursor = new RecordCursor()
   #routes: Route[] = []
-  /** Since the count was last set to zero, which happens at the end of a turn in which much was delivered. */
+  /** Copies since the last reset, which happens at the end of a busy turn. */
   #copies = 0
 
   constructor(table: SubscriptionTable, fanOut: FanOutTurns, clock: Clock, deferred?: DeferredReads) {
@@ -91,7 +91,7 @@ export class Delivery implements TailSink {
     }
   }
 
-  /** Who is late stays so, and gets everything in order. So do the subscribers of topics that have more of them than `widthMax`; the others are served at once. */
+  /** Queues the batch for routes wider than `widthMax` and, to keep order, for subscribers already queued. Delivers inline to the rest. */
   #deliverInTurns(log: LogId, batch: RecordBatch, routes: readonly Route[], widthMax: number): void {
     const fanOut = this.#fanOut
     const distinct = [...new Set(routes)]
@@ -102,11 +102,11 @@ export class Delivery implements TailSink {
     if (left.some((route) => route.length > 0)) this.#deliver(log, batch, left)
   }
 
-  /** Counts what is about to be delivered. True when the turn has had enough. */
+  /** Charges copies to this turn's budget. Returns true if it is exceeded. */
   #spend(copies: number): boolean {
     const before = this.#copies
     this.#copies += copies
-    // Small turns need no end: what is left of them is little.
+    // Quiet turns skip the reset; they carry little over.
     if (before < TURN_COPIES_MAX / 4 && this.#copies >= TURN_COPIES_MAX / 4) this.#clock.endOfTurn(this.#endOfTurn)
     return this.#copies > TURN_COPIES_MAX
   }

@@ -1,66 +1,69 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscribers that get their messages a little later, because so many get them that nobody else would have a turn meanwhile.
+// Spreads large fan-outs over several event-loop turns, so that they do not starve other connections.
 //
-// A committed batch waits here, with the routes of the moment at which it was committed, until the last of these subscribers has had it. Each gets everything that
-// waits for it in one go, in the order of commits over all logs: so its order is kept, and many messages leave with one write.
+// A committed batch is queued with its routes as of commit time until its last subscriber is served. Each subscriber receives its
+// queued batches together, in commit order across all logs, which keeps ordering and coalesces socket writes.
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Route, Subscriber, Target } from './subscription-table.ts'
 
-/** A batch that is not delivered to all. The next one is reached through it, so that it is given up when nobody stands before it any more. */
+/** A node in the singly linked batch queue. It is garbage collected once every subscriber has passed it. */
 interface Waiting {
   readonly log: LogId
   readonly batch: RecordBatch
   /** By index of the topic in the batch. */
   readonly routes: readonly Route[]
-  /** Counts up from the first one. */
+  /** Sequence number in the queue. */
   readonly order: number
   /** Bytes of all batches before it. */
   readonly bytesBefore: number
   next: Waiting | undefined
 }
 
-/** Everything before `waiting`, and the records of its batch before `position`, has been delivered. */
+/** Everything before `queued`, and the records of its batch before `position`, has been delivered. */
 interface Place {
   waiting: Waiting
   position: Position
 }
 
-/** A turn is as long as the others take on average, within these bounds. It is short while they do little, because a CONNECT needs about ten turns of the loop. */
+/**
+ * A time slice matches the average time that other work takes, within these bounds. It is short on an idle broker, because a CONNECT
+ * needs about ten event-loop turns.
+ */
 const TURN_MS = { min: 0.5, max: 5 } as const
-/** That average is over about so many turns. By the last one alone, whoever has just lost time to a collection or to another thread would lose as much again. */
+/** Window of that average. Without smoothing, a GC pause or preemption would delay other clients a second time. */
 const TURNS_AVERAGED = 32
-/** Subscribers that stand at the same place are served together, as many as fit into a turn: a record is read once for all of them. */
+/** Subscribers at the same queue position are served together, so that each record is decoded once. */
 const SERVED_TOGETHER = 8
-/** They get so much, and the rest of a batch, before it is the turn of the next ones: enough for writes that are worth their system call. */
+/** Quantum per subscriber, rounded up to whole batches: enough to amortize the write system call. */
 const RECORDS_EACH = 512
 const BYTES_EACH = 256 * 1024
-/** Bytes of waiting batches above which those who publish more for the same subscribers rest. Half of it lets them go on. */
+/** Queued bytes above which the contributing publishers are paused. They resume at half of this. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024
 
 export class FanOutTurns {
   readonly #clock: Clock
   readonly #widthMax: () => number
-  /** Writes what the subscribers have been given. */
+  /** Flushes buffered output to subscribers. */
   readonly #flush: () => void
   readonly #waitingBytesMax: number
-  /** Who has waited for longest comes first. */
+  /** Longest-waiting subscriber first. */
   readonly #places = new Map<Subscriber, Place>()
   #last: Waiting | undefined
   /** Order of the last batch of each log. */
   readonly #lastOrders = new Map<LogId, number>()
   readonly #targets = new WeakMap<Route, ReadonlyMap<Subscriber, Target>>()
   readonly #cursor = new RecordCursor()
-  /** Who published what waits, since it became too much. */
+  /** Publishers that added to the queue while it was over the limit. */
   readonly #feeders = new Set<number>()
   readonly #feederCursor = new RecordCursor()
   #scheduled = false
   #waitsSinceMs = 0
-  /** Between two turns, on average. */
+  /** Average time between two slices. */
   #othersMs = 0
-  /** What one subscriber took when some were served last. At first the code is not compiled, and one may fill a turn. */
+  /** Last measured time per subscriber. Starts high, because the code is not JIT-compiled yet. */
   #eachMs: number = TURN_MS.max
 
   constructor(clock: Clock, widthMax: () => number, flush: () => void, waitingBytesMax = WAITING_BYTES_MAX) {
@@ -70,7 +73,7 @@ export class FanOutTurns {
     this.#waitingBytesMax = waitingBytesMax
   }
 
-  /** Subscribers that are served in one turn of the loop at most. */
+  /** Maximum subscribers served per event-loop turn. */
   get widthMax(): number {
     return this.#widthMax()
   }
@@ -83,7 +86,6 @@ export class FanOutTurns {
     return this.#places.has(subscriber)
   }
 
-  /** Bytes of the batches that wait. */
   get waitingBytes(): number {
     const last = this.#last
     for (const { waiting } of this.#places.values())
@@ -91,14 +93,14 @@ export class FanOutTurns {
     return 0
   }
 
-  /** Whether a publisher must rest: it feeds subscribers for whom too much waits. Others go on. */
+  /** Whether backpressure applies to this publisher. */
   holds(publisher: number): boolean {
     if (this.#feeders.size === 0) return false
     if (this.waitingBytes <= this.#waitingBytesMax / 2) this.#feeders.clear()
     return this.#feeders.has(publisher)
   }
 
-  /** A batch was committed. Keeps it if it is for someone who is late; all subscribers of the `wide` routes are so from now on. */
+  /** Queues a committed batch if it has a queued subscriber. All subscribers of the `wide` routes become queued. */
   add(log: LogId, batch: RecordBatch, routes: readonly Route[], wide: readonly Route[]): void {
     if (wide.length === 0 && !routes.some((route) => route.some(({ subscriber }) => this.#places.has(subscriber)))) return
     const last = this.#last
@@ -127,7 +129,7 @@ export class FanOutTurns {
     while (cursor.next()) if (areLate[cursor.topic] === true) this.#feeders.add(cursor.publisher)
   }
 
-  /** The first record of a log that the subscriber has not been given; undefined when it has had all that were committed. */
+  /** The first record of a log still queued for the subscriber, if any. */
   placeIn(log: LogId, subscriber: Subscriber): Position | undefined {
     const place = this.#places.get(subscriber)
     if (place === undefined || (this.#lastOrders.get(log) ?? 0) < place.waiting.order) return undefined
@@ -137,19 +139,19 @@ export class FanOutTurns {
     return undefined
   }
 
-  /** Gives the subscriber at once what waits for it. Call it before its subscriptions change. */
+  /** Delivers everything queued for the subscriber now. Call before its subscriptions change. */
   settle(subscriber: Subscriber): void {
     const place = this.#places.get(subscriber)
     if (place === undefined) return
     const own = { ...place }
     this.#places.set(subscriber, own)
     while (this.#places.has(subscriber) && !this.#serve([subscriber], own)) {
-      // What is too much for one go comes in several.
+      // Each call serves one quantum.
     }
     this.leave(subscriber)
   }
 
-  /** The subscriber is gone: nothing is delivered to it any more. */
+  /** Removes the subscriber without delivering its queued batches. */
   leave(subscriber: Subscriber): void {
     this.#places.delete(subscriber)
   }
@@ -163,9 +165,9 @@ export class FanOutTurns {
     for (let left = widthMax; left > 0 && this.#places.size > 0; ) {
       const { place, subscribers } = this.#first(Math.min(left, SERVED_TOGETHER, Math.ceil(turnMs / this.#eachMs)))
       const hasAll = this.#serve(subscribers, place)
-      // One that left while it was served is not there any more.
+      // A subscriber may have left while being served.
       for (const subscriber of subscribers) if (this.#places.delete(subscriber) && !hasAll) this.#places.set(subscriber, place)
-      // Writing takes longer than delivering: it is part of the turn.
+      // Writing takes longer than delivering, so it counts towards the slice.
       this.#flush()
       left -= subscribers.length
       const beganMs = nowMs
@@ -181,7 +183,7 @@ export class FanOutTurns {
     }
   }
 
-  /** Those who have waited for longest and stand at one place, with a place of their own that they share from now on. */
+  /** Picks the longest-waiting subscribers at one queue position and gives them a shared copy of that position. */
   #first(count: number): { readonly place: Place; readonly subscribers: readonly Subscriber[] } {
     let common: Place | undefined
     const subscribers: Subscriber[] = []
@@ -191,16 +193,16 @@ export class FanOutTurns {
       subscribers.push(subscriber)
       this.#places.set(subscriber, common)
     }
-    return { place: must(common, 'somebody is late'), subscribers }
+    return { place: must(common, 'a subscriber is queued'), subscribers }
   }
 
-  /** False when there is more than they get in one go. */
+  /** Delivers one quantum. Returns true if the end of the queue was reached. */
   #serve(subscribers: readonly Subscriber[], place: Place): boolean {
     let recordsLeft = RECORDS_EACH
     let bytesLeft = BYTES_EACH
     const cursor = this.#cursor
     for (;;) {
-      // A batch is never left in the middle: it would have to be read from its beginning again.
+      // Never stop inside a batch: resuming would have to decode it from the start.
       if (recordsLeft <= 0 || bytesLeft <= 0) return false
       const { log, batch, routes, next } = place.waiting
       const narrowed = this.#narrow(routes, subscribers)
@@ -224,7 +226,7 @@ export class FanOutTurns {
     }
   }
 
-  /** The routes as far as they lead to these subscribers; undefined when none does. */
+  /** Restricts the routes to these subscribers; undefined if nothing remains. */
   #narrow(routes: readonly Route[], subscribers: readonly Subscriber[]): readonly Route[] | undefined {
     const narrowed: Route[] = []
     let isEmpty = true

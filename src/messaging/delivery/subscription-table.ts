@@ -1,41 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who gets a topic's messages on this broker. Answers are remembered per topic and forgotten when a subscription changes.
+// Maps topics to this broker's subscribers. Routes are cached per topic, and any subscription change clears the cache.
 import { assert } from '#base/assert'
 import { FilterTrie } from '#base/collection/filter-trie'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
 
-/** Takes live records. Called for each record of a batch: must not allocate more than it keeps. */
+/** Receives live records. `deliver` is on the hot path and must not allocate temporary objects. */
 export interface Subscriber {
   readonly uid: number
   deliver(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void
-  /** Records from `from` on did not come live, and are there to be read. */
+  /** Records from `from` on were not delivered live and must be read from the log. */
   skipped?(log: LogId, from: Position): void
 }
 
-/** What subscriptions that match a topic entitle to, together: one copy of each message. */
+/** The merged options of overlapping subscriptions, which together receive one copy of each message. */
 export interface Claim {
   /** Highest QoS granted. */
   readonly qos: number
   readonly retainAsPublished: boolean
   /** MQTT 5 subscription identifiers, without zeros. */
   readonly identifiers: readonly number[]
-  /** Messages carry their offset (D8); absent when they do not. */
+  /** Whether delivered messages carry their offset. */
   readonly offsets?: boolean
 }
 
-/** One subscriber's claim on a topic. */
+/** One subscriber's grant for a topic. */
 export interface Target extends Claim {
   readonly subscriber: Subscriber
-  /** The claim on what the subscriber published itself; undefined when it does not want it (no local). */
+  /** The grant for the subscriber's own messages; undefined if No Local excludes them. */
   readonly own: Claim | undefined
 }
 
 export type Route = readonly Target[]
 
 const NOBODY: Route = Object.freeze([])
-/** Topics whose route is remembered. */
+/** Maximum cached routes. */
 const ROUTES_MAX = 100_000
 
 export class SubscriptionTable {
@@ -43,12 +43,12 @@ export class SubscriptionTable {
   readonly #routes = new Map<string, Route>()
   #size = 0
 
-  /** Subscriptions, all subscribers together. */
+  /** Total number of subscriptions. */
   get size(): number {
     return this.#size
   }
 
-  /** Each once. Goes through all subscriptions. */
+  /** Scans all subscriptions. */
   subscribers(): ReadonlySet<Subscriber> {
     const found = new Set<Subscriber>()
     for (const subscribers of this.#filters.values()) for (const subscriber of subscribers.keys()) found.add(subscriber)
@@ -77,7 +77,7 @@ export class SubscriptionTable {
     })
   }
 
-  /** All claims on a topic, one for each subscriber. */
+  /** The targets of a topic, one per subscriber. */
   route(topic: string): Route {
     const known = this.#routes.get(topic)
     if (known !== undefined) return known
@@ -101,10 +101,10 @@ export class SubscriptionTable {
   }
 }
 
-/** One claim out of the subscriptions of one subscriber that match the same topic [MQTT-3.3.4-2]. */
+/** Merges one subscriber's subscriptions that match the same topic [MQTT-3.3.4-2]. */
 export function mergeClaims(subscriber: Subscriber, subscriptions: readonly Subscription[]): Target {
   const all = claimOf(subscriptions)
-  assert(all !== undefined, 'a claim has a subscription')
+  assert(all !== undefined, 'a target has a subscription')
   const local = subscriptions.filter(({ noLocal }) => !noLocal)
   const { qos, retainAsPublished, identifiers } = all
   // No spread: V8 gives each object that is spread and then extended a hidden class of its own, and a fan-out reads thousands of targets in one loop.

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs in which there can be messages for a filter. Between the registration of an interest and the turn in which its subscription becomes live, others may be created;
-// everything in those was published after the interest took effect.
+// Finds the logs that can hold messages for a filter. This includes logs created between registering the interest and activating the
+// subscription, whose records were all published after the interest took effect.
 import { matches } from '#base/topic-filter'
 import type { LogDescription, LogId, LogPosition, Position } from '#contract/client/engine-client'
 import { positionIn, reusing } from '#contract/record/positions'
 import type { LogSet } from './durable-logs.ts'
 import type { ShardStore } from './shard-store.ts'
 
-/** What a registration has found. Filters that found the same one after the other share it. */
+/** The result of a registration, shared by consecutive filters with equal results. */
 interface Registered {
   readonly positions: readonly LogPosition[]
   readonly logs: readonly LogId[]
@@ -18,7 +18,7 @@ const NOTHING: Registered = Object.freeze({ positions: [], logs: [] })
 export class ConcernedLogs {
   readonly #store: Pick<ShardStore, 'logs' | 'register' | 'extent'>
   readonly #registered = new Map<string, Registered>()
-  /** Ids only rise: what has a higher one came later. */
+  /** Log ids only increase, so a higher id means a newer log. */
   readonly #lastId: LogId
   #last = NOTHING
   #lastEnds = NOTHING.positions
@@ -28,7 +28,7 @@ export class ConcernedLogs {
     this.#lastId = store.logs().at(-1)?.id ?? -1
   }
 
-  /** Registers an interest. Returns where each log that it concerns stands, ascending by log. */
+  /** Registers an interest. Returns the position of each matching log, sorted by log id. */
   async register(filter: string): Promise<readonly LogPosition[]> {
     const found = (await this.#store.register(filter)).toSorted((a, b) => a.log - b.log)
     const positions = reusing(this.#last.positions, found)
@@ -37,7 +37,7 @@ export class ConcernedLogs {
     return positions
   }
 
-  /** Those that a registered filter concerns as of this moment, ascending. */
+  /** The logs that currently match a registered filter, sorted by id. */
   of(filter: string): readonly LogId[] {
     const concerned = (this.#registered.get(filter) ?? NOTHING).logs
     const logs = this.#store.logs()
@@ -51,7 +51,7 @@ export class ConcernedLogs {
     return [...concerned, ...later.reverse()]
   }
 
-  /** Where those of them end at this moment that are `among` these, ascending. */
+  /** The current ends of the matching logs, optionally restricted to `among`. */
   endsOf(filter: string, among?: LogSet): readonly LogPosition[] {
     const ends: LogPosition[] = []
     for (const log of this.of(filter)) if (among?.has(log) !== false) ends.push({ log, position: this.#store.extent(log).end })
@@ -60,12 +60,12 @@ export class ConcernedLogs {
   }
 }
 
-/** Whether a log may hold what the filter matches, and may have come after somebody began to follow the others. */
+/** Whether a log may match the filter and may have been created after the subscription. */
 export const isLate = ({ topic, replicas }: LogDescription, filter: string): boolean =>
   replicas !== undefined || (topic !== undefined && matches(filter, topic))
 
 /**
- * Where a subscription begins in a log. `since`: where it began in each log that there was, ascending. In a log that came later it has missed nothing, so it begins at the
- * first record. Logs in memory are not among those that are stored: they begin with every process.
+ * The start position of a subscription in a log. `since` lists the durable logs that existed at subscribe time, sorted by id. Any
+ * other log is read from its first record.
  */
 export const beginIn = (since: readonly LogPosition[], log: LogId): Position => positionIn(since, log) ?? 0

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which logs outlive the process. The others begin anew with it: there is nothing in them to come back to.
+// The logs that survive a restart. Memory logs restart empty, so no cursors are saved for them.
 import type { LogId } from '#contract/client/engine-client'
 import type { ShardStore } from './shard-store.ts'
 
@@ -7,7 +7,7 @@ export interface LogSet {
   has(log: LogId): boolean
 }
 
-/** As of when it is asked: logs come and go. */
+/** A live view, because logs are created and removed at runtime. */
 export const durableLogsOf = (store: Pick<ShardStore, 'describe'>): LogSet => ({
   has: (log) => {
     const storage = store.describe(log)?.storage

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// The logs in which somebody has got further than its saved cursors say. A save costs what has moved, however many logs there are.
+// Tracks the logs whose cursors have unsaved changes, so that the cost of a save does not depend on the total number of logs.
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
 export class MovedLogs {
-  /** With the number of the last move in each. */
+  /** Version of the last change in each log. */
   readonly #moves = new LazyMap<LogId, number>()
   #count = 0
-  /** Number of the move that concerned all logs, those too that are not known here; 0 for none. */
+  /** Version of the last `markAll`; 0 for none. */
   #all = 0
 
-  /** Moves so far. */
+  /** The current version. */
   get count(): number {
     return this.#count
   }
@@ -27,12 +27,12 @@ export class MovedLogs {
     return this.#moves.keys()
   }
 
-  /** More has moved than `logs` tells. */
+  /** Whether every log is dirty, not only those in `logs`. */
   get all(): boolean {
     return this.#all > 0
   }
 
-  /** The first `count` moves are committed. Until then a log is in every save: one that fails must not be made up for by one that does not know of it. */
+  /** Clears changes up to version `count` once they are committed. Until then every save includes them, so a failed save loses nothing. */
   saved(count: number): void {
     if (this.#all <= count) this.#all = 0
     for (const [log, move] of this.#moves) if (move <= count) this.#moves.delete(log)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which log a message goes to: decides between durable and memory storage (D3) and between a log of its own and a shared one (D2), topic settings
-// before those of the cluster.
+// Chooses the log for a message: durable or in memory, dedicated or shared. Topic settings override the cluster defaults.
 
 import { FilterList } from '#base/collection/filter-list'
 import { type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
@@ -12,7 +11,7 @@ import type { ShardStore } from './shard-store.ts'
 export interface StoragePolicy {
   /** Where stored messages go. 'memory' stores nothing durably. */
   readonly storage: StorageType
-  /** Whether a topic has a log of its own there. What is not stored passes through shared logs, whatever this says. */
+  /** Whether a topic has a dedicated log. Transient messages always use shared logs. */
   readonly model: StorageModel
   /** QoS 1 and 2 messages are stored whether or not anyone is online. */
   readonly offline: boolean
@@ -23,31 +22,31 @@ export interface StoragePolicy {
 /** Settings of the topics that match a filter; what is undefined is taken from the cluster. */
 export interface TopicPolicy extends Partial<StoragePolicy>, Partial<OfflineLimit> {
   readonly filter: string
-  /** Lifetime of messages that name none, and bound of those that do, in ms. */
+  /** Default and maximum Message Expiry Interval, in ms. */
   readonly messageExpiry?: number | undefined
-  /** What payloads have to fit. */
+  /** The schema that payloads must conform to. */
   readonly schema?: string | undefined
   readonly onInvalid?: OnInvalid | undefined
 }
 
-/** What holds for a topic. */
+/** The effective settings of a topic. */
 export interface TopicRules extends StoragePolicy {
   readonly messageExpiryMs: number | undefined
   readonly guard: PayloadGuard | undefined
 }
 
-/** What clients that come back get of a topic. */
+/** Limits on the backlog of an offline session. */
 export interface OfflineLimit {
   /** In ms; Infinity for no limit. */
   readonly maxAge: number
-  /** The newest ones; Infinity for no limit. */
+  /** The newest messages are kept; Infinity for no limit. */
   readonly maxMessages: number
 }
 
-/** Shards remembered since the last time that there were so many. Those before are kept until the next time, and longer when they are used: who has a message under way is never forgotten. */
+/** Size of each of the two cache generations. A shard is promoted on use, so one with a message in flight is never evicted. */
 const SHARDS_MAX = 100_000
 
-/** Pairs of filters that are compared for a client that comes back. */
+/** Maximum filter pairs compared when a session resumes. */
 const COMPARED_MAX = 1000
 
 export class ShardRouter {
@@ -58,14 +57,14 @@ export class ShardRouter {
   #olderShards = new Map<string, Shard>()
   #topics = new FilterList<TopicPolicy>([])
   #limitsOffline = false
-  /** Of the topic policies that limit how many messages wait. */
+  /** Filters of the topic policies that limit the backlog count. */
   #countedFilters: readonly FilterLevels[] = []
   /** Filters by their owner. */
   readonly #storedWhole = new Map<string, readonly string[]>()
   #wholeFilters: readonly string[] = []
   #version = 0
 
-  /** Of several topic policies that match, the first one decides. */
+  /** The first matching topic policy wins. */
   constructor(store: Pick<ShardStore, 'logOf'>, cluster: StoragePolicy, topics: readonly TopicPolicy[], guardOf?: GuardOf) {
     this.#store = store
     this.#cluster = cluster
@@ -73,12 +72,12 @@ export class ShardRouter {
     this.setTopics(topics)
   }
 
-  /** Raised whenever shards may have to be placed elsewhere. */
+  /** Incremented whenever shard placements become invalid. */
   get version(): number {
     return this.#version
   }
 
-  /** Takes effect at once, for shards that are in use too. A topic that moves to another log has an order within each of the two only. */
+  /** Takes effect immediately, also for shards in use. If a topic moves to another log, order holds only within each log. */
   setTopics(topics: readonly TopicPolicy[]): void {
     this.#topics = new FilterList(topics)
     this.#limitsOffline = topics.some(({ maxAge, maxMessages }) => maxAge !== undefined || maxMessages !== undefined)
@@ -86,7 +85,10 @@ export class ShardRouter {
     this.#version++
   }
 
-  /** Filters of topics whose messages are all stored durably, whatever their QoS and the settings: `owner` reads them from the logs. They replace its earlier ones. */
+  /**
+   * Forces durable storage of all messages matching `filters`, because `owner` reads them from the logs. Replaces the owner's previous
+   * filters.
+   */
   storeWhole(owner: string, filters: readonly string[]): void {
     if (filters.join('\0') === (this.#storedWhole.get(owner) ?? []).join('\0')) return
     this.#storedWhole.set(owner, filters)
@@ -94,7 +96,7 @@ export class ShardRouter {
     this.#version++
   }
 
-  /** A log has been removed: its topic gets another one when it is next published to. */
+  /** Call after a log is removed; its topic gets a new log on the next publish. */
   placeAgain(): void {
     this.#version++
   }
@@ -111,12 +113,12 @@ export class ShardRouter {
     return shard
   }
 
-  /** Some topics have limits on what clients that come back get. */
+  /** Whether any topic limits the offline backlog. */
   get limitsOffline(): boolean {
     return this.#limitsOffline
   }
 
-  /** Whether a topic that matches one of these filters may have a limit on how many of its messages wait. */
+  /** Whether a topic matching these filters may limit the backlog count. */
   countsOffline(filters: readonly string[]): boolean {
     const counted = this.#countedFilters
     if (counted.length * filters.length > COMPARED_MAX) return true
@@ -144,13 +146,13 @@ export class ShardRouter {
     }
   }
 
-  /** What the server itself publishes, dead letters among it, is not looked at. */
+  /** System topics, including dead letters, are not validated. */
   #guardFor(topic: string, { schema, onInvalid = 'reject' }: TopicPolicy): PayloadGuard | undefined {
     return schema === undefined || topic.startsWith('$') ? undefined : this.#guardOf?.(schema, onInvalid)
   }
 }
 
-/** Publishers keep their shard, so it is the shard that notices other settings: it is placed again when it is next used. */
+/** Publishers cache their shard, so the shard itself checks the router's version and refreshes its placement on use. */
 class PlacedShard implements Shard {
   readonly topic: string
   readonly #router: ShardRouter

@@ -2,17 +2,17 @@
 // The shard abstraction. A shard is an ordered sequence of records with a name: an MQTT topic, a Kafka partition, an AMQP queue.
 // Shards live in logs, many in one or each in its own; every backend offers its logs through this port.
 //
-// What a backend must give (test/suite/shard-store.ts checks it):
+// A backend must guarantee the following (checked by test/suite/shard-store.ts):
 //   - Order. A shard is in one log. Positions of a log are dense, from 0, given in the order of the appends, and never given twice.
 //   - Durability. An append is answered 'appended' once the batch can't be lost any more, as far as the storage type promises anything; 'rejected' only when it is
 //     certainly not stored; else 'unknown'. The answer comes once, and never before `append` has returned. What is in `extent` and `read` is committed.
 //   - The tail. Every committed batch with a topic that is registered is handed to the sink, in order, before its append is answered. Between two reads at the end and
 //     the sink nothing is lost: `atEnd` is true only as of the turn in which the read resolves.
-//   - Logs that come and go. The log of a shard of its own is in `logs` and `describe` from the moment in which `logOf` has named it; it begins at 0, and whoever registered a matching filter
+//   - Dynamic logs. A dedicated log is in `logs` and `describe` from the moment in which `logOf` has named it; it begins at 0, and whoever registered a matching filter
 //     before is handed all of it. A backend of several nodes may name it by a provisional number, which only publishers use, and show it when all agree on the real one. One that has been removed reads as if it were empty, rejects appends as 'removed', and its number is not used again.
-//   - Sequences. A record whose (publisher, sequence) is known is not stored again until it is released. Records and sequences become durable together (D14).
+//   - Sequences. A record whose (publisher, sequence) is known is not stored again until it is released. Records and sequences become durable together.
 //   - Bytes. Batches are stored as they come: only base position, append time and term are stamped. Those from outside are verified by their CRC before they are handed on.
-//   - Honesty. Damage rejects with dataDamaged (E6), an unreachable store with one of the codes that may be retried. What retention has removed shows in `from`.
+//   - Errors. Corruption rejects with dataDamaged, an unreachable store with one of the codes that may be retried. What retention has removed shows in `from`.
 import type {
   AppendOutcome,
   KeyReadRequest,
@@ -28,29 +28,29 @@ import type {
 } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
-/** What a backend remembers of publishers, so that a message that comes again is not stored again (D14). */
+/** Per-publisher sequences, by which a backend deduplicates retransmitted messages. */
 export interface ShardSequences {
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean>
   forget(publishers: readonly number[]): Promise<void>
   unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]>
 }
 
-/** The contracts of the methods are those of EngineClient, which satisfies this port as it is. */
+/** EngineClient implements this port and documents the contract of each method. */
 export interface ShardStore extends ShardSequences {
-  /** All logs there are, by id. They may come and go. */
+  /** All current logs, sorted by id. */
   logs(): readonly LogDescription[]
   describe(log: LogId): LogDescription | undefined
   /** The log that holds a shard. */
   logOf(storage: StorageType, shard: string, model?: StorageModel): LogId
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void
   abandonAppends(): void
-  /** By position and topic: a page of what matches. */
+  /** Reads a page of matching records from a position. */
   read(request: ReadRequest): Promise<ReadResult>
-  /** By key, among the records of a shard. */
+  /** Reads the records of a shard that have a given key. */
   readKey(request: KeyReadRequest): Promise<ReadResult>
-  /** By position alone. */
+  /** Reads the records at the given positions. */
   fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]>
-  /** By time. */
+  /** Finds the position for a timestamp. */
   positionAt(log: LogId, timeMs: number): Promise<Position>
   extent(log: LogId): { readonly first: Position; readonly end: Position }
   attach(sink: TailSink): void

@@ -1,51 +1,53 @@
 // SPDX-License-Identifier: Apache-2.0
-// A topic as publishers know it: its place in the logs, and who looks at its messages before they are published.
+// The publisher's view of a topic: its logs and its payload validation.
 import type { LogId } from '#contract/client/engine-client'
 
-/** A topic with its place in the logs. Shared by everyone who publishes to it. The place follows the settings, so it is read at use. */
+/** A topic and its placement, shared by all its publishers. Placement follows the settings, so callers must not cache it. */
 export interface Shard {
   readonly topic: string
-  /** Bound of the lifetime of its messages, in ms. Undefined for none: V8 would allocate an Infinity for each message. */
+  /** Maximum message lifetime in ms. Undefined for none, because V8 would box an Infinity for each message. */
   readonly messageExpiryMs: number | undefined
-  /** Looks at its messages before they are published. */
+  /** Validates payloads before they are published. */
   readonly guard: PayloadGuard | undefined
-  /** Log of a message that is not retained. A log of the topic's own is created when it is first asked for, so ask only for a message that will be appended. */
+  /** The log for a non-retained message. May create a dedicated log, so call it only for a message that will be appended. */
   logFor(qos: number): LogId
-  /** Log of retained messages: always the durable one, whatever the QoS (D10). The same holds for asking. */
+  /** The log for retained messages, which is the durable one at any QoS. May also create the log. */
   readonly retained: LogId
-  /** Log of what only passes. */
+  /** The memory log for messages that are not stored. */
   readonly passing: LogId
-  /** Kept by the publisher, which orders messages of the topic over its logs by it: where the last one went, and in which batch of that log. */
+  /** The log and batch of the last message. The publisher uses them to keep the topic ordered across logs. */
   lastLog: LogId
   lastBatch: number
-  /** Log, other than `passing`, in which the topic has messages that were published before the last one. */
+  /** The log, other than `transient`, that holds earlier messages of the topic. */
   storedLog: LogId
 }
 
-/** Stands for a log where there is none. */
 export const NO_LOG: LogId = -1
 
-/** Of a topic on which nothing was published yet. */
+/** Initial ordering state of a shard. */
 export const UNPUBLISHED = Object.freeze({ lastLog: NO_LOG, lastBatch: 0, storedLog: NO_LOG })
 
-/** What becomes of a message whose payload does not fit. 'count': it is published all the same. */
+/** The action for an invalid payload. 'count' publishes the message anyway. */
 export type OnInvalid = 'reject' | 'drop' | 'disconnect' | 'dead-letter' | 'count'
 
-/** Who is named when a payload does not fit. */
+/** Identifies the publisher in validation reports. */
 export interface MessageAuthor {
   readonly clientId: string | undefined
-  /** Host, or what stands for it. */
+  /** The host, or a label in its place. */
   readonly address: string
   readonly userName?: string | undefined
 }
 
 export interface PayloadGuard {
   readonly onInvalid: OnInvalid
-  /** Why a message with the payload `bytes[start, end)` may not be published; undefined when it may. What is wrong is counted and told, also when it may. */
+  /**
+   * Validates the payload `bytes[start, end)`. Returns the reason if the message must not be published. Violations are always counted
+   * and reported.
+   */
   judge(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined
-  /** Where a message goes in place of its topic, with properties that say why. */
+  /** The dead-letter shard for an invalid message, and headers that carry the reason. */
   deadLetter(topic: string, headers: Buffer, problem: string, author: MessageAuthor): { readonly shard: Shard; readonly headers: Buffer }
 }
 
-/** The guard of topics with this schema: the same one each time. */
+/** Returns the cached guard for a schema. */
 export type GuardOf = (schema: string, onInvalid: OnInvalid) => PayloadGuard

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The settings of topics that are in force: those that the cluster keeps, then the [[topic]] tables of the file. Hands them to everyone who goes by them, before anything is
-// served and whenever either changes.
+// Computes the effective topic settings: those stored in the cluster, then the [[topic]] tables of the config file. Applies them to
+// every target at startup and on each change.
 import type { Component } from '#base/component'
 import { formatProblem } from '#base/config/problem'
 import type { Config } from '#base/config/schema'
@@ -8,7 +8,7 @@ import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import type { Logger } from '#base/port/logger'
 import type { TopicEntry, TopicSettingsClient } from '#contract/client/topic-settings-client'
 
-/** Somebody who goes by them. The first table that matches a topic decides alone. */
+/** Receives the settings. The first row that matches a topic wins. */
 export type TopicSettingsTarget = (topics: readonly TopicRow[]) => void
 
 export class TopicSettings implements Component {
@@ -38,7 +38,7 @@ export class TopicSettings implements Component {
     this.#apply()
   }
 
-  /** Kept by a version that has other keys. */
+  /** Errors in settings stored by a version with different keys. */
   warnings(): readonly string[] {
     return this.#refused
   }

@@ -6,14 +6,14 @@ import type { StateWatch } from '#contract/client/cluster/state-watch'
 
 /** Interval at which the assignment is checked. */
 const REVIEW_MS = 1_000
-/** Items put aside for a group before those are dropped that are done. */
+/** Deferred items per group before finished ones are pruned. */
 const ASIDE_MIN = 1_000
 
-/** What the one who has the items says of them. */
+/** The component whose work is scheduled. */
 export interface DutyOwner<Item> {
-  /** It is still to be done. */
+  /** Whether the item is still pending. */
   isLive(item: Item): boolean
-  /** This node has the group's duties now: these are due. */
+  /** Returns deferred items once this node has the group's duties. */
   takeUp(items: readonly Item[]): void
 }
 
@@ -22,7 +22,7 @@ export class Duty<Item> {
   readonly #clock: Clock
   readonly #owner: DutyOwner<Item>
   readonly #aside = new Map<number, { items: Item[]; dropAt: number }>()
-  /** By group: the question that is under way whether this node knows everything. */
+  /** The read barrier in flight for each group. */
   readonly #checks = new Map<number, Promise<boolean>>()
   #timer: Timer | undefined
   #isStopped = false
@@ -38,14 +38,14 @@ export class Duty<Item> {
     this.#timer?.cancel()
   }
 
-  /** Whether this node is to do it now. If not, the owner is told when it is. */
+  /** Whether this node should process the item now. Otherwise the item is deferred until `resume`. */
   async isHere(group: number, item: Item): Promise<boolean> {
     if (this.#watch.hasDuties(group) && (await this.#check(group))) return true
     this.#putAside(group, item)
     return false
   }
 
-  /** One question for all that ask while it is under way. */
+  /** Concurrent callers share one read barrier. */
   #check(group: number): Promise<boolean> {
     let check = this.#checks.get(group)
     if (check === undefined) {

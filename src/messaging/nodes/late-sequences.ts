@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets go of sequences a minute later than asked for. In a cluster two brokers may try to publish the same will or delayed message: a late copy still finds its sequence in the log, and is not stored.
-// A broker that stops hands what still waits to another one (D-517). What a crash keeps from being released goes with the end of the session.
+// Defers the release of deduplication sequences by one minute. Two brokers may publish the same will or delayed message, and the log
+// discards the late copy only while it knows the sequence. A stopping broker transfers its pending releases to another (D-517).
+// Sequences leaked by a crash are freed when the session ends.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -9,9 +10,9 @@ import type { LogId } from '#contract/client/engine-client'
 import type { ShardSequences } from '../directory/shard-store.ts'
 import type { LateRelease, SequenceHandover } from './sequence-handover.ts'
 
-/** Longer than anybody goes on trying to append what another one has appended. */
+/** Longer than any broker keeps retrying an append. */
 const LATE_MS = 60_000
-/** Releases that are begun in one turn of the event loop. */
+/** Maximum releases started per event-loop turn. */
 const TURN_MAX = 1_000
 
 interface Waiting {
@@ -24,7 +25,7 @@ export class LateSequences implements Pick<ShardSequences, 'release' | 'forget'>
   readonly #handover: Pick<SequenceHandover, 'handOver'>
   readonly #clock: Clock
   readonly #logger: Logger
-  /** In the order of their times. */
+  /** Sorted by due time. */
   readonly #waiting: Waiting[] = []
   #timer: Timer | undefined
   #isStopped = false
@@ -50,7 +51,7 @@ export class LateSequences implements Pick<ShardSequences, 'release' | 'forget'>
     for (const publisher of publishers) this.#later({ publisher })
   }
 
-  /** Takes the releases of a broker that stops; their minute begins anew. Throws `stopping` when this broker has stopped too. */
+  /** Accepts the releases of a stopping broker and restarts their delay. Throws `stopping` if this broker has stopped too. */
   takeOver(releases: readonly LateRelease[]): void {
     if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, 'the broker of this node has stopped')
     for (const release of releases) this.#later(release)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A broker that stops gives the sequences that it has not released yet to a broker that goes on (D-517).
+// Transfers the pending sequence releases of a stopping broker to a running one (D-517).
 //
 //   takeOver := JSON [release, …]         answer := nothing
 //   release  := [publisher] | [publisher, sequence] | [publisher, sequence, log]
@@ -12,9 +12,9 @@ import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 export const SEQUENCE_SERVICE = 'Sequences'
 const TAKE_OVER = 'takeOver'
 const WAIT_MS = 1_000
-/** Releases in one call. */
+/** Maximum releases per call. */
 const CALL_MAX = 2_000
-/** Nodes whose answer is waited for in vain before a broker stops without one. */
+/** Timeouts after which the transfer is abandoned. */
 const UNANSWERED_MAX = 3
 
 export interface LateRelease {
@@ -26,16 +26,16 @@ export interface LateRelease {
 }
 
 export interface HandedOver {
-  /** What no broker has taken. */
+  /** Releases that no broker accepted. */
   readonly left: readonly LateRelease[]
-  /** A node was silent, so its broker may still append under those sequences. */
+  /** A node did not respond, so its broker may still append under those sequences. */
   readonly othersMayPublish: boolean
 }
 
 export interface OtherNodes {
   readonly client: Pick<RpcClient, 'unary'>
   readonly others: () => readonly number[]
-  /** Whether the other nodes end with this one. */
+  /** Whether the other nodes stop together with this one. */
   readonly isAlone: () => boolean
 }
 
@@ -59,7 +59,7 @@ export class SequenceHandover {
     this.#nodes = nodes
   }
 
-  /** Asks the nodes with the lowest ids first: those have data, and stay longest. A release that two nodes have taken does no harm. */
+  /** Tries the lowest node ids first, because those nodes store data and live longest. Duplicate releases are harmless. */
   async handOver(releases: readonly LateRelease[]): Promise<HandedOver> {
     const { client, others, isAlone } = this.#nodes
     let taken = 0
@@ -79,7 +79,7 @@ export class SequenceHandover {
   }
 }
 
-/** The node has answered that no broker runs there. So does a version that does not know the call. */
+/** The node runs no broker, or its version does not know the call. */
 const hasNoBroker = (error: unknown): boolean =>
   isPlatformError(error, ERROR_CODES.notReady) || isPlatformError(error, ERROR_CODES.stopping)
 
@@ -87,14 +87,14 @@ const encode = (releases: readonly LateRelease[]): Buffer => Buffer.from(JSON.st
 
 function numbersOf({ publisher, sequence, log }: LateRelease): readonly number[] {
   if (sequence === undefined) return [publisher]
-  // A provisional id names another log at every node.
+  // A provisional id is only meaningful on this node.
   return log === undefined || log >= PROVISIONAL_LOGS ? [publisher, sequence] : [publisher, sequence, log]
 }
 
 function decode(request: Buffer): readonly LateRelease[] {
   const releases = parseJson(request)
   if (!Array.isArray(releases) || !releases.every(isRelease))
-    throw new PlatformError(ERROR_CODES.invalid, 'sequences are handed over in a form that this program does not know')
+    throw new PlatformError(ERROR_CODES.invalid, 'malformed sequence transfer request')
   return releases.map(([publisher, sequence, log]) => ({ publisher, sequence, log }))
 }
 

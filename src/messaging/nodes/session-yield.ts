@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A session has one owner: the broker that has opened it asks the one that had it to give it up. Whoever does not answer holds nobody up; he is asked again until he answers or is fenced.
+// Session takeover across nodes: the new owner asks the previous one to release the session. An unresponsive broker does not block the
+// takeover; the request is retried until it responds or is fenced.
 //
 //   yield := JSON {"version": 1, "tenant": …, "clientId": …, "epoch": …}         answer := nothing
 import { isPlatformError, PlatformError } from '#base/error'
@@ -14,19 +15,18 @@ import type { BrokerIdentity, SessionKey } from '#contract/record/session'
 export const SESSION_SERVICE = 'Session'
 const YIELD = 'yield'
 const VERSION = 1
-/** The new owner goes on without an answer after this time. */
+/** The new owner proceeds without a response after this time. */
 const WAIT_MS = 500
 const REPEAT_MS = 1_000
-/** Requests that are repeated at the same time. */
 const REPEATED_TOGETHER = 100
 
-/** A broker that did not answer, and what it is still to be asked, by session. */
+/** An unresponsive broker and its pending requests, by session. */
 interface Silent {
   readonly life: BrokerIdentity
   readonly requests: Map<string, Buffer>
 }
 
-/** Gives up the session if this broker serves it, or is about to, with a lower epoch. Resolves when what it has saved of the session is committed. */
+/** Releases the session if this broker serves or is opening it with a lower epoch. Resolves when its final save is committed. */
 export type GiveUp = (key: SessionKey, epoch: number) => Promise<void>
 
 export const yieldService = (giveUp: GiveUp): RpcService => ({
@@ -71,7 +71,7 @@ export class SessionYields {
     else if (!(await this.#ask(owner.node, request))) this.#repeat(owner, name, request)
   }
 
-  /** False when there was no answer. */
+  /** Returns false if there was no response. */
   async #ask(node: number, request: Buffer): Promise<boolean> {
     try {
       await this.#client.unary(node, `${SESSION_SERVICE}/${YIELD}`, request, WAIT_MS)
@@ -95,7 +95,7 @@ export class SessionYields {
     })
   }
 
-  /** The first request tells whether the broker answers again. */
+  /** Probes with a single request before sending the rest. */
   async #askAgain({ life, requests }: Silent): Promise<void> {
     let together = 1
     while (requests.size > 0 && !this.#standing.isFenced(life) && !this.#isStopped) {
@@ -112,6 +112,6 @@ export class SessionYields {
 function decode(request: Buffer): SessionKey & { readonly epoch: number } {
   const { version, tenant, clientId, epoch } = parseJsonObject(request) ?? {}
   if (version !== VERSION || typeof tenant !== 'string' || typeof clientId !== 'string' || !Number.isSafeInteger(epoch))
-    throw new PlatformError(ERROR_CODES.invalid, 'a session is asked for in a form that this program does not know')
+    throw new PlatformError(ERROR_CODES.invalid, 'malformed session takeover request')
   return { tenant, clientId, epoch: epoch as number }
 }

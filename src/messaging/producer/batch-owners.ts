@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who waits for the messages of one batch. The messages of a chunk have one owner and tags that follow each other, and take one place together: with a place for
-// each, these lists would be more than half of all garbage, and V8 would collect so often that batches grow old (D-156).
+// The publishers awaiting the outcome of one batch, run-length encoded by owner and consecutive tags. One entry per message would be
+// more than half of all garbage, and the frequent collections would promote batches to the old generation (D-156).
 import type { AppendOutcome } from '#contract/client/engine-client'
 
-/** Who waits for messages to be stored. One object for all messages of a connection. */
+/** Receives publish outcomes. One object serves all messages of a connection. */
 export interface PublishOwner {
-  /** The message that was published under `tag` has this outcome. In the order of publishing for each log, not across logs. */
+  /** Reports the outcome for `tag`. Outcomes are ordered within a log, but not across logs. */
   published(tag: number, outcome: AppendOutcome): void
-  /** Of the connection, where its session may go on at another node before this one is done. */
+  /** The connection's session epoch, if another node can take the session over. */
   readonly publishEpoch?: number
 }
 
-/** Messages of one owner whose tags follow each other. */
+/** Messages of one owner with consecutive tags. */
 class Run {
   readonly owner: PublishOwner
   readonly firstTag: number
@@ -29,7 +29,7 @@ export class BatchOwners {
   #last: Run | undefined
   #count = 0
 
-  /** Of messages. */
+  /** Number of messages. */
   get count(): number {
     return this.#count
   }
@@ -46,7 +46,7 @@ export class BatchOwners {
     else last.next = this.#last
   }
 
-  /** In the order in which the messages were added. */
+  /** Notifies the owners in publish order. */
   tell(outcome: AppendOutcome): void {
     for (let run = this.#first; run !== undefined; run = run.next)
       for (let at = 0; at < run.count; at++) run.owner.published(run.firstTag + at, outcome)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A message that is not published to its topic, and kept for people to look at.
+// Diverts an invalid message to a dead-letter topic for inspection.
 import type { MessageAuthor, PayloadGuard, Shard } from '../directory/shard.ts'
 import type { OutgoingMessage } from './outgoing-message.ts'
 
-/** Names of the user properties that say why a message is a dead letter, and where it was to go. */
+/** User properties that carry the reason and the original topic. */
 export const DEAD_LETTER = Object.freeze({ reason: 'dlq-reason', topic: 'dlq-topic' })
 
-/** It is stored whatever its QoS was, and stays as long as others of its topic. */
+/** A dead letter has at least QoS 1, so that it is stored, and no expiry of its own. */
 export function deadLetterOf(
   guard: PayloadGuard,
   message: OutgoingMessage,

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Logs in which a connected client is behind: it has no room for more, or has just come back. What is published to these topics at QoS 0 must not
-// overtake what such a client has yet to read, so it takes the same way through the log.
+// Tracks the logs in which a connected client is lagging. QoS 0 messages of their topics are routed through the same log, so that they
+// cannot overtake the client's backlog.
 import type { LogId } from '#contract/client/engine-client'
 
 export class Laggards {
   /** How many clients are behind, by log. */
   readonly #counts = new Map<LogId, number>()
-  /** There are clients on other nodes, of which nobody knows here how far they are. */
+  /** Other nodes have clients too, whose lag is unknown here. */
   readonly hasOthers: boolean
 
   constructor(hasOthers = false) {
@@ -31,7 +31,7 @@ export class Laggards {
     this.#counts.set(log, (this.#counts.get(log) ?? 0) + 1)
   }
 
-  /** One of them has caught up, or is gone. */
+  /** A client has caught up or disconnected. */
   remove(log: LogId): void {
     const left = (this.#counts.get(log) ?? 0) - 1
     if (left > 0) this.#counts.set(log, left)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A message that is published by somebody else than a client that is connected.
+// A message published off the hot path, such as a will, delayed or connector message.
 import type { MessageAuthor } from '../directory/shard.ts'
 
 export interface OutgoingMessage {
@@ -9,10 +9,10 @@ export interface OutgoingMessage {
   readonly publisher: number
   /** Absolute, ms since 1970; 0 for none. */
   readonly expiryMs: number
-  /** -1 for none. */
+  /** Deduplication sequence; -1 for none. */
   readonly sequence: number
   readonly headers: Buffer
   readonly payload: Buffer
-  /** Who is named when the payload does not fit the schema of the topic. */
+  /** Reported if the payload fails schema validation. */
   readonly author?: MessageAuthor | undefined
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way in: messages of one loop turn become one batch for each log, and one append. While an append is under way the next batch
-// grows, so that batches are as large as the disk is slow (D7).
+// The publish path: the messages of one event-loop turn become one batch and one append per log. The next batch grows while appends
+// are in flight, so batch size adapts to disk latency.
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
@@ -16,16 +16,16 @@ import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
 import { TopicTraffic } from './topic-traffic.ts'
 
-/** Told how long messages took from their arrival until they were stored: `count` of them `delayMs` each. */
+/** Records the time from arrival to commit: `count` messages took `delayMs` each. */
 export interface AnswerMeter {
   observe(delayMs: number, count: number): void
 }
 
-/** A batch is closed when it has this many bytes, however many appends are under way. */
+/** A batch is appended at this size, however many appends are in flight. */
 const BATCH_BYTES_MAX = 64 * 1024
 const NOBODY: MessageAuthor = Object.freeze({ clientId: undefined, address: '' })
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
-/** Appends of one log under way before its next batch waits to grow. */
+/** In-flight appends per log before the next batch is held back. */
 const APPENDS_MAX = 2
 /** The last log of a shard whose switch from memory to a stored log has failed. */
 const SWITCH_FAILED: LogId = -2
@@ -40,7 +40,7 @@ class Lane {
   retainedBytes = 0
   /** Number of the open batch among the retained writes; 0 when it has no retained message. */
   retainedWrite = 0
-  /** In a cluster: the shards that have come from a log in memory with the open batch. */
+  /** In a cluster: the shards that switched from a memory log in the open batch. */
   switched: Shard[] | undefined
   appends = 0
   queued = false
@@ -48,7 +48,7 @@ class Lane {
   begunMs = 0
   /** Number of the open batch. */
   batch = 1
-  /** Batches up to this one have reached whoever listens, or never will. */
+  /** Batches up to this number were delivered or have failed. */
   settled = 0
 
   constructor(log: LogId, isInMemory: boolean) {
@@ -63,11 +63,11 @@ export class Publisher {
   readonly #store: Pick<ShardStore, 'append' | 'describe'>
   readonly #clock: Clock
   readonly #quota: RetainedQuota | undefined
-  /** Called when a log turns out to be gone: shards must be placed again. */
+  /** Invalidates shard placements when a log turns out to be removed. */
   readonly #logRemoved: () => void
-  /** By log; made when a message is published to it. */
+  /** Indexed by log id; created on first publish. */
   readonly #lanes: (Lane | undefined)[] = []
-  /** The same for numbers that would make the list a slow one. */
+  /** Lanes of provisional ids, which would make the array sparse. */
   readonly #provisional = new Map<LogId, Lane>()
   #open: Lane[] = []
   #scheduled = false
@@ -95,15 +95,15 @@ export class Publisher {
     this.#memory = memory
   }
 
-  /** Bytes handed in and not yet settled: the measure for back-pressure on publishers. */
+  /** Bytes of in-flight appends, used for backpressure on publishers. */
   get pendingBytes(): number {
     return this.#pendingBytes
   }
 
   /**
-   * Takes a message whose payload is `source[start, end)`; everything is copied. `owner` is told under `tag`, unless undefined.
-   * `attributes` are those of a record; which of the optional fields are read follows from them. The settings of the topic may shorten the message's life.
-   * `willEpoch`, unless 0: that of a connection after whose will the message must not be stored.
+   * Copies a message with the payload `source[start, end)` into a batch, and later reports the outcome to `owner` under `tag`. The
+   * record `attributes` select which optional fields are read. Topic settings may shorten the expiry. A non-zero `willEpoch` prevents
+   * the message from being stored after that connection's will message.
    */
   publish(
     shard: Shard,
@@ -147,7 +147,7 @@ export class Publisher {
     return log
   }
 
-  /** The same for messages that are not on the hot path, with a look at their payload. One that may not be retained is published without. */
+  /** Validates and publishes a message off the hot path. A message over the retained quota is published without the retain flag. */
   publishMessage(shard: Shard, message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
     const { guard } = shard
     if (guard !== undefined) {
@@ -194,7 +194,7 @@ export class Publisher {
     this.#open.push(lane)
     if (this.#scheduled) return
     this.#scheduled = true
-    // A stored log waits for the end of the turn in any case: those who miss its sync would have to wait for two.
+    // A durable log always waits for the end of the turn, because a message that misses its fsync would wait for two.
     if (!lane.isInMemory || this.#clock.lone?.takes(this.#endOfTurn) !== true) this.#clock.endOfTurn(this.#endOfTurn)
   }
 
@@ -208,7 +208,7 @@ export class Publisher {
     }
   }
 
-  /** `refusal`: what becomes of the open batch instead of being stored. */
+  /** Appends the open batch, or fails it with `refusal`. */
   #append(lane: Lane, refusal?: AppendOutcome): void {
     const { owners, retained, retainedBytes, retainedWrite, switched } = lane
     if (this.#laggards.any && this.#laggards.has(lane.log)) lane.builder.keep()
@@ -232,7 +232,7 @@ export class Publisher {
       this.#pendingBytes -= bytes
       const isRemoved = outcome.kind === 'rejected' && outcome.reason === 'removed'
       if (isRemoved) this.#logRemoved()
-      // A log hands its batches on in their order: one that was appended tells of those before it.
+      // A log delivers in order, so a committed batch settles all earlier ones.
       if (lane.appends === 0) lane.settled = lane.batch - 1
       else if (outcome.kind === 'appended') lane.settled = Math.max(lane.settled, number)
       if (switched !== undefined && outcome.kind !== 'appended' && !isRemoved) for (const shard of switched) switchAgain(shard, lane.log)
@@ -242,8 +242,8 @@ export class Publisher {
       }
       if (owners.count > 0 && outcome.kind === 'appended') this.#answered?.observe(this.#clock.monotonic() - begunMs, owners.count)
       owners.tell(outcome)
-      // What gathered meanwhile goes out at once; a lane that is queued goes at the end of its turn anyway. Behind a batch that is not stored it is refused: its publishers send
-      // both again, and it must not come first.
+      // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
+      // publishers resend both, and the second must not overtake the first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
       if (isOvertaking && lane.builder.recordCount > 0) this.#append(lane, BUSY)
       else if (!lane.queued && lane.builder.recordCount > 0) this.#append(lane)
@@ -259,8 +259,8 @@ export class Publisher {
   }
 
   /**
-   * The log for a message that belongs into `log`, so that it comes after all others of its topic (D-002). Messages pass through a log in memory sooner than
-   * through a durable one: what follows one that is not yet through there, or not yet read by a client that is behind, goes the same way.
+   * Chooses the log that keeps a message in topic order (D-002). Memory logs deliver faster than durable ones, so a message follows
+   * its predecessor through the durable log while that is uncommitted or unread by a lagging client.
    */
   #logInOrder(shard: Shard, log: LogId): LogId {
     const { lastLog, lastBatch, passing } = shard
@@ -269,9 +269,9 @@ export class Publisher {
     if (isStored) shard.storedLog = lastLog
     if (isStored && lastBatch > last.settled) return lastLog
     const next = log === passing && shard.storedLog !== NO_LOG && this.#laggards.mayBeOvertaken(shard.storedLog) ? shard.storedLog : log
-    // What is still to leave for memory leaves now: it is through before a durable log has synced anything.
+    // Flush the open memory batch now, so that it is delivered before the durable log syncs.
     if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#append(last)
-    // To other nodes the way through memory may be the slower one (D-467).
+    // For other nodes the memory path may be the slower one (D-467).
     if ((lastLog === passing || lastLog === SWITCH_FAILED) && next !== passing && this.#laggards.hasOthers) {
       const lane = this.#laneOf(next) ?? this.#newLane(next)
       lane.switched ??= []
@@ -282,7 +282,7 @@ export class Publisher {
   }
 }
 
-/** The batch that was to follow the passed messages of the shard may not be stored: the next message does so in its place, whatever its QoS. */
+/** The batch that marked the switch from memory may not be stored, so the next message marks it again, whatever its QoS. */
 function switchAgain(shard: Shard, storedLog: LogId): void {
   shard.lastLog = SWITCH_FAILED
   shard.storedLog = storedLog

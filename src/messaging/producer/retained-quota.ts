@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Limits on retained messages, asked before a message is stored. A topic that has a retained message may always get another one, however full it is; what is
-// limited is how many topics have one, and their bytes.
+// Enforces the limits on retained message count and bytes before a message is stored. Replacing a topic's retained message is allowed
+// even at these limits.
 //
-// Whether a topic has one is known of those that were retained here since the start. For others it is looked up when they are refused, so that the next attempt
-// succeeds: nothing on the way of a message waits for a read, which would let later messages overtake it.
+// Only topics retained through this process are known to have a message. Others are looked up after a refusal, so that the next
+// attempt succeeds. The publish path never waits for a read, which would reorder messages.
 import type { Counter } from '#base/port/metrics'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { Shard } from '../directory/shard.ts'
@@ -20,7 +20,7 @@ export interface RetainedQuotaCounters {
   readonly bytes: Counter
 }
 
-/** Look-ups under way: a flood of refusals causes no flood of reads. */
+/** Maximum concurrent lookups, so that a flood of refusals causes no flood of reads. */
 const LOOKUPS_MAX = 64
 
 export class RetainedQuota {
@@ -28,10 +28,10 @@ export class RetainedQuota {
   readonly #limits: () => RetainedLimits
   readonly #counters: () => RetainedQuotaCounters
   readonly #nowMs: () => number
-  /** Topics that have a retained message. Goes with the shard. */
+  /** Shards known to have a retained message. */
   readonly #holders = new WeakSet<Shard>()
   readonly #lookups = new Set<Shard>()
-  /** On their way into the log and the view. Replacements count as well: near the limit a new topic may be refused a little early, never late. */
+  /** Uncommitted retained messages. Replacements count too, so a new topic may be refused slightly early but never late. */
   #underWay = 0
   #underWayBytes = 0
 
@@ -47,7 +47,7 @@ export class RetainedQuota {
     this.#nowMs = nowMs
   }
 
-  /** Whether a message may be retained. An empty payload removes the one there is, which is always possible. */
+  /** Whether a message may be retained. An empty payload deletes the retained message and is always allowed. */
   admits(shard: Shard, payloadBytes: number): boolean {
     if (payloadBytes === 0) {
       this.#holders.delete(shard)
@@ -63,13 +63,13 @@ export class RetainedQuota {
     return true
   }
 
-  /** A message that is to be retained is on its way. */
+  /** Counts a retained message as in flight. */
   began(payloadBytes: number): void {
     this.#underWay++
     this.#underWayBytes += payloadBytes
   }
 
-  /** So many of them are stored, or certainly not, or nobody will know. */
+  /** Call when in-flight messages have any outcome. */
   settled(count: number, payloadBytes: number): void {
     this.#underWay -= count
     this.#underWayBytes -= payloadBytes
@@ -87,7 +87,7 @@ export class RetainedQuota {
       const [found] = await this.#meta.retained(shard.topic, undefined, 1, this.#nowMs())
       if (found !== undefined) this.#holders.add(shard)
     } catch {
-      // Nothing is known then, and the next refusal asks again.
+      // The next refusal retries the lookup.
     } finally {
       this.#lookups.delete(shard)
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batches with retained messages that are not stored yet. Who subscribes waits for those that came before, of whatever client: live when the
-// subscription begins, such a message would reach it without the mark that it is retained (MQTT 5 section 3.3.1.3).
+// Tracks uncommitted batches with retained messages. A new subscription waits for all earlier ones; otherwise it would receive such a
+// message live, without the RETAIN flag (MQTT 5 section 3.3.1.3).
 
 interface Waiter {
   /** The last batch it waits for. */
@@ -10,7 +10,7 @@ interface Waiter {
 
 export class RetainedWrites {
   #begun = 0
-  /** Numbers of the batches under way, ascending. */
+  /** Numbers of the in-flight batches, ascending. */
   readonly #underWay = new Set<number>()
   /** In the order of `upTo`. */
   #waiters: Waiter[] = []
@@ -21,7 +21,7 @@ export class RetainedWrites {
     return this.#begun
   }
 
-  /** The batch is stored, or certainly not, or nobody will know. */
+  /** Call when the batch has any outcome. */
   settle(batch: number): void {
     this.#underWay.delete(batch)
     if (this.#waiters.length === 0) return
@@ -29,7 +29,7 @@ export class RetainedWrites {
     while (this.#waiters[0] !== undefined && this.#waiters[0].upTo < oldest) this.#waiters.shift()?.resolve()
   }
 
-  /** Resolves when all that are under way now are settled; undefined when there are none. Never rejects. */
+  /** Resolves when all batches now in flight are settled; undefined if there are none. Never rejects. */
   settled(): Promise<void> | undefined {
     if (this.#underWay.size === 0) return undefined
     return new Promise((resolve) => this.#waiters.push({ upTo: this.#begun, resolve }))

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishes what the server itself has to say, below $SYS. It passes through the logs in memory, whatever is set for storage: nothing of it
-// is kept for clients that are away.
+// Publishes the broker's own $SYS messages. They always use memory logs and are never stored for offline sessions.
 import { type Shard, UNPUBLISHED } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import type { Publisher } from './publish.ts'
@@ -18,7 +17,7 @@ export class SystemPublisher {
     this.#store = store
   }
 
-  /** At QoS 0. Nobody is told whether it went well: the next value corrects a lost one, and an event is not worth more. */
+  /** Publishes at QoS 0 and ignores the outcome: the next value replaces a lost one, and events are best effort. */
   publish(topic: string, payload: string): void {
     const log = this.#store.logOf('memory', topic)
     const shard: Shard = {

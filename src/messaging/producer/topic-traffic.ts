@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// How many messages are published to each topic, counted only while somebody asks. Otherwise it costs a glance at an empty list for each batch.
+// Measures per-topic publish rates on demand. With no measurement running, the cost is one empty loop per batch.
 
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
-/** Topics that one measurement tells apart. */
+/** Maximum distinct topics per measurement. */
 const TOPICS_MAX = 100_000
 
 export interface TopicCount {
   readonly topic: string
   readonly messages: number
-  /** Of payloads. */
+  /** Payload bytes. */
   readonly bytes: number
 }
 
 export interface TopicCounts {
   readonly topics: readonly TopicCount[]
   readonly seconds: number
-  /** There were more topics than are told apart: those that came last are left out. */
+  /** The topic limit was reached, and later topics were not counted. */
   readonly isMore: boolean
 }
 
@@ -31,17 +31,17 @@ export class TopicTraffic {
     this.#clock = clock
   }
 
-  /** Measurements under way. */
+  /** Number of running measurements. */
   get size(): number {
     return this.#counters.length
   }
 
-  /** A batch is on its way to its log. */
+  /** Counts a batch that is about to be appended. */
   note(batch: RecordBatch): void {
     for (const counter of this.#counters) counter.add(batch)
   }
 
-  /** Counts the messages of the topics that match, from now on and for so long. */
+  /** Counts messages on matching topics for the next `durationMs`. */
   async measure(filter: string, durationMs: number): Promise<TopicCounts> {
     const counter = new TopicCounter(filter)
     const begunMs = this.#clock.monotonic()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What members of shared groups have.
+// Types for the in-flight records of shared subscription members.
 import type { LogId, Position } from '#contract/client/engine-client'
 
 /** A record that was sent to a member and is not finished. */
@@ -9,36 +9,36 @@ export interface HeldRecord {
   readonly qos: 1 | 2
 }
 
-/** A record with a member whose session outlives its connection. */
+/** A record held by a persistent session. */
 export interface LastingRecord extends HeldRecord {
   readonly uid: number
 }
 
-/** One connection's part in a session. */
+/** Identifies one connection of a session. */
 export interface SessionEpoch {
   readonly uid: number
   readonly epoch: number
 }
 
-/** What a connection that is back has been told is still with its session. */
+/** The records returned to a resuming connection. */
 export interface Recall {
   readonly epoch: number
   readonly records: readonly HeldRecord[]
 }
 
-/** What living brokers know of a group that its own broker has left behind. */
+/** The state of a group that live brokers report after its owner has failed. */
 export interface Holdings {
-  /** Sessions that they serve. */
+  /** The member sessions that these brokers serve. */
   readonly uids: ReadonlySet<number>
-  /** By uid: the epochs of the lasting sessions that they serve, or that have left records with them. Earlier versions do not tell them. */
+  /** Epochs, by uid, of the persistent sessions that they serve or hold records for. Older versions report none. */
   readonly epochs: ReadonlyMap<number, number>
-  /** With their members. */
+  /** Records in flight to their members. */
   readonly held: readonly HeldRecord[]
-  /** Finished, though the record of the group may not say so. */
+  /** Finished records that the saved cursors may not reflect yet. */
   readonly done: readonly HeldRecord[]
 }
 
 export const NO_HOLDINGS: Holdings = Object.freeze({ uids: new Set<number>(), epochs: new Map<number, number>(), held: [], done: [] })
 
-/** Nobody has seen it: whoever gets it next is the first, whatever its QoS. */
+/** Marks a record as never sent, so that `abandon` requeues it even if it was dispatched at QoS 2. */
 export const asUnsent = (record: HeldRecord): HeldRecord => ({ ...record, qos: 1 })

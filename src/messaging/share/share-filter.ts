@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The name of a shared subscription, taken apart once (MQTT 5 section 4.8.2).
+// Parses the name of a shared subscription (MQTT 5 section 4.8.2).
 //
 //   name := '$share/' group '/' filter          group: at least one character, none of '/' '+' '#' [MQTT-4.8.2-1] [MQTT-4.8.2-2]
 import { hasWildcard, isValidFilter } from '#base/topic-filter'
 
 export interface SharedFilter {
-  /** As subscribed to. Equal names are one group: filters that differ are groups of their own. */
+  /** The full name, which identifies the group: the same share name with another filter is a separate group. */
   readonly name: string
   readonly group: string
-  /** What its messages must match. */
+  /** The topic filter. */
   readonly filter: string
 }
 

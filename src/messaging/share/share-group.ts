@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A shared group on this broker: hands each record that its consumer offers to one member, and knows what is with members whose client is away (Q17).
+// A shared subscription owned by this broker. Dispatches each record to one member, and tracks the records held by offline members.
 import { assert, must } from '#base/assert'
 import { messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -21,29 +21,29 @@ import type { SharePolicy } from './share-policy.ts'
 /** A member whose client is connected. */
 export interface ShareMember {
   readonly uid: number
-  /** Of its session, where that may have a connection at another node as well. */
+  /** Session epoch, if the session can also connect to another node. */
   readonly epoch?: number | undefined
-  /** Its session outlives the connection. */
+  /** Whether the session is persistent. */
   readonly persistent: boolean
-  /** Bytes of records it could take now, about. */
+  /** Approximate bytes the member can accept now. */
   readonly appetiteBytes: number
-  /** Its client is connected to another node. */
+  /** Whether the client is connected to another node. */
   readonly isElsewhere?: boolean
-  /** What it has of the group with that number; known of those that can be on another node. */
+  /** The member's in-flight records of a group. Required in a cluster. */
   holds?(group: number): readonly HeldRecord[]
-  /** Its session has taken another seat, perhaps before its node is known to be gone. */
+  /** The session has rejoined over another connection, possibly before this member's node is known to have failed. */
   replacedBy?(seat: ShareMember): void
-  /** Sends a record, or refuses it for want of room. What is sent above QoS 0 is finished under `group`, be it at once. */
+  /** Sends a record; returns false under backpressure. A QoS 1 or 2 delivery must be finished under `group`, possibly synchronously. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
 }
 
-/** Told of messages that no member gets. */
+/** Receives events for dropped messages. */
 export interface ShareEvents {
   isOn(kind: 'messageDropped'): boolean
   tell(kind: 'messageDropped', clientId: string, fields: Readonly<Record<string, string | number | boolean | undefined>>): void
 }
 
-/** What all groups of a broker share. */
+/** Services shared by all groups of a broker. */
 export interface ShareServices {
   readonly clock: Clock
   readonly logger: Logger
@@ -60,16 +60,16 @@ export interface ShareServices {
 }
 
 export interface DeskWatch {
-  /** The broker is lost, and with it what it was told; or the watch has ended. */
+  /** The dispatcher was lost together with the state reported to it, or the watch has ended. */
   readonly isOver: boolean
   end(): void
 }
 
-/** A group as its members know it. */
+/** A member's view of its group. */
 export interface JoinedGroup extends CursorSource {
-  /** Names the group on this node, for as long as it lives. */
+  /** Identifies the group on this node. */
   readonly number: number
-  /** By which meta knows it; undefined when it does not. */
+  /** Uid of the group's record in the meta service, if it has one. */
   readonly recordUid: number | undefined
   seat(member: SharingMember, target: Target): void
   seatAway(uid: number, qos: number): void
@@ -78,20 +78,20 @@ export interface JoinedGroup extends CursorSource {
   hold(uid: number, records: readonly HeldRecord[]): void
   held(uid: number): readonly HeldRecord[]
   takeHeld(uid: number): readonly HeldRecord[]
-  /** Keeps the broker that hands the group out in sight until a session that has closed is saved. Absent where there is no other. */
+  /** Cluster only: watches for loss of the dispatcher until a closed session is saved. */
   watchDesk?(session: SessionEpoch): DeskWatch
-  /** Finds out whether another broker hands the group out by now, and has the members withdraw what this one has given them since. Absent where there is no other. */
+  /** Cluster only: checks ownership and, if it has moved, withdraws the members' unsent records. */
   confirm?(): Promise<void>
 }
 
-/** A member as its own node knows it. */
+/** A member as seen by the node it is connected to. */
 export interface SharingMember extends ShareMember {
   readonly clientId: string
   readonly epoch: number
-  /** Messages above QoS 0 that it can have unfinished. */
+  /** Maximum in-flight QoS 1 and 2 messages. */
   readonly windowMax: number
   holds(group: number): readonly HeldRecord[]
-  /** What the group has given it and has not left for the client yet is somebody else's now. */
+  /** Discards the group's records that have not been sent to the client yet. */
   withdraw(group: number): void
 }
 
@@ -109,24 +109,24 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   readonly number: number
   readonly shared: SharedFilter
   readonly before: readonly CursorSource[] = []
-  /** Of clients that are back on some node of a cluster and have no seat yet, by uid. */
+  /** Sessions that are resuming on some node and are not added yet, by uid. */
   readonly recalls = new Map<number, Recall>()
   readonly #services: ShareServices
   readonly #policy: SharePolicy
-  /** Replaced as a whole: a member may leave while a record is offered. */
+  /** Copy-on-write, because a member may leave during an offer. */
   #seats: readonly Seat[] = []
-  /** QoS granted to members whose client is away, by uid. */
+  /** QoS granted to offline members, by uid. */
   readonly #away = new Map<number, number>()
   /** The highest epoch known of each member's session, by uid. */
   readonly #epochs = new Map<number, number>()
-  /** What is with clients that are away, by uid. Some of them may have given up the subscription. */
+  /** Records held for offline sessions, by uid. Some of these sessions may have unsubscribed. */
   readonly #held = new Map<number, readonly HeldRecord[]>()
-  /** Highest QoS granted: members that were all granted 0 are owed nothing that cannot be sent as it comes. */
+  /** Highest granted QoS. If it is 0, records that cannot be sent immediately are dropped. */
   #qosMax = 0
   /** Members whose client is connected to this node. */
   #localCount = 0
   #consumer: ShareConsumer | undefined
-  /** Records that are read once more although members of other nodes have them, or have finished them (true). Absent but for a while after the group was taken over. */
+  /** After a takeover: records that will be read again although a member holds them (false) or has finished them (true). */
   #known: Map<LogId, Map<Position, boolean>> | undefined
   #isDisplaced = false
   readonly #moved = new MovedLogs()
@@ -144,9 +144,9 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#consumer = consumer
   }
 
-  /** Members of other nodes have these already. `progress`: from where on the consumer is about to offer records. */
+  /** Excludes records that members already hold or have finished. `progress` is where the consumer will start. */
   except({ held, done }: Pick<Holdings, 'held' | 'done'>, progress: readonly ShareProgress[]): void {
-    // Positions in memory are those of one node.
+    // Positions in memory logs are local to one node.
     const next = new Map(progress.filter(({ log }) => this.#services.durableLogs.has(log)).map((place) => [place.log, place.next]))
     for (const [records, isDone] of [[held, false] as const, [done, true] as const]) {
       for (const { log, position } of records) {
@@ -158,7 +158,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     }
   }
 
-  /** Another broker has the record by now, and nothing that this one says of the group is saved any more. */
+  /** Whether another broker owns the record, so that this broker's saves are fenced. */
   get isDisplaced(): boolean {
     return this.#isDisplaced
   }
@@ -167,7 +167,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#isDisplaced = true
   }
 
-  /** What meta knows it as. Undefined for a group that ends with its last member or with this process. */
+  /** The group's record in the meta service. Undefined for a group that ends with its last member or with this process. */
   get record(): Session | undefined {
     return this.#record
   }
@@ -178,7 +178,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   set record(record: Session | undefined) {
     this.#record = record
-    // A log that a record does not know came after it: the first save is of all that there are.
+    // The first save covers all logs, because a log missing from the record is assumed to be newer.
     this.#moved.markAll()
     if (record === undefined) this.#services.saver.forget(this)
   }
@@ -196,7 +196,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#seats.length
   }
 
-  /** How far it has got in each log; nothing while its consumer is being opened. */
+  /** Progress in each log; empty while the consumer is opening. */
   progress(): readonly ShareProgress[] {
     return this.#consumer?.progress() ?? []
   }
@@ -206,7 +206,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#seats.find(({ member }) => member.uid === uid)?.member
   }
 
-  /** The session is a member, and its client has no seat. */
+  /** Whether the session is an offline member. */
   isAway(uid: number): boolean {
     return this.#away.has(uid)
   }
@@ -216,7 +216,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#epochs.get(uid) ?? 0
   }
 
-  /** Members whose session outlives their connection. */
+  /** Members with a persistent session. */
   get persistentCount(): number {
     return this.#seats.reduce((count, { member }) => count + (member.persistent ? 1 : 0), this.#away.size)
   }
@@ -228,7 +228,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   // ---- members
 
-  /** The member is connected, or its subscription has changed. */
+  /** Adds a connected member, or updates its subscription. */
   seat(member: ShareMember, target: Target): void {
     this.#away.delete(member.uid)
     if (member.epoch !== undefined) this.#epochs.set(member.uid, member.epoch)
@@ -242,7 +242,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.resume()
   }
 
-  /** The member has given up its subscription, or its session has ended. What it has not finished is not touched. */
+  /** Removes a member that unsubscribed or whose session ended. Its unfinished records are unaffected. */
   unseat(uid: number): void {
     this.#away.delete(uid)
     this.#epochs.delete(uid)
@@ -250,14 +250,14 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#vacate(uid)
   }
 
-  /** The client of a member is away; its session goes on. */
+  /** Keeps a disconnected persistent session as an offline member. */
   seatAway(uid: number, qos: number, epoch?: number): void {
     this.#away.set(uid, qos)
     if (epoch !== undefined) this.#epochs.set(uid, epoch)
     this.#vacate(uid)
   }
 
-  /** There is room again. */
+  /** Call when a member has capacity again. */
   resume(): void {
     this.#consumer?.resume()
   }
@@ -288,7 +288,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   offer(log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
     const { position } = cursor
     if (this.#known !== undefined && this.#isKnown(this.#known, log, position)) return true
-    // Its time ran out while it waited in the log [MQTT-3.3.2-5].
+    // The message expired in the backlog [MQTT-3.3.2-5].
     if (cursor.expiryMs !== 0 && cursor.expiryMs <= this.#services.clock.realtime()) {
       this.#services.metrics.droppedExpired.add(1)
       this.#tellDropped('expired', 1, batch.topics[cursor.topic])
@@ -304,8 +304,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
       if (!member.offer(target, log, batch, cursor, this.number)) continue
       this.#policy.taken(at)
       const qos = Math.min(target.qos, cursor.qos)
-      // At QoS 2 the message is completed to this client or dropped with its session [MQTT-4.8.2-4] [MQTT-4.8.2-5]: one that ends with the
-      // connection never gives it back.
+      // A QoS 2 message is completed to this client or dropped with its session [MQTT-4.8.2-4] [MQTT-4.8.2-5], so a non-persistent
+      // session never returns it.
       if (qos === 0 || (qos === 2 && !member.persistent)) this.finish(log, position)
       else this.#advanced(log)
       return true
@@ -322,7 +322,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return policy.first(policy.isLocalFirst === true ? this.#localCount || count : count, topic, publisher)
   }
 
-  /** Whether a member has the record, or had it. Asked once for each. */
+  /** Whether the record is excluded. Consumes the entry. */
   #isKnown(known: Map<LogId, Map<Position, boolean>>, log: LogId, position: Position): boolean {
     const ofLog = known.get(log)
     const isDone = ofLog?.get(position)
@@ -334,7 +334,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return true
   }
 
-  /** No client has lost them: they were the group's. */
+  /** The event has no client id, because the messages belonged to the group. */
   #tellDropped(reason: string, count: number, topic?: string, atMost?: true): void {
     const { events } = this.#services
     if (events.isOn('messageDropped')) events.tell('messageDropped', '', { share: this.shared.name, reason, topic, count, at_most: atMost })
@@ -346,7 +346,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#advanced(log)
   }
 
-  /** Records that were with a member go to others; those of QoS 2 to nobody. */
+  /** Requeues a member's QoS 1 records and drops its QoS 2 records. */
   giveUp(records: readonly HeldRecord[]): void {
     const byLog = new Map<LogId, Position[]>()
     for (const { log, position, qos } of records) {
@@ -374,7 +374,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#advanced(log)
     this.#services.metrics.droppedRetention.add(records)
     this.#tellDropped('retention', records, undefined, isExact ? undefined : true)
-    this.#services.logger.log('warn', 'records were removed by retention before a shared group had them', {
+    this.#services.logger.log('warn', 'records were removed by retention before a shared subscription consumed them', {
       share: this.shared.name,
       records,
       ...(!isExact && { atMost: true }),
@@ -386,13 +386,13 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   failed(error: unknown): void {
     const { logger, clock } = this.#services
-    logger.log('warn', 'a shared group could not read on, trying again', { share: this.shared.name, error: messageOf(error) })
+    logger.log('warn', 'shared subscription read failed, retrying', { share: this.shared.name, error: messageOf(error) })
     clock.after(RETRY_MS, () => this.resume())
   }
 
-  // ---- what is with clients that are away
+  // ---- records of offline members
 
-  /** Kept for the client until it is back, its session ends, or `release`. */
+  /** Keeps records until the session resumes or ends, or until `release`. */
   hold(uid: number, records: readonly HeldRecord[]): void {
     if (records.length > 0) this.#held.set(uid, [...this.held(uid), ...records])
   }
@@ -401,14 +401,14 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#held.get(uid) ?? NO_RECORDS
   }
 
-  /** The client is back. What is not among these any more has been given to others. */
+  /** Removes and returns the records still held for a session. */
   takeHeld(uid: number): readonly HeldRecord[] {
     const records = this.held(uid)
     this.#held.delete(uid)
     return records
   }
 
-  /** Gives the QoS 1 messages of a client that is away to others. */
+  /** Requeues the QoS 1 records of an offline session. */
   release(uid: number): void {
     const records = this.takeHeld(uid)
     this.hold(
@@ -424,7 +424,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     return this.#record !== undefined
   }
 
-  /** Its place in all logs has been committed since it got its record. */
+  /** Whether the cursors of all logs have been committed since the record was set. */
   get isPlaceSaved(): boolean {
     return this.stored && !this.#moved.all
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The shared groups of this broker: which there are, which of them meta remembers, and what their members leave behind (D11).
+// The shared subscriptions that this broker owns: their lifecycle, their records in the meta service, and their offline members.
 import { must } from '#base/assert'
 import { lowest } from '#base/collection/lowest'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -21,7 +21,7 @@ import { heldOf, progressOf, readStoredShares, type StoredMember, type StoredSha
 
 export interface ShareSettings {
   readonly sharedPolicy: SharePolicyName
-  /** Infinity: not before the session ends. */
+  /** Delay in ms before an offline member's QoS 1 messages are requeued. Infinity waits until the session ends. */
   readonly sharedRedeliveryAfter: number
   readonly sharedPersistent: boolean
   readonly sharedGroupsMax: number
@@ -31,31 +31,31 @@ export type ShareMeta = Pick<MetaClient, 'openSession' | 'endSession' | 'session
 
 export type ShareMetrics = ShareServices['metrics'] & { readonly limits: { readonly shared_groups: Pick<Counter, 'add'> } }
 
-/** The record of a group, as this broker has got it. */
+/** A group's record as opened by this broker. */
 export interface OpenedRecord {
   readonly session: Session
   readonly cursors: readonly Cursor[]
 }
 
-/** What the groups are given, and what counts them. */
+/** The services of the groups, plus the registry's own metrics. */
 export interface RegistryServices extends Omit<ShareServices, 'seats'> {
   readonly metrics: ShareMetrics
 }
 
 interface Entry {
   readonly group: ShareGroup
-  /** Its consumer is open. */
+  /** Resolves when the group's consumer is open. */
   opened: Promise<void>
-  /** Subscriptions to it that are being made, and those among them of sessions that outlive their connection. */
+  /** Pins that keep the group open, and how many of them are for persistent sessions. */
   claims: number
   persistentClaims: number
-  /** Meta is being told of it. */
+  /** Set while the group's record is being stored. */
   keeping: Promise<void> | undefined
-  /** When its last member left, if it goes on without. */
+  /** When the group lost its last member. */
   emptySinceMs: number | undefined
 }
 
-/** A client that is away, and the groups that it has something of. */
+/** An offline session and the groups it belongs to or holds records of. */
 interface AwayMember {
   readonly clientId: string
   readonly groups: ReadonlySet<ShareGroup>
@@ -71,7 +71,7 @@ export class ShareGroups implements ShareRegistry {
   readonly #services: ShareServices & Pick<RegistryServices, 'metrics'>
   readonly #random: Random
   readonly #settings: () => ShareSettings
-  /** A group without members is forgotten after this time: nothing it is owed is left by then. */
+  /** An empty group may be deleted after this time, when its backlog has expired. */
   readonly #emptyMsMax: number
   /** In a cluster each group has a record, by which the other brokers find it. */
   readonly #recordsAll: boolean
@@ -111,13 +111,13 @@ export class ShareGroups implements ShareRegistry {
     return this.#services.seats.count
   }
 
-  /** The `count` groups behind a name, by name. */
+  /** Up to `count` groups after a name, sorted by name. */
   page(after = '', count: number): readonly ShareGroup[] {
     const behind = [...this.#byName.values()].filter(({ group }) => group.shared.name > after)
     return lowest(behind, count, ({ group }) => group.shared.name).map(({ group }) => group)
   }
 
-  /** Takes up the groups that an earlier life of this node left. Before sessions are opened or ended. */
+  /** Restores the stored groups. Call before any session is opened or ended. */
   async start(identity: BrokerIdentity): Promise<void> {
     this.#identity = identity
     const stored = await readStoredShares(this.#meta)
@@ -130,10 +130,6 @@ export class ShareGroups implements ShareRegistry {
 
   // ---- subscriptions
 
-  /**
-   * The group, opened, and remembered by meta if it must be: every publish that begins from now on is for it. It stays until `settle`.
-   * Undefined when there are too many.
-   */
   async claim(shared: SharedFilter, persistent: boolean): Promise<ShareGroup | undefined> {
     const entry = this.#byName.get(shared.name) ?? this.#create(shared)
     if (entry === undefined) return undefined
@@ -149,14 +145,13 @@ export class ShareGroups implements ShareRegistry {
     }
   }
 
-  /** Claims a group that there is, as for a subscription that outlives its connection. */
+  /** Pins an existing group as a persistent subscription would. */
   keep(group: ShareGroup): void {
-    const entry = must(this.#byNumber.get(group.number), 'a group that is claimed is there')
+    const entry = must(this.#byNumber.get(group.number), 'a pinned group exists')
     entry.claims++
     entry.persistentClaims++
   }
 
-  /** The subscription that the group was claimed for has been made, or given up. */
   settle(group: ShareGroup, persistent: boolean): void {
     const entry = this.#byNumber.get(group.number)
     // Another broker has taken it over.
@@ -166,41 +161,36 @@ export class ShareGroups implements ShareRegistry {
     this.#review(entry)
   }
 
-  /** A member has given up its subscription, or its session has ended with its connection. */
   leave(group: ShareGroup, uid: number): void {
     group.unseat(uid)
     const entry = this.#byNumber.get(group.number)
     if (entry !== undefined) this.#review(entry)
   }
 
-  /** A message that the group handed out is done with. */
   finish(number: number, log: LogId, position: Position): void {
     this.#byNumber.get(number)?.group.finish(log, position)
   }
 
-  /** How far a group has got, by the cursors of its record. */
+  /** Converts a group's stored cursors to consumer progress. */
   progressOf({ filter }: SharedFilter, cursors: readonly Cursor[]): readonly ShareProgress[] {
     return progressOf(cursors, filter, this.#store.logs())
   }
 
-  /** The group that this broker hands out under the name. */
+  /** The owned group with this name. */
   named(name: string): ShareGroup | undefined {
     return this.#byName.get(name)?.group
   }
 
-  /** Undefined when the group is gone. */
   group(number: number): ShareGroup | undefined {
     return this.#byNumber.get(number)?.group
   }
 
-  /** The group that meta knows by `uid`. */
   groupOf(uid: number): ShareGroup | undefined {
     return this.#byUid.get(uid)
   }
 
-  // ---- members whose client is away
+  // ---- offline members
 
-  /** `groups`: those that the session is a member of, or has something of. They have been told of both. */
   left(uid: number, clientId: string, groups: ReadonlySet<ShareGroup>): void {
     if (groups.size === 0) return
     const member: AwayMember = { clientId, groups, timer: undefined }
@@ -214,7 +204,6 @@ export class ShareGroups implements ShareRegistry {
     })
   }
 
-  /** The client is back, or its session has ended. Returns the groups that it was a member of, or had something of. */
   returned(uid: number): readonly ShareGroup[] {
     const member = this.#away.get(uid)
     if (member === undefined) return []
@@ -224,12 +213,12 @@ export class ShareGroups implements ShareRegistry {
     return [...member.groups]
   }
 
-  /** The same for one group, whatever else the session has left. */
+  /** Like `left`, but adds one group to those already registered. */
   leftGroup(group: ShareGroup, uid: number, clientId: string): void {
     this.left(uid, clientId, new Set([...this.returned(uid), group]))
   }
 
-  /** The client is back as far as one group goes. Returns what is still with it. */
+  /** Like `returned`, but for one group. Returns the records held for the session. */
   returnedTo(group: ShareGroup, uid: number): readonly HeldRecord[] {
     const clientId = this.awayClientId(uid)
     if (clientId === undefined) return group.takeHeld(uid)
@@ -238,20 +227,16 @@ export class ShareGroups implements ShareRegistry {
     return group.takeHeld(uid)
   }
 
-  /** Undefined unless the client of the session is away, and has something of a group. */
+  /** The client id of an offline member. */
   awayClientId(uid: number): string | undefined {
     return this.#away.get(uid)?.clientId
   }
 
-  /** Uid of the session under which a client that is away has something of a group. */
+  /** The session uid of an offline member. */
   awayUid(clientId: string): number | undefined {
     return this.#awayUids.get(clientId)
   }
 
-  /**
-   * The session of a client may be about to end: from now on, messages of QoS 2 that were sent to it are with it alone, and not given to others
-   * after a crash either [MQTT-4.8.2-5]. Resolves when that is committed.
-   */
   async ending(clientId: string): Promise<void> {
     const uid = this.#awayUids.get(clientId)
     const member = uid === undefined ? undefined : this.#away.get(uid)
@@ -261,7 +246,6 @@ export class ShareGroups implements ShareRegistry {
     await Promise.all(groups.map((group) => this.#services.saver.saveNow(group)))
   }
 
-  /** Sessions have ended: what they had goes to others. */
   ended(uids: readonly number[]): void {
     for (const uid of uids) {
       for (const group of this.returned(uid)) {
@@ -271,9 +255,9 @@ export class ShareGroups implements ShareRegistry {
     }
   }
 
-  // ---- the life of a group
+  // ---- group lifecycle
 
-  /** Whether there may be one more group. */
+  /** Whether another group fits the limit, after deleting expired ones if necessary. */
   makeRoom(): boolean {
     const { sharedGroupsMax } = this.#settings()
     if (this.#byName.size >= sharedGroupsMax) this.#sweep()
@@ -312,12 +296,12 @@ export class ShareGroups implements ShareRegistry {
       consumer.close()
       throw takenOver(group)
     }
-    // As the consumer sees it, which also has logs that were created while it was being opened.
+    // Use the consumer's progress, which includes logs created while it was opening.
     group.except(elsewhere, consumer.progress())
     group.attach(consumer)
   }
 
-  /** Makes sure that meta knows the group, and how far it has got. */
+  /** Ensures that the group's record and cursors are stored. */
   #keep(entry: Entry): Promise<void> {
     entry.keeping ??= this.#record(entry).finally(() => {
       entry.keeping = undefined
@@ -325,7 +309,7 @@ export class ShareGroups implements ShareRegistry {
     return entry.keeping
   }
 
-  /** A record alone is not enough: its first save may have failed, and whoever finds it without cursors begins at the end of the logs. */
+  /** A record alone is not enough: if its first save failed, the next owner would start at the end of the logs. */
   async #record({ group }: Entry): Promise<void> {
     if (group.isPlaceSaved) return
     if (!group.stored) this.#recorded(group, (await this.#openRecord(group.shared)).session)
@@ -350,7 +334,7 @@ export class ShareGroups implements ShareRegistry {
     this.#byUid.set(session.uid, group)
   }
 
-  /** Lets go of what the group does not need any more, and of the group itself. */
+  /** Deletes the group, or only its record, once it is no longer needed. */
   #review(entry: Entry): void {
     const { group, claims, persistentClaims } = entry
     const { sharedPersistent } = this.#settings()
@@ -375,18 +359,18 @@ export class ShareGroups implements ShareRegistry {
     this.#endRecord(record)
   }
 
-  /** Nobody waits for it: a record without members is removed at the next start. */
+  /** Best effort: a record without members is removed at the next start. */
   #endRecord({ tenant, clientId, uid, epoch }: Session): void {
     this.#meta.endSession({ tenant, clientId }, uid, epoch).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
-      this.#services.logger.log('debug', 'the record of a shared group stays until the next start', {
+      this.#services.logger.log('debug', 'the record of a shared subscription stays until the next start', {
         share: clientId,
         reason: error.message,
       })
     })
   }
 
-  /** Ends groups that have been without members for so long that nothing they are owed is left. */
+  /** Deletes groups that have been empty for longer than the retention period. */
   #sweep(): void {
     const nowMs = this.#services.clock.realtime()
     for (const entry of [...this.#byName.values()]) {
@@ -394,7 +378,7 @@ export class ShareGroups implements ShareRegistry {
     }
   }
 
-  // ---- the start
+  // ---- recovery
 
   async #adopt({ shared, record, members }: StoredShare): Promise<void> {
     if (members.length === 0 && !(this.#settings().sharedPersistent && record !== undefined)) {
@@ -402,14 +386,14 @@ export class ShareGroups implements ShareRegistry {
       return
     }
     const group = await this.take(shared, await this.#openRecord(shared), members)
-    // A record that was lost is made anew.
+    // Recreate a lost record.
     if (record === undefined) await this.#services.saver.saveNow(group)
     this.settle(group, true)
   }
 
   /**
-   * Goes on with a group where its record says that it is. `members`: those that meta knows, who are away until they take their seats. `elsewhere`: what
-   * the other nodes know of the group. It is claimed until `settle`.
+   * Resumes a group from its record and pins it until `unpin`. The stored `members` count as offline until they are added. `elsewhere`
+   * is the state reported by live nodes.
    */
   async take(
     shared: SharedFilter,
@@ -425,7 +409,7 @@ export class ShareGroups implements ShareRegistry {
       group.seatAway(member.uid, member.qos, member.epoch)
       group.hold(member.uid, heldOf(member, session.uid))
     }
-    // The node that serves a member may die before it has taken the seat, and the group must not end for want of members then.
+    // A member's node may die before it rejoins, and the group must not be deleted as empty then.
     for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.seatAway(uid, qos, elsewhere.epochs.get(uid))
     const progress = this.progressOf(shared, cursors)
     entry.opened = this.#open(group, progress, elsewhere)
@@ -443,7 +427,7 @@ export class ShareGroups implements ShareRegistry {
     return group
   }
 
-  /** Another broker has the group now. */
+  /** Closes a group that another broker has taken over, keeping its stored record. */
   lose(group: ShareGroup): void {
     const entry = this.#byNumber.get(group.number)
     if (entry === undefined) return

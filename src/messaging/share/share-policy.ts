@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which member of a shared group is asked first. One that has no room is passed over: the others are asked in their order.
+// Load-balancing policies for shared subscriptions. A policy picks the first member to try; if that one is congested, the rest are
+// tried in order.
 import type { Config } from '#base/config/schema'
 import type { Random } from '#base/port/random'
 
 export type SharePolicyName = Config['mqtt']['sharedPolicy']
 
-/** One for each group: it may remember whom it chose. Members are given by their place in the list of those who are connected. */
+/** Per-group policy state. Members are identified by their index in the list of connected members. */
 export interface SharePolicy {
-  /** Members of this node come before the others, and `first` is asked about them alone as long as there are any. */
+  /** Local members are listed first, and `first` chooses among them while there are any. */
   readonly isLocalFirst?: boolean
-  /** The place to begin at; `count` is at least 1. */
+  /** The index to try first; `count` is at least 1. */
   first(count: number, topic: string, publisher: number): number
-  /** The member at that place took the message. */
+  /** The member at this index accepted the message. */
   taken(at: number): void
-  /** The member at that place has left: those behind it have moved up. */
+  /** The member at this index left, shifting later members down. */
   left(at: number): void
 }
 
@@ -57,7 +58,7 @@ class LocalFirst extends RoundRobin {
   readonly isLocalFirst = true
 }
 
-/** The same member for as long as it is there and has room. */
+/** Keeps choosing the same member while it is connected and has capacity. */
 class Sticky implements SharePolicy {
   #held = 0
 
@@ -85,7 +86,7 @@ function hashText(text: string): number {
   return hash >>> 0
 }
 
-/** The same over the two halves of an integer. Multiplying spreads uids that follow one another. */
+/** FNV-1a over the two halves of an integer. The multiplication spreads consecutive uids. */
 function hashNumber(value: number): number {
   const high = Math.floor(value / 0x1_0000_0000)
   const mixed = Math.imul(Math.imul(FNV_OFFSET ^ (value >>> 0), FNV_PRIME) ^ high, FNV_PRIME)

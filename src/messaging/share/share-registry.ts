@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The shared groups as sessions use them: those of a single node, or of a cluster.
+// The interface through which sessions use shared subscriptions, on a single node or in a cluster.
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -7,54 +7,54 @@ import type { SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
 import type { JoinedGroup, ShareGroup } from './share-group.ts'
 
-/** Whose subscription it is. */
+/** The subscribing session. */
 export interface Subscribed {
   readonly uid: number
   readonly clientId: string
 }
 
 export interface ShareRegistry {
-  /** Groups that this broker hands out. */
+  /** Number of groups that this broker owns. */
   readonly size: number
   /** Members whose client is connected here. */
   readonly memberCount: number
-  /** The `count` groups behind a name that this broker hands out, by name. */
+  /** Up to `count` owned groups after a name, sorted by name. */
   page(after: string | undefined, count: number): readonly ShareGroup[]
-  /** Before sessions are opened or ended. */
+  /** Call before any session is opened or ended. */
   start(identity: BrokerIdentity): Promise<void>
-  /** After the sessions of this broker are closed. */
+  /** Call after this broker's sessions are closed. */
   stop(): Promise<void>
 
   /**
-   * The group, opened, and remembered by meta if it must be: every publish that begins from now on is for it. It stays until `settle`.
-   * Undefined when there are too many.
+   * Opens the group, stores it if required, and keeps it open until `unpin`. The group receives every publish that starts afterwards.
+   * Undefined if the group limit is reached.
    */
   claim(shared: SharedFilter, persistent: boolean): Promise<JoinedGroup | undefined>
-  /** A client is back, and its group is claimed: resolves when the group can say what it has kept for it. Absent where it can at any time. */
+  /** Cluster only: fetches the records that a pinned group holds for a resuming session. */
   recall?(group: JoinedGroup, session: SessionEpoch): Promise<void>
-  /** The subscription that the group was claimed for has been made, or given up. */
+  /** Releases a pin once the subscribe operation has succeeded or failed. */
   settle(group: JoinedGroup, persistent: boolean, subscribed: Subscribed): void
-  /** A member has given up its subscription, or its session has ended with its connection. */
+  /** Removes a member that unsubscribed or whose session ended with its connection. */
   leave(group: JoinedGroup, uid: number): void
-  /** A message that the group handed out is done with. */
+  /** Marks a dispatched message as acknowledged or dropped. */
   finish(number: number, log: LogId, position: Position): void
   /** Undefined when the group is gone. */
   group(number: number): JoinedGroup | undefined
-  /** The group that meta knows by `uid`. */
+  /** The group whose stored record has this uid. */
   groupOf(uid: number): JoinedGroup | undefined
 
-  /** `groups`: those that the session is a member of, or has something of. They have been told of both. */
+  /** Registers an offline session with the groups it belongs to or holds records of. Call after their `markOffline` and `hold`. */
   left(uid: number, clientId: string, groups: ReadonlySet<JoinedGroup>): void
-  /** The client is back, or its session has ended. Returns the groups that it was a member of, or had something of. */
+  /** Undoes `left` when the session resumes or ends, and returns its groups. */
   returned(uid: number): readonly JoinedGroup[]
   /**
-   * The session of a client may be about to end: from now on, messages of QoS 2 that were sent to it are with it alone, and not given to others
-   * after a crash either [MQTT-4.8.2-5]. Resolves when that is committed.
+   * Call before a session may end. Commits its QoS 2 messages as finished, so that no other member receives them even after a crash
+   * [MQTT-4.8.2-5].
    */
   ending(clientId: string): Promise<void>
-  /** Sessions have ended: what they had goes to others. */
+  /** Removes ended sessions from their groups and abandons their records. */
   ended(uids: readonly number[]): void
 
-  /** What the groups of the cluster have still to hand out. Absent where the logs know it, as this broker hands out all of them. */
+  /** Cluster only: reports the backlog of every group as retention holds. On a single node the logs already know it. */
   tellClaims?(sink: ClaimSink): Promise<void>
 }

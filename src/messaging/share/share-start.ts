@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together what meta has of shared groups when a node starts. The cursors of a group are saved before those of its members, so they know of all that
-// the members have in flight or have finished. What is open and with no member was with a client that is gone.
+// Reads the stored state of shared subscriptions from the meta service. A group's cursors are saved before its members', so they cover
+// every record that a member holds or has finished. An open record that no member holds belonged to a client that is gone.
 import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { ShareProgress } from '#contract/client/share-client'
@@ -12,7 +12,7 @@ import { parseShared, type SharedFilter } from './share-filter.ts'
 export interface StoredMember {
   readonly uid: number
   readonly epoch: number
-  /** That serves its client; undefined when it is away. */
+  /** The broker serving the session; undefined if it is offline. */
   readonly owner: BrokerIdentity | undefined
   readonly clientId: string
   readonly qos: number
@@ -27,7 +27,7 @@ export interface StoredShare {
 
 const PAGE = 1_000
 
-/** Every group that meta has a record of, or a stored subscription. */
+/** Every group that has a record or a stored subscription. */
 export async function readStoredShares(meta: Pick<MetaClient, 'sessions' | 'sharedMembers'>): Promise<readonly StoredShare[]> {
   const records = await readRecords(meta)
   const members = new Map<string, StoredMember[]>()
@@ -65,23 +65,23 @@ function collect({ session, subscriptions, cursors }: StoredSession, members: Ma
   }
 }
 
-/** What a member has in flight of the group that meta knows by `share`. */
+/** A member's in-flight records of the group whose record uid is `share`. */
 export const heldOf = ({ cursors }: StoredMember, share: number): readonly HeldRecord[] =>
   cursors.flatMap(({ log, inFlight }) =>
     inFlight.filter((entry) => entry.share === share).map(({ position, qos }): HeldRecord => ({ log, position, qos })),
   )
 
-/** How far a group had got. A log that its record does not know came after it: nothing of it has been handed out. */
+/** A group's saved progress. A log missing from its cursors is newer than the save and is read from the start. */
 export function progressOf(cursors: readonly Cursor[], filter: string, logs: readonly LogDescription[]): readonly ShareProgress[] {
   const progress = cursors.map(({ log, next, inFlight }) => ({ log, next, open: inFlight.map(({ position }) => position) }))
-  // The first save of a record is of all logs; without it, there was nobody yet.
+  // The first save covers all logs; without it, the group never had a member.
   if (progress.length === 0) return progress
   const known = new Set(progress.map(({ log }) => log))
   const later = logs.filter((log) => log.storage !== 'memory' && !known.has(log.id) && isLate(log, filter))
   return [...progress, ...later.map(({ id }) => ({ log: id, next: 0, open: [] }))]
 }
 
-/** What was handed out and is with nobody who is still there. None of it was sent at QoS 2: such a message is in the session that has it. */
+/** Dispatched records that no remaining member holds. None was sent at QoS 2, or its session would have saved it. */
 export function unheld(progress: readonly ShareProgress[], held: readonly HeldRecord[]): readonly HeldRecord[] {
   const positions = new Map<LogId, Set<Position>>()
   for (const { log, position } of held) positions.set(log, (positions.get(log) ?? new Set()).add(position))

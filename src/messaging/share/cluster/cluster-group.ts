@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A shared group as the sessions of one node of a cluster know it, wherever it is handed out. It knows what its members here have, and tells it to every broker that comes to hand the
-// group out.
+// A node's proxy for a shared subscription, whichever broker dispatches it. It tracks the records that local members hold and reports
+// them to each new owner.
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -12,55 +12,55 @@ import type { DeskWatch, JoinedGroup, SharingMember } from '../share-group.ts'
 import type { Desk, MemberSeat } from './desk.ts'
 import type { LineGroup } from './desk-line.ts'
 
-/** What the groups of a node share. */
+/** Services shared by the groups of a node. */
 export interface GroupSurroundings {
-  /** Numbers seats. */
+  /** Allocates a membership number. */
   nextSeat(): number
   /** Members whose client is connected to this node, over all groups. */
   readonly seats: { count: number }
   nowMs(): number
-  /** A message of QoS 0 came to a member that had no room. */
+  /** A QoS 0 message was dropped because its member was congested. */
   dropped(shared: SharedFilter, topic: string): void
-  /** Resolves when the group has a desk. Rejects when there is none to be had. */
+  /** Finds the group's dispatcher, taking ownership if necessary. Rejects on timeout. */
   deskOf(group: ClusterGroup): Promise<Desk>
-  /** The group has lost its desk. */
+  /** Starts looking for a new dispatcher. */
   deskGone(group: ClusterGroup): void
-  /** Finds out whether this broker still hands the group out. If not, the group has lost its desk when this resolves. */
+  /** Checks that this broker still owns the group, and detaches the dispatcher if not. */
   confirm(group: ClusterGroup): Promise<void>
-  /** Something that was in flight without a seat is finished. */
+  /** Releases the group if nothing on this node needs it. */
   review(group: ClusterGroup): void
 }
 
 interface Waiting {
   readonly log: LogId
   readonly position: Position
-  /** The record alone. */
+  /** A batch holding only this record. */
   readonly batch: RecordBatch
 }
 
 interface Seat extends MemberSeat {
   target: Target
-  /** Highest QoS that it was granted: the desk may not know yet that it is lower now. */
+  /** Highest QoS ever granted; the dispatcher may not know of a downgrade yet. */
   qosMax: number
-  /** Records for which the client had no room. */
+  /** Records that the client could not accept yet. */
   readonly waiting: Waiting[]
 }
 
 const NO_RECORDS: readonly HeldRecord[] = Object.freeze([])
 const NOTHING: UnsavedCursors = Object.freeze({ cursors: [], mark: 0 })
-/** Finished records of which it is not known whether the record of the group says so, before that is asked for. */
+/** Length of `#finished` (two numbers per record) at which a save is requested. */
 const FINISHED_MAX = 2 * 1_000
 
 export class ClusterGroup implements JoinedGroup, LineGroup {
   readonly number: number
   readonly shared: SharedFilter
   readonly before: readonly CursorSource[] = []
-  /** In a cluster all groups are. */
+  /** Every group is stored in a cluster. */
   readonly stored = true
   readonly epoch = 0
-  /** Subscriptions that are being made. */
+  /** Subscribe operations in progress. */
   claims = 0
-  /** The desk has a claim of this node. */
+  /** Whether this node pins the group at its dispatcher. */
   hasClaim = false
   readonly #around: GroupSurroundings
   #desk: Desk | undefined
@@ -68,20 +68,20 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   readonly #seats = new Map<number, Seat>()
   readonly #byNumber = new Map<number, Seat>()
   readonly #waiting = new Set<Seat>()
-  /** What is to be told to the next desk, and the records that it is about. */
+  /** Calls queued for the next dispatcher, and the records they refer to. */
   #untold: ((desk: Desk) => void)[] = []
   #untoldRecords: HeldRecord[] = []
-  /** Those of the untold records that stay with sessions whose client has left. */
+  /** The queued records that stay with offline sessions. */
   #untoldLasting: LastingRecord[] = []
   /** The epochs of those sessions, by uid. */
   readonly #untoldEpochs = new Map<number, number>()
-  /** Connections here whose sessions had gone on elsewhere when this broker took the group over: their epochs, by uid. */
+  /** Epochs, by uid, of local connections that were already superseded when this broker took the group over. */
   #outdated: ReadonlyMap<number, number> | undefined
-  /** Log and position of what was finished here. */
+  /** (log, position) pairs finished here and not yet known to be saved. */
   #finished: number[] = []
   #finishedBefore = 0
   #isConfirming = false
-  /** In flight with members that have given up the subscription. */
+  /** Records in flight to members that have unsubscribed. */
   readonly #loose = new Set<string>()
   readonly #held = new Map<number, readonly HeldRecord[]>()
   readonly #watches = new Set<{ readonly session: SessionEpoch; isOver: boolean }>()
@@ -104,17 +104,17 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     return this.#desk
   }
 
-  /** Somebody here wants messages of it. */
+  /** Whether the group has local members, or is about to. */
   get isWanted(): boolean {
     return this.claims > 0 || this.#seats.size > 0
   }
 
-  /** Something here concerns it. */
+  /** Whether any local state still refers to the group. */
   get isNeeded(): boolean {
     return this.isWanted || this.#loose.size > 0 || this.#untold.length > 0 || this.#watches.size > 0
   }
 
-  // ---- the desk
+  // ---- dispatcher
 
   attach(desk: Desk): void {
     this.#desk = desk
@@ -137,7 +137,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     for (const watch of this.#watches) watch.isOver = true
     this.hasClaim = false
     desk.forsake([...this.#seats.values()])
-    // They come again, from the next desk.
+    // The next dispatcher sends them again.
     for (const { waiting } of this.#waiting) waiting.length = 0
     this.#waiting.clear()
     this.#around.deskGone(this)
@@ -156,20 +156,20 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     return watch
   }
 
-  /** The claim of this node is given back while nobody here wants anything. */
+  /** Releases this node's pin while it has no members. */
   part(): void {
     if (!this.hasClaim) return
     this.hasClaim = false
     this.#desk?.part()
   }
 
-  /** Nothing here concerns it any more: it must not look for another desk when this one is gone. */
+  /** Detaches for good, so that losing the dispatcher starts no new search. */
   drop(): void {
     this.#desk?.forsake([])
     this.#desk = undefined
   }
 
-  /** For the broker that takes the group over. */
+  /** The local state that a new owner needs. */
   holdings(): Holdings {
     const members = [...this.#seats.values()].map(({ member }) => member)
     const done: HeldRecord[] = []
@@ -194,12 +194,15 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     return [...seated, ...this.#untoldLasting].filter(({ qos }) => qos === 2)
   }
 
-  /** Sessions that have told a lost desk what stays with them, and whose last save may still be on its way. No desk that comes later knows of those records. */
+  /**
+   * Closed sessions that reported their records to a lost dispatcher and whose final save may still be in flight. Later dispatchers do
+   * not know those records.
+   */
   unsavedSessions(): readonly SessionEpoch[] {
     return [...this.#watches].filter(({ isOver }) => isOver).map(({ session }) => session)
   }
 
-  /** This broker takes the group over without what these connections say that they have: no desk is told of it when they end. */
+  /** Marks connections as superseded at a takeover: their QoS 2 records are not reported when they close. */
   disregard(outdated: ReadonlyMap<number, number>): void {
     this.#outdated = outdated
   }
@@ -236,7 +239,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     }
     seat.target = target
     seat.qosMax = Math.max(seat.qosMax, target.qos)
-    // A desk that comes later is told of all seats.
+    // Without a dispatcher, `attach` adds the member later.
     this.#desk?.seat(seat, member.holds(this.number))
   }
 
@@ -283,7 +286,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     this.#waiting.add(seat)
   }
 
-  /** There is room with some member. */
+  /** Call when a member has capacity again. */
   resume(): void {
     this.#desk?.resume()
     for (const seat of this.#waiting) {
@@ -300,18 +303,18 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     }
   }
 
-  /** False for want of room. */
+  /** Returns false under backpressure. */
   #offer({ member, target, qosMax }: Seat, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
     const { position, qos, expiryMs } = cursor
     const isExpired = expiryMs !== 0 && expiryMs <= this.#around.nowMs()
     if (!isExpired && !member.offer(target, log, batch, cursor, this.number)) return false
-    // Nobody else will say that it is done with.
+    // No acknowledgement will follow.
     if (qos > 0 && qosMax > 0 && (isExpired || target.qos === 0)) this.finish(log, position)
     return true
   }
 
   finish(log: LogId, position: Position): void {
-    // Here too, as another broker may hand the group out by now.
+    // Also remembered locally, because ownership may have moved.
     this.#finished.push(log, position)
     if (this.#finished.length >= FINISHED_MAX) this.#confirm()
     this.#desk?.finish(log, position)
@@ -327,7 +330,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     if (this.#loose.size > 0) for (const { log, position } of records) this.#loose.delete(`${log} ${position}`)
   }
 
-  // ---- clients that leave and come back
+  // ---- disconnect and reconnect
 
   hold(uid: number, records: readonly HeldRecord[]): void {
     if (records.length === 0) return
@@ -336,25 +339,25 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     this.#tellHold(uid, records)
   }
 
-  /** Of a client that is just leaving, or was recalled. */
+  /** The records of a session that is disconnecting or was recalled. */
   held(uid: number): readonly HeldRecord[] {
     return this.#held.get(uid) ?? NO_RECORDS
   }
 
-  /** The session goes on without its client. */
+  /** The session has gone offline. */
   left(uid: number, clientId: string): void {
     this.#held.delete(uid)
     this.#tell((desk) => desk.left(uid, clientId))
   }
 
-  /** Asks what is still with a client that is back: `held` tells then. */
+  /** Fetches the records held for a resuming session; `held` then returns them. */
   async recall(session: SessionEpoch): Promise<void> {
     let records: readonly HeldRecord[] | undefined
     while (records === undefined) records = await (await this.#around.deskOf(this)).recall(session)
     this.#held.set(session.uid, records)
   }
 
-  /** The client has its seat again. What the session does not know of was never saved, and so not sent: it goes to others. */
+  /** Call once the member is added again. Records unknown to the session were never saved, hence never sent, and are requeued. */
   takeHeld(uid: number): readonly HeldRecord[] {
     const records = this.held(uid)
     this.#held.delete(uid)
@@ -369,7 +372,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     return records
   }
 
-  /** The client that was recalled has not got its session. */
+  /** Undoes `recall` when the session failed to resume. */
   holdAgain(uid: number, clientId: string): void {
     const records = this.held(uid)
     this.#held.delete(uid)
@@ -383,13 +386,13 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     if (this.#desk?.isLocal === true) await this.#around.confirm(this)
   }
 
-  /** True when another broker hands out by now: what members here were given by the one before, and had not sent yet, is withdrawn. */
+  /** Returns true if the dispatcher changed, in which case unsent records from the previous one were withdrawn. */
   async save(): Promise<boolean> {
     const before = this.#desk
     let hasClaimed = false
     try {
       for (;;) {
-        // A group that is taken over for this must not end before it has saved.
+        // A group taken over for this save must stay open until it completes.
         if (this.#desk === undefined && !hasClaimed) {
           hasClaimed = true
           this.claims++
@@ -404,7 +407,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     }
   }
 
-  /** False when the desk does not hand the group out any more. */
+  /** Returns false if the dispatcher no longer owns the group. */
   async #saveAt(desk: Desk): Promise<boolean> {
     const finished = this.#finishedBefore + this.#finished.length
     if (!(await desk.save())) {
@@ -430,7 +433,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     const done = (): void => {
       this.#isConfirming = false
     }
-    // Without an answer the next record that is finished asks again.
+    // After a failure, the next finished record retries.
     this.save().then(done, done)
   }
 }
@@ -438,7 +441,7 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
 const ofSession = (uid: number, records: readonly HeldRecord[]): readonly LastingRecord[] =>
   records.map(({ log, position, qos }) => ({ uid, log, position, qos }))
 
-/** A record in a batch of its own, for it may wait for long. */
+/** Copies a record into its own batch, so that a long wait does not retain the original batch. */
 function alone(batch: RecordBatch, cursor: RecordCursor): RecordBatch {
   const builder = new RecordBatchBuilder(cursor.end - cursor.start + 256)
   builder.copy(batch, cursor, builder.topic(batch.topics[cursor.topic] as string), cursor.position)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The shared groups of a broker that is one of several. Each group is handed out by one broker, the owner of its record: the others have seats there for their members. When that broker is
-// gone, one that has members goes on in its place.
+// Shared subscriptions in a cluster. Each group is dispatched by one broker, the owner of its record in the meta service; other
+// brokers register their members there. If the owner fails, a broker with members takes over.
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -26,22 +26,22 @@ import { ShareDesk } from './share-desk.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
 
-/** What a broker of a cluster has for its shared groups. */
+/** The cluster services that shared subscriptions need. */
 export interface ShareSide {
   readonly standing: ClusterStanding
   readonly sessionWatch: Pick<SessionWatch, 'follow' | 'groupOf'>
   readonly server: RpcServer
   readonly client: Pick<RpcClient, 'unary' | 'duplex'>
-  /** The other nodes of the cluster, as of now. */
+  /** The current ids of the other nodes. */
   readonly others: () => readonly number[]
 }
 
 type ClusterMeta = Pick<MetaClient, 'openOwnSession' | 'closeSession' | 'sessions' | 'sharedMembers' | 'findSession' | 'saveCursors'>
 
 const RETRY_MS = 50
-/** Whoever subscribes waits so long for a broker that hands the group out. */
+/** How long a subscriber waits for a dispatcher. */
 const PATIENCE_MS = 15_000
-/** Groups that nobody hands out are left for so long to the brokers that have members. */
+/** Grace period in which only brokers with members take over an ownerless group. */
 const ORPHANED_MS = 3_000
 
 export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersListener {
@@ -62,18 +62,18 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   readonly #finding = new Map<ClusterGroup, Promise<Desk>>()
   /** Groups that this broker is taking over. */
   readonly #taking = new Set<string>()
-  /** Groups whose record this broker is giving up. */
+  /** Groups whose ownership this broker is releasing. */
   readonly #disowning = new Set<string>()
-  /** Groups that were taken over and could not be saved then. The claim of the takeover keeps them until a desk has its own. */
+  /** Groups whose first save after a takeover failed. The takeover's pin keeps them open until a dispatcher has its own. */
   readonly #awaitingDesk = new WeakSet<ShareGroup>()
-  /** Groups that have said what they kept for a client that is back, by the uid of its session. */
+  /** The groups recalled by each resuming session, by uid. */
   readonly #recalled = new Map<number, Set<ClusterGroup>>()
   #lastGroup = 0
   #lastSeat = 0
   #orphanTimer: Timer | undefined
   #isStopped = false
 
-  /** `shares` are those that this broker hands out; each of them has a record. */
+  /** `shares` holds the groups that this broker owns. */
   constructor(shares: ShareGroups, meta: ClusterMeta, services: RegistryServices, side: ShareSide) {
     const { clock, logger, saver } = services
     const { standing, client, server, others } = side
@@ -121,7 +121,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.#sweepLater()
   }
 
-  /** Brokers were fenced: one that hangs may not have let go of its streams. */
+  /** Detaches from fenced brokers, because a hung process may keep its streams open. */
   #reviewLives(): void {
     this.#desk.review()
     for (const group of this.#byName.values())
@@ -129,7 +129,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.#sweepLater()
   }
 
-  /** Others go on with the groups at once. */
+  /** Releases ownership, so that other brokers take over immediately. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#orphanTimer?.cancel()
@@ -165,7 +165,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
 
   settle(group: ClusterGroup, _persistent: boolean, { uid, clientId }: Subscribed): void {
     const recalled = this.#recalled.get(uid)
-    // The client that was back is gone before it had its seat.
+    // The resuming client disconnected before it was added.
     if (recalled?.has(group) === true && !group.hasSeat(uid)) {
       recalled.delete(group)
       group.holdAgain(uid, clientId)
@@ -212,7 +212,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.#shares.ended(uids)
   }
 
-  /** From the records, whoever hands out: a group may change hands meanwhile. */
+  /** Reads the stored cursors instead of asking the owners, because ownership may move meanwhile. */
   async tellClaims(sink: ClaimSink): Promise<void> {
     for (const name of this.#owners.names) {
       const shared = parseShared(name)
@@ -226,7 +226,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     }
   }
 
-  // ---- what the groups need
+  // ---- ClusterGroupDeps
 
   nextSeat(): number {
     return ++this.#lastSeat
@@ -246,7 +246,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.deskOf(group).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
       if (this.#isStopped) return
-      this.#logger.log('warn', 'nobody hands out the messages of a shared group, trying again', {
+      this.#logger.log('warn', 'shared subscription has no dispatcher, retrying', {
         share: group.shared.name,
         reason: error.message,
       })
@@ -293,31 +293,31 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     return group
   }
 
-  // ---- who hands out
+  // ---- ownership
 
   async #find(group: ClusterGroup): Promise<Desk> {
     const giveUpAtMs = this.#clock.monotonic() + PATIENCE_MS
     const { name } = group.shared
     for (;;) {
-      if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, `the broker stops, and has no part in '${name}' any more`)
+      if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, `the broker is stopping and has left '${name}'`)
       const desk = await this.#lookForDesk(group).catch(ignoreFailure)
       if (desk !== undefined) {
         group.attach(desk)
-        // A session that is over may have one saved that was dropped, and sessions that are open have another one of its name.
+        // A closed session may still be saving a dropped proxy, while open sessions use a new one with the same name.
         if (this.#byName.get(name) === group) this.#byUid.set(desk.recordUid, group)
         return desk
       }
       if (this.#clock.monotonic() >= giveUpAtMs)
-        throw new PlatformError(ERROR_CODES.notReady, `no broker hands out the messages of '${name}'; try again`)
+        throw new PlatformError(ERROR_CODES.notReady, `no broker is dispatching '${name}'; try again`)
       await sleep(this.#clock, RETRY_MS)
     }
   }
 
-  /** Undefined: to be tried again. */
+  /** Returns undefined if the caller should retry. */
   async #lookForDesk(group: ClusterGroup): Promise<Desk | undefined> {
     const { shared } = group
     const handedOut = this.#shares.named(shared.name)
-    // The news that its record is somebody else's may come later than the refusal to save it.
+    // A save may be fenced before the watch reports the new owner.
     if (handedOut?.isDisplaced === true) this.#lose(handedOut)
     else if (handedOut !== undefined) {
       const own = await this.#shares.claim(shared, true)
@@ -331,12 +331,12 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
       if (joined !== 'gone') return joined === 'refused' ? undefined : joined
       if (!(await this.#lines.isDead(owner.node))) return undefined
     }
-    // A session that has just closed may look for a desk beside the sessions that came after it: who takes the group over twice displaces himself.
+    // Two proxies of one name may search concurrently, and a second takeover would fence this broker's first.
     if (this.#taking.has(shared.name) || this.#shares.named(shared.name) !== undefined) return undefined
     return this.#takeOver(group, record)
   }
 
-  /** From the owner that the record names. */
+  /** Takes the group over from the owner named in `before`. */
   async #takeOver(group: ClusterGroup, before: Session | undefined): Promise<Desk | undefined> {
     const { shared } = group
     this.#taking.add(shared.name)
@@ -353,20 +353,20 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
         this.#awaitingDesk.add(taken)
         throw error
       }
-      // Until it had its record, the group could not be told that yet another broker has taken it.
+      // Until the group had its record, `recordChanged` could not detect a newer owner.
       const latest = this.#owners.record(shared.name)
       if (taken.isDisplaced || (latest !== undefined && latest.epoch > opened.session.epoch)) {
         this.#lose(taken)
         return undefined
       }
-      if (!opened.isNew) this.#logger.log('info', 'hands out the messages of a shared group from now on', { share: shared.name })
+      if (!opened.isNew) this.#logger.log('info', 'took over a shared subscription', { share: shared.name })
       return new LocalDesk(group.number, taken, this.#shares, this.#services.saver)
     } finally {
       this.#taking.delete(shared.name)
     }
   }
 
-  /** Another broker takes the group over: what members here have, and nothing more comes to them from where they sat. */
+  /** Detaches from the current dispatcher and reports the local holdings to the broker that is taking over. */
   #handOver(name: string): HandedOver | undefined {
     const group = this.#byName.get(name)
     if (group === undefined) return undefined
@@ -387,7 +387,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     const own = this.#shares.named(name)
     if (own?.record !== undefined && record.epoch > own.record.epoch) this.#lose(own)
     if (record.owner !== undefined) return
-    // Its broker stops. The stream to it ends much later.
+    // The owner is stopping; its stream closes much later.
     const group = this.#byName.get(name)
     if (group?.desk?.isLocal === false) group.deskGone()
     this.#sweepLater()
@@ -406,12 +406,12 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 
   /**
-   * A record may name this broker although it does not hand the group out: the end of the record was lost, or the answer to a takeover. Nobody takes a group from a broker
-   * that lives, so this one gives it up. After a failure the other node asks again.
+   * Releases a record that names this broker although it does not dispatch the group, because a deletion or a takeover response was
+   * lost. No broker takes a group from a live owner. After a failure, the other node's next join retries this.
    */
   async #disown(name: string): Promise<void> {
     const record = this.#owners.record(name)
-    // A broker that is starting knows no records yet, nor its own life.
+    // A starting broker knows neither the records nor its own incarnation yet.
     if (record?.owner === undefined || record.owner.node !== this.#side.standing.life.node) return
     if (this.#taking.has(name) || this.#disowning.has(name)) return
     this.#disowning.add(name)
@@ -419,15 +419,15 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.#disowning.delete(name)
   }
 
-  /** It keeps its cursors, and has no owner. Without effect when it has been opened again since. */
+  /** Clears the owner and keeps the cursors. Has no effect if the record was reopened since. */
   async #closeRecord({ clientId, epoch }: Session): Promise<void> {
     const nowMs = this.#clock.realtime()
     await this.#meta.closeSession({ tenant: SHARE_TENANT, clientId, epoch, nowMs, expirySeconds: EXPIRY_NEVER, keepWill: false })
   }
 
-  // ---- groups that nobody hands out, and nobody is connected to
+  // ---- groups with no owner and no connected member
 
-  /** Their messages, and they themselves, are owed an end. */
+  /** Schedules the adoption of orphaned groups, so that they and their messages eventually expire. */
   #sweepLater(): void {
     if (this.#isStopped || this.#orphanTimer !== undefined) return
     const rank = this.#side.others().filter((node) => node < this.#side.standing.life.node).length
@@ -461,7 +461,6 @@ const handedOver = (group: ClusterGroup): HandedOver => ({
   lasting: group.lastingRecords(),
 })
 
-/** What several brokers have of a group. */
 const together = (all: readonly Holdings[]): Holdings => ({
   uids: new Set(all.flatMap(({ uids }) => [...uids])),
   epochs: new Map(all.flatMap(({ epochs }) => [...epochs])),

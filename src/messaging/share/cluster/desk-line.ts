@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The stream to another broker that hands out groups with members here. All its groups are on it.
+// The client end of the stream to a broker that dispatches to local members. One stream multiplexes all groups of that broker.
 import type { Clock } from '#base/port/clock'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -20,19 +20,19 @@ import {
   tell,
 } from './share-wire.ts'
 
-/** A group with members here. */
+/** A group with local members. */
 export interface LineGroup {
   readonly number: number
   readonly shared: { readonly name: string }
-  /** A record for the seat with that number. */
+  /** Delivers a record to the member with that number. */
   take(seat: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void
-  /** The other broker does not hand the group out any more, or is out of reach. */
+  /** The other broker no longer owns the group, or is unreachable. */
   deskGone(desk: Desk): void
 }
 
 type Answered = (answer: DeskAnswer | undefined) => void
 type Asking = Extract<MemberCall, { readonly id: number }>
-/** Without the number that tells the answer. */
+/** A request before its correlation id is assigned. */
 type Question = Asking extends infer One ? (One extends Asking ? Omit<One, 'id'> : never) : never
 
 const FINISHED_MAX = 3 * 4096
@@ -42,16 +42,16 @@ export class DeskLine implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #onEnd: (line: DeskLine) => void
   readonly #desks = new Map<number, RemoteDesk>()
-  /** By seat. */
+  /** The group of each membership number. */
   readonly #seats = new Map<number, LineGroup>()
   readonly #asked = new Map<number, Answered>()
   readonly #record = new RecordCursor()
   #lastId = 0
-  /** Group, log and position of each. */
+  /** Unsent (group, log, position) triples. */
   #finished: number[] = []
   #isScheduled = false
   #isEnded = false
-  /** The other broker has said something. */
+  /** Whether any frame has been received. */
   hasAnswered = false
 
   constructor(client: Pick<RpcClient, 'duplex'>, node: number, boot: number, clock: Clock, onEnd: (line: DeskLine) => void) {
@@ -61,7 +61,7 @@ export class DeskLine implements DuplexListener {
     this.tell({ call: 'hello', boot })
   }
 
-  /** 'refused' when the group is not handed out there, 'gone' when the stream has ended. */
+  /** Returns 'refused' if the broker does not own the group, and 'gone' if the stream has ended. */
   async join(group: LineGroup): Promise<Desk | 'refused' | 'gone'> {
     const answer = await this.ask({ call: 'join', group: group.number, name: group.shared.name })
     if (answer === undefined) return 'gone'
@@ -76,7 +76,7 @@ export class DeskLine implements DuplexListener {
     if (!this.#isEnded) this.#stream.write(encodeJson(message))
   }
 
-  /** Resolves with undefined when there is no answer any more. */
+  /** Resolves with undefined if the stream ends first. */
   ask(question: Question): Promise<DeskAnswer | undefined> {
     return new Promise((resolve) => {
       if (this.#isEnded) {
@@ -125,7 +125,7 @@ export class DeskLine implements DuplexListener {
     const { log, batch, seatOf } = decodeGiven(frame)
     const record = this.#record
     record.reset(batch)
-    // What was on its way to a seat that is empty by now comes back by itself: the seat said what it had.
+    // Records for a removed member are ignored. The owner requeues them, because the member's final report omits them.
     for (let at = 0; record.next(); at++) this.#seats.get(seatOf(at))?.take(seatOf(at), log, batch, record)
   }
 
@@ -235,7 +235,7 @@ class RemoteDesk implements Desk {
     return answer !== undefined && answer.refused !== true
   }
 
-  /** The desk knows by what is finished. */
+  /** The owner derives credit from the finished records. */
   resume(): void {}
 
   settled(): void {
@@ -246,7 +246,7 @@ class RemoteDesk implements Desk {
     this.#line.tell({ call: 'part', group: this.group.number })
   }
 
-  /** A broker that hangs may wake up and go on giving. */
+  /** A hung broker may wake up and keep dispatching. */
   forsake(seats: readonly MemberSeat[]): void {
     this.#line.removeDesk(this)
     for (const { number } of seats) this.#line.removeSeat(number)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The streams to the brokers that hand out groups with members here, and whether a broker that does not answer is gone.
+// The dispatch clients of a node, one per owning broker, and the failure detector for those brokers.
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
@@ -8,7 +8,7 @@ import type { Desk } from './desk.ts'
 import { DeskLine, type LineGroup } from './desk-line.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
 
-/** A broker that is out of reach for so long, for all other nodes too, has ended. */
+/** A broker is considered dead if it is unreachable for this long and no other node reaches it. */
 const DEAD_MS = 1_000
 const CALL_MS = 1_000
 const YES = Buffer.of(1)
@@ -21,7 +21,7 @@ export class DeskLines {
   readonly #life: () => BrokerIdentity
   readonly #others: () => readonly number[]
   readonly #lines = new Map<number, DeskLine>()
-  /** Nodes that do not answer, with the time since when. */
+  /** When each unreachable node was first lost. */
   readonly #silent = new Map<number, number>()
 
   constructor(client: Pick<RpcClient, 'unary' | 'duplex'>, clock: Clock, life: () => BrokerIdentity, others: () => readonly number[]) {
@@ -31,11 +31,11 @@ export class DeskLines {
     this.#others = others
   }
 
-  /** 'refused' when that node does not hand the group out, 'gone' when it does not answer. */
+  /** Returns 'refused' if the node does not own the group, and 'gone' if it does not respond. */
   async join(node: number, group: LineGroup): Promise<Desk | 'refused' | 'gone'> {
     const line = this.#lineTo(node)
     let isOver = false
-    // A process that hangs is still connected to, and says nothing.
+    // A hung process keeps its connection open, so probe it while waiting.
     const look = async (): Promise<void> => {
       if (!isOver && !(await this.#ask(node, ITSELF)) && !isOver) line.close()
       if (!isOver) this.#clock.after(CALL_MS, look)
@@ -47,7 +47,7 @@ export class DeskLines {
     return joined
   }
 
-  /** Whether the node was out of reach for a while, and is so for the other nodes. */
+  /** Whether the node has been unreachable for DEAD_MS and all indirect probes fail. */
   async isDead(node: number): Promise<boolean> {
     const sinceMs = this.#silent.get(node)
     if (sinceMs === undefined || this.#clock.monotonic() - sinceMs < DEAD_MS) return false
@@ -57,7 +57,7 @@ export class DeskLines {
     return !reached.includes(true)
   }
 
-  /** Whether this node reaches the one that the request names; without a name, whether it is there itself. */
+  /** Serves a probe: an empty request is a ping, and a node id asks this node to ping that one. */
   readonly answerReach: UnaryHandler = async (request) => {
     if (request.length === 0) return YES
     return (await this.#ask(Number(request.toString()), ITSELF)) ? YES : NO

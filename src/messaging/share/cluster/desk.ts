@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the messages of a group are handed out, as the broker of a member reaches it: on this node by calls, on another one by its stream.
+// The interface from a member's broker to the owner of a shared subscription: direct calls on this node, or a stream to another.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
@@ -9,7 +9,7 @@ import type { ShareGroup, ShareMember, SharingMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
 import { MovedMembers } from './moved-members.ts'
 
-/** A member here. */
+/** A local member's subscription to a group. */
 export interface MemberSeat {
   /** Unique on this node. */
   readonly number: number
@@ -18,35 +18,35 @@ export interface MemberSeat {
 }
 
 export interface Desk {
-  /** By which meta knows the group. */
+  /** Uid of the group's record in the meta service. */
   readonly recordUid: number
-  /** On this node: what is finished is known at once. */
+  /** Whether this node owns the group. */
   readonly isLocal: boolean
-  /** The member is connected, or its subscription has changed. */
+  /** Adds a connected member, or updates its subscription. */
   seat(seat: MemberSeat, held: readonly HeldRecord[]): void
-  /** It gets nothing more. `held`: what it was sent and has not finished. */
+  /** Stops dispatching to a member. `held` lists the records it has sent but not finished. */
   vacate(seat: MemberSeat, held: readonly HeldRecord[]): void
   seatAway(uid: number, qos: number): void
   leave(uid: number): void
   finish(log: LogId, position: Position): void
   giveUp(records: readonly HeldRecord[]): void
-  /** `epoch`: of the connection that had the records, if it had a seat. */
+  /** Keeps records for an offline session. `epoch` identifies the connection that had them, if it was a member. */
   hold(uid: number, records: readonly HeldRecord[], epoch: number | undefined): void
   left(uid: number, clientId: string): void
-  /** Resolves with what is still with a client that is back; undefined when the desk is not there any more. */
+  /** Resolves with the records held for a resuming session; undefined if the dispatcher is lost. */
   recall(session: SessionEpoch): Promise<readonly HeldRecord[] | undefined>
-  /** Resolves when it is committed how far the group has got; with false when the desk is not there any more. */
+  /** Commits the group's cursors. Resolves with false if the dispatcher is lost. */
   save(): Promise<boolean>
   resume(): void
-  /** All that there is was told. */
+  /** Signals that the node has reported all its members and records. */
   settled(): void
-  /** The claim that came with the desk is not needed any more. */
+  /** Releases the pin that was acquired with this dispatcher. */
   part(): void
-  /** Another broker hands out by now. What still comes from here does not reach the clients. */
+  /** Ownership has moved: records still coming from this dispatcher must not reach the clients. */
   forsake(seats: readonly MemberSeat[]): void
 }
 
-/** A member here, as the group itself sees it. The member knows the group by the number that it has among all groups of the node, wherever they are handed out. */
+/** Adapts a local member to the owned group. The member knows the group by its ClusterGroup number, not its ShareGroup number. */
 class LocalSeat implements ShareMember {
   readonly #member: SharingMember
   readonly #number: number
@@ -81,7 +81,7 @@ class LocalSeat implements ShareMember {
   }
 }
 
-/** On this node: members sit in the group itself. */
+/** Dispatcher for a group that this node owns: members join it directly. */
 export class LocalDesk implements Desk {
   readonly isLocal = true
   readonly group: ShareGroup
@@ -91,7 +91,7 @@ export class LocalDesk implements Desk {
   readonly #saver: Pick<CursorSaver, 'saveNow'>
   readonly #moved: MovedMembers
 
-  /** The group has been claimed for this desk. `number`: by which the members here know it. */
+  /** `group` must already be pinned. `number` is the ClusterGroup number that local members use. */
   constructor(number: number, group: ShareGroup, shares: ShareGroups, saver: Pick<CursorSaver, 'saveNow'>) {
     this.#number = number
     this.group = group
@@ -155,7 +155,7 @@ export class LocalDesk implements Desk {
     this.#shares.settle(this.group, true)
   }
 
-  /** The other one may not have known of what was given last. */
+  /** The new owner may not know of the most recently dispatched records. */
   forsake(seats: readonly MemberSeat[]): void {
     for (const { member } of seats) member.withdraw(this.#number)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gathers what a broker hands out to members of one other node in a turn of the loop: a frame for each log.
+// Batches the records dispatched to one remote node in an event-loop turn into one frame per log.
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -36,7 +36,7 @@ export class GivenRecords {
     }
     const { builder } = open
     const { position } = cursor
-    // What has come back from a member has a lower position than what was handed out since.
+    // A requeued record may lie before the base position.
     if (builder.recordCount > 0 && (position < open.base || position - open.base > DISTANCE_MAX || builder.size >= FRAME_BYTES_MAX))
       this.#close(log, open)
     if (builder.recordCount === 0) {
@@ -53,7 +53,7 @@ export class GivenRecords {
   readonly flush = (): void => {
     this.#isScheduled = false
     for (const [log, open] of this.#open) {
-      // It had nothing in this turn: its memory is let go.
+      // Free the builder of a log that was idle in this turn.
       if (open.seats.length === 0) this.#open.delete(log)
       else this.#close(log, open)
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One group at the broker that hands it out, as far as the members of one other node go: where they sit, and which records they have.
+// The owner's state for one group and one remote node: that node's members and the records they hold.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscriber, Target } from '../../delivery/subscription-table.ts'
@@ -9,30 +9,31 @@ import type { ShareGroups } from '../share-groups.ts'
 import { HeldTable, type Holder } from './held-table.ts'
 import { MovedMembers } from './moved-members.ts'
 
-/** The way to the node. */
+/** The stream to the remote node. */
 export interface GuestOutlet {
   readonly isOpen: boolean
   give(seat: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void
 }
 
 interface SeatHolder extends Holder {
-  readonly seat: GuestSeat | undefined
-  /** The session that has the record, while its client is back and has no seat yet. */
+  readonly member: GuestSeat | undefined
+  /** The resuming session that holds the record until it is added as a member. */
   readonly returning?: Returning
 }
 
 interface EarlierHolder extends Holder {
-  /** Uid of the lasting session that has the record, where the node has told so at a takeover. */
+  /** Uid of the persistent session that holds the record, if the node reported it at a takeover. */
   readonly lastingUid?: number | undefined
 }
 
 interface Returning {
   readonly uid: number
-  /** Undefined when the client was not known to be away. */
+  /** Undefined if the session was not known to be offline. */
   readonly clientId: string | undefined
 }
 
 export interface GuestDescription {
+  /** The membership number, under its wire name. */
   readonly seat: number
   readonly uid: number
   readonly epoch?: number
@@ -52,16 +53,16 @@ export class GuestSeat implements ShareMember, Subscriber {
   readonly home: GuestGroup
   readonly #outlet: GuestOutlet
   readonly #held: HeldTable<SeatHolder>
-  /** Granted. */
+  /** Granted QoS. */
   qos = 0
-  readonly #once: SeatHolder = { seat: this, qos: 1 }
-  readonly #exactly: SeatHolder = { seat: this, qos: 2 }
-  /** Records above QoS 0 that it has not finished. */
+  readonly #once: SeatHolder = { member: this, qos: 1 }
+  readonly #exactly: SeatHolder = { member: this, qos: 2 }
+  /** Number of unfinished QoS 1 and 2 records. */
   unfinished = 0
-  /** It was offered more than it may have. */
+  /** An offer was refused because the window was full. */
   isWanting = false
   isVacant = false
-  /** Its session goes on at another node. What it still has was never sent. */
+  /** The session moved to another node. Records still listed here were never sent. */
   hasMoved = false
 
   constructor(about: GuestDescription, home: GuestGroup, outlet: GuestOutlet, held: HeldTable<SeatHolder>) {
@@ -89,13 +90,13 @@ export class GuestSeat implements ShareMember, Subscriber {
 
   deliver(): void {}
 
-  /** What else the subscription says is known where it is served. */
+  /** The member's own node applies the other subscription options. */
   get target(): Target {
     return { subscriber: this, own: undefined, qos: this.qos, retainAsPublished: false, identifiers: NO_IDENTIFIERS }
   }
 
   holds(): readonly HeldRecord[] {
-    return this.#held.records((who) => who.seat === this)
+    return this.#held.records((who) => who.member === this)
   }
 
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
@@ -112,7 +113,7 @@ export class GuestSeat implements ShareMember, Subscriber {
     return true
   }
 
-  /** The records that the session has saved are with its new seat. */
+  /** Forgets the records that the session has saved, which now belong to its new connection. */
   replacedBy(seat: ShareMember): void {
     if (seat instanceof GuestSeat && seat.home === this.home) return
     this.hasMoved = true
@@ -121,24 +122,24 @@ export class GuestSeat implements ShareMember, Subscriber {
     for (const { log, position } of this.holds()) if (saved.has(log, position)) this.#held.take(log, position)
   }
 
-  /** It has the record. */
+  /** Counts a record as in flight to this member. */
   take(log: LogId, position: Position, qos: 1 | 2): void {
     this.unfinished++
     this.#held.set(log, position, qos === 1 ? this.#once : this.#exactly)
   }
 }
 
-/** Holds one claim on the group until `part`. */
+/** Pins the group until `unpin`. */
 export class GuestGroup {
   readonly group: ShareGroup
   readonly #shares: ShareGroups
   readonly #seats = new Map<number, GuestSeat>()
   readonly #moved: MovedMembers
   #held = new HeldTable<SeatHolder>()
-  /** What the node had before it joined: what it does not tell of again is with nobody. */
+  /** Records the node held before it joined. Those it does not report again are requeued. */
   #earlier = new HeldTable<EarlierHolder>()
   #isClaimed = true
-  /** The node has told of all that it has. */
+  /** The node has reported all its members and records. */
   #isSettled = false
 
   constructor(shares: ShareGroups, group: ShareGroup, held: readonly HeldRecord[] = [], lasting: readonly LastingRecord[] = []) {
@@ -149,20 +150,20 @@ export class GuestGroup {
     for (const { uid, log, position, qos } of lasting) this.#earlier.set(log, position, { qos, lastingUid: uid })
   }
 
-  /** The node claims the group anew: the claim that this one has serves for it. */
+  /** Adopts the pin of a repeated join. Returns false if already pinned; the caller then releases the extra pin. */
   reclaim(): boolean {
     const isNew = !this.#isClaimed
     this.#isClaimed = true
     return isNew
   }
 
-  /** The node has lost sight of the group, and with it what was on its way there. Each seat gets nothing more until it is taken anew, with word of what the client has. */
+  /** The node detached and lost the records in transit. Suspends each member until it is added again with the records it holds. */
   rejoined(): void {
     this.#isSettled = false
     for (const seat of this.#seats.values()) seat.isVacant = true
   }
 
-  seat(about: GuestDescription, qos: number, held: readonly HeldRecord[], outlet: GuestOutlet): void {
+  addMember(about: GuestDescription, qos: number, held: readonly HeldRecord[], outlet: GuestOutlet): void {
     if (this.#seats.get(about.seat)?.isVacant === true) this.vacate(about.seat, held)
     if (!this.#moved.admits(about.uid, about.epoch)) {
       this.#letGo(about.uid, held)
@@ -173,21 +174,21 @@ export class GuestGroup {
       seat = new GuestSeat(about, this, outlet, this.#held)
       this.#seats.set(about.seat, seat)
       const kept = this.#shares.returnedTo(this.group, about.uid)
-      // Until the node has settled, it tells of connections from before it joined. A later one has only what its session has saved.
+      // Until synced, the node reports connections from before the join. A later connection holds only what its session has saved.
       const own = this.#isSettled ? held : this.#knownOf(held, [...kept, ...this.#moved.withSession(about.uid)])
       for (const { log, position, qos: heldQos } of own) {
         this.#earlier.take(log, position)
         this.#held.take(log, position)
         seat.take(log, position, heldQos)
       }
-      // What the session has not saved was not sent.
+      // Records that the session has not saved were never sent.
       this.group.giveUp(kept.filter(({ log, position }) => !this.#held.has(log, position)).map(asUnsent))
     }
     seat.qos = qos
     this.group.seat(seat, seat.target)
   }
 
-  /** What the seat was given and is not in `held` was never sent: others get it, whatever its QoS. */
+  /** Removes a member. Its records missing from `held` were never sent, so they are requeued at any QoS. */
   vacate(number: number, held: readonly HeldRecord[]): void {
     const seat = this.#seats.get(number)
     if (seat === undefined) return
@@ -200,7 +201,7 @@ export class GuestGroup {
     this.group.giveUp(unsent.map(asUnsent))
   }
 
-  /** True when the member that had it can be given more again. */
+  /** Returns true if this unblocks the member that held the record. */
   finish(log: LogId, position: Position): boolean {
     const seat = this.#forget(log, position)
     this.group.finish(log, position)
@@ -226,8 +227,8 @@ export class GuestGroup {
   }
 
   /**
-   * Those of the records that the node is known to have, or that were `kept` for its member. The others were taken from it while it was out of reach and may be with other
-   * members: counted as this node's, they would be handed out once more when its session turns out not to have them.
+   * Keeps the records that the node is known to hold or that were `kept` for its member. The rest were requeued while the node was
+   * unreachable; attributing them to it could dispatch them twice.
    */
   #knownOf(records: readonly HeldRecord[], kept = NO_RECORDS): readonly HeldRecord[] {
     const own = new HeldTable<Holder>()
@@ -237,7 +238,7 @@ export class GuestGroup {
     )
   }
 
-  /** The node tells what a member had that has moved. */
+  /** Handles the records reported for a superseded connection. */
   #letGo(uid: number, records: readonly HeldRecord[]): void {
     const known = this.#knownOf(records)
     for (const { log, position } of known) this.#forget(log, position)
@@ -257,31 +258,31 @@ export class GuestGroup {
   }
 
   /**
-   * What is still with a client that is back. It is given to nobody else until the client has its seat. Until then the client counts as away too, so that
-   * the end of its session is noticed if the node dies.
+   * Reserves and returns the records held for a resuming session. It still counts as offline until it is added, so that its expiry is
+   * noticed if the node dies.
    */
   recall(uid: number, epoch: number | undefined): readonly HeldRecord[] {
     const returning = { uid, clientId: this.#shares.awayClientId(uid) }
     const records = this.#moved.recall(uid, epoch, () => this.group.takeHeld(uid))
-    for (const { log, position, qos } of records) this.#held.set(log, position, { seat: undefined, qos, returning })
+    for (const { log, position, qos } of records) this.#held.set(log, position, { member: undefined, qos, returning })
     return records
   }
 
-  /** The node has told of all that it has: the rest has never reached it. */
+  /** Requeues the records that the node did not report, which never reached it. */
   settled(): void {
     this.#isSettled = true
     for (const [number, { isVacant }] of this.#seats) if (isVacant) this.vacate(number, NO_RECORDS)
     this.group.giveUp(this.#takeEarlier().map(asUnsent))
   }
 
-  /** The node needs the group no more. Messages that its clients still have may be finished. */
+  /** Releases the pin. The node's clients may still finish the records they hold. */
   part(): void {
     if (!this.#isClaimed) return
     this.#isClaimed = false
     this.#shares.settle(this.group, true)
   }
 
-  /** The node is out of reach. Clients whose sessions go on may be back on any node, the others only if the node is. */
+  /** The node is unreachable. Persistent sessions go offline and may resume anywhere; the records of other members wait for the node. */
   strand(): void {
     for (const seat of this.#seats.values()) {
       const { uid, clientId, persistent } = seat.about
@@ -302,12 +303,12 @@ export class GuestGroup {
     for (const returning of new Set(this.#held.holders().map((who) => who.returning)))
       if (returning !== undefined) this.#holdAgain(returning)
     for (const { log, position, qos } of this.#held.records()) this.#earlier.set(log, position, { qos })
-    for (const record of this.#held.records(({ seat }) => seat?.hasMoved === true))
+    for (const record of this.#held.records(({ member }) => member?.hasMoved === true))
       this.#earlier.set(record.log, record.position, asUnsent(record))
     this.#held = new HeldTable()
   }
 
-  /** The node had joined anew before its earlier stream was known to be gone: what it does not tell of there has never reached it. */
+  /** Merges into the state of a newer stream, which the node opened before this one was seen to close. */
   endInto(later: GuestGroup): void {
     this.strand()
     for (const { log, position, qos } of this.#earlier.records()) {
@@ -318,7 +319,7 @@ export class GuestGroup {
     this.part()
   }
 
-  /** The node will not be back. */
+  /** The node's incarnation has ended: releases everything it held. */
   end(): void {
     this.strand()
     const bySession = new Map<number | undefined, HeldRecord[]>()
@@ -329,7 +330,7 @@ export class GuestGroup {
       else ofSession.push(record)
     }
     for (const [uid, records] of bySession) {
-      // Only a session that is back shows which of its QoS 2 records it has saved. The others were not sent.
+      // Only a resumed session shows which QoS 2 records it has saved. The others were never sent.
       if (uid !== undefined && this.group.isAway(uid)) this.group.hold(uid, records)
       else if (uid !== undefined && this.group.memberOf(uid) !== undefined) this.#moved.handBack(uid, records)
       else this.group.giveUp(records)
@@ -337,7 +338,7 @@ export class GuestGroup {
     this.part()
   }
 
-  /** The client that was back has not got its seat here. Its node will not tell of what was recalled, which may have been sent: that stays with the session. */
+  /** Returns recalled records to a session that failed to resume on the node. They may have been sent, so they cannot be requeued. */
   #holdAgain(returning: Returning): void {
     const { uid, clientId } = returning
     if (this.#moved.hasMoved(uid)) {
@@ -352,7 +353,7 @@ export class GuestGroup {
 
   #forget(log: LogId, position: Position): GuestSeat | undefined {
     this.#earlier.take(log, position)
-    const seat = this.#held.take(log, position)?.seat
+    const seat = this.#held.take(log, position)?.member
     if (seat !== undefined) seat.unfinished--
     return seat
   }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which records of a group are with the members of one other node, and with whom.
+// Maps the in-flight records of a group, by log and position, to their holders.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { HeldRecord } from '../held-record.ts'
 
-/** Who has a record, and at which QoS. One object serves for all records of a member. */
+/** The holder of a record and the delivery QoS. One object serves many records. */
 export interface Holder {
   readonly qos: 1 | 2
 }
@@ -21,7 +21,7 @@ export class HeldTable<Who extends Holder> {
     return this.#logs.get(log)?.has(position) === true
   }
 
-  /** Takes the record out. */
+  /** Removes the record and returns its holder. */
   take(log: LogId, position: Position): Who | undefined {
     const ofLog = this.#logs.get(log)
     const who = ofLog?.get(position)
@@ -34,7 +34,7 @@ export class HeldTable<Who extends Holder> {
     return [...this.#logs.values()].flatMap((ofLog) => [...ofLog.values()])
   }
 
-  /** All there are, or those that `isMeant` picks, in the order in which they were given. */
+  /** The matching records, in insertion order within each log. */
   records(isMeant: (who: Who) => boolean = () => true): readonly HeldRecord[] {
     const records: HeldRecord[] = []
     for (const [log, ofLog] of this.#logs)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is known of a group whose broker is gone: what members on living nodes have, as their brokers say, and what meta has of all members. Groups that are taken over at about the same
-// time are asked about together.
+// Recovers the state of a group after its owner has failed, from the reports of live brokers and the sessions stored in the meta
+// service.
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import { sleep } from '#base/pace/sleep'
@@ -25,15 +25,15 @@ import {
   tellLasting,
 } from './share-wire.ts'
 
-/** Groups that are taken over within this time are asked about together. */
+/** Takeovers within this window share one round of requests. */
 const GATHER_MS = 20
 const CALL_MS = 3_000
 
-/** What one broker has of a group. */
+/** One broker's report on a group. */
 export interface HandedOver extends Holdings {
-  /** Closed sessions whose last save may be on its way, with records that `held` does not list. */
+  /** Closed sessions whose final save may be in flight, with records that `held` does not list. */
   readonly unsaved: readonly SessionEpoch[]
-  /** The QoS 2 records of `held` that are with lasting sessions. */
+  /** The QoS 2 records in `held` that belong to persistent sessions. */
   readonly lasting: readonly LastingRecord[]
 }
 
@@ -43,19 +43,19 @@ export interface NodeHoldings extends HandedOver {
 
 export interface LeftBehind {
   readonly members: readonly StoredMember[]
-  /** Without what they say of outdated connections. */
+  /** Reports of the other nodes, without their outdated connections. */
   readonly nodes: readonly NodeHoldings[]
   /** The outdated connections of this node: their epochs, by uid. */
   readonly outdatedHere: Epochs
 }
 
-/** Of connections, by the uid of their session. */
+/** Connection epochs by session uid. */
 type Epochs = ReadonlyMap<number, number>
 
 export const NOTHING_LEFT: LeftBehind = Object.freeze({ members: [], nodes: [], outdatedHere: new Map() })
 
 interface Question {
-  /** What this node has, by name of the group. */
+  /** This node's reports, by group name. */
   readonly here: Map<string, HandedOver>
   readonly answer: Promise<ReadonlyMap<string, LeftBehind>>
 }
@@ -86,7 +86,10 @@ export class LeftBehinds {
     this.#logger = logger
   }
 
-  /** As of after the call. Brokers that answer give nothing more to members for the one that is gone. `here`: what this node has. */
+  /**
+   * Reads state no older than this call. Brokers that respond stop accepting records from the previous owner. `here` is this node's
+   * report.
+   */
   async of(name: string, here: HandedOver): Promise<LeftBehind> {
     this.#next ??= this.#ask()
     const question = this.#next
@@ -107,13 +110,13 @@ export class LeftBehinds {
     const names = [...here.keys()]
     const others = this.#others()
     const told = await Promise.all(others.map((node) => this.#askNode(node, names)))
-    // After the brokers have answered: what they have saved is found.
+    // Read after the brokers have responded, so that their saves are visible.
     let stored = await this.#readMembers()
     const silent = new Set(others.filter((_, at) => told[at] === undefined))
     const members = silent.size === 0 ? [] : names.flatMap((name) => stored.get(name) ?? [])
     const answers = [here, ...told].flatMap((node): readonly (readonly [string, HandedOver])[] => [...(node ?? [])])
     const outdated = new Map(answers.map(([name, holdings]) => [holdings, outdatedOf(holdings, stored.get(name) ?? [])]))
-    const outdatedIn = (holdings: HandedOver): Epochs => must(outdated.get(holdings), 'each answer was looked at')
+    const outdatedIn = (holdings: HandedOver): Epochs => must(outdated.get(holdings), 'every report was checked')
     const unsaved = [
       ...answers.flatMap(([, holdings]) => [...holdings.unsaved, ...withLasting(holdings, outdatedIn(holdings))]),
       ...members.filter(({ owner }) => owner === undefined || silent.has(owner.node)),
@@ -135,14 +138,14 @@ export class LeftBehinds {
   }
 
   /**
-   * What these sessions have not saved by now they can't save any more, and so have not sent at QoS 2: others get it. A node that only hangs finds out that it has lost them. The next
-   * opening of a session has a higher epoch in any case.
+   * Fences further saves of these sessions. Unsaved QoS 2 records were never sent, so they can then be requeued safely. A hung node
+   * learns that it has lost the sessions; reopening one raises the epoch anyway.
    */
   async #fence(sessions: readonly SessionEpoch[]): Promise<void> {
     if (sessions.length > 0) await this.#meta.saveCursors(sessions.map(({ uid, epoch }) => ({ uid, epoch: epoch + 1, cursors: [] })))
   }
 
-  /** Undefined when there was no answer: the node is dead, or hangs. Also for a broker that is fenced: only what its sessions have saved counts (D-529). */
+  /** Undefined if the node does not respond or is fenced; only its saved sessions count then (D-529). */
   async #askNode(node: number, names: readonly string[]): Promise<ReadonlyMap<string, NodeHoldings> | undefined> {
     try {
       const answer = await this.#client.unary(
@@ -170,13 +173,13 @@ export class LeftBehinds {
       )
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#logger.log('info', 'a node does not say what its members have of shared groups', { node, reason: error.message })
+      this.#logger.log('info', 'a node did not report its shared subscription state', { node, reason: error.message })
       return undefined
     }
   }
 }
 
-/** The connections whose sessions have been opened again since. A node that stood still does not know that yet. */
+/** Connections whose sessions have since been reopened, which a paused node does not know yet. */
 function outdatedOf({ epochs }: Holdings, members: readonly StoredMember[]): Epochs {
   const outdated = new Map<number, number>()
   for (const member of members) {
@@ -186,19 +189,19 @@ function outdatedOf({ epochs }: Holdings, members: readonly StoredMember[]): Epo
   return outdated
 }
 
-/** Those of the connections that have records of QoS 2. */
+/** The connections that hold QoS 2 records. */
 function withLasting({ lasting }: HandedOver, connections: Epochs): readonly SessionEpoch[] {
   const uids = new Set(lasting.map(({ uid }) => uid))
   return [...connections].filter(([uid]) => uids.has(uid)).map(([uid, epoch]) => ({ uid, epoch }))
 }
 
-/** Of an outdated connection only what its session has saved counts: its other records of QoS 2 may be with other members by now. */
+/** Removes outdated connections from a report. Only their saved state counts; their other QoS 2 records may have been redispatched. */
 export function withoutSessions<Held extends HandedOver>(holdings: Held, outdated: Epochs): Held {
   if (outdated.size === 0) return holdings
   const isOutdated = (uid: number): boolean => outdated.has(uid) && outdated.get(uid) === holdings.epochs.get(uid)
   const left = new HeldTable<HeldRecord>()
   for (const record of holdings.lasting) if (isOutdated(record.uid)) left.set(record.log, record.position, record)
-  // Another member of the same node may have such a record by now: then it is listed twice.
+  // A record is listed twice if another member on the same node now holds it.
   const held = holdings.held.filter(({ log, position }) => left.take(log, position) === undefined)
   return {
     ...holdings,
@@ -209,7 +212,7 @@ export function withoutSessions<Held extends HandedOver>(holdings: Held, outdate
   }
 }
 
-/** Answers what is asked here. `holdingsOf` says nothing of groups that nobody here has to do with. */
+/** Serves a new owner's request for reports. `holdingsOf` returns undefined for groups unknown to this node. */
 export const holdingsHandler =
   (life: () => BrokerIdentity, holdingsOf: (name: string) => HandedOver | undefined): UnaryHandler =>
   async (request) => {
@@ -227,7 +230,7 @@ export const holdingsHandler =
         lasting: lasting.map(tellLasting),
       }
     }
-    // A node that is starting has no part in any group, and may not know its life yet.
+    // A starting node has no groups and may not know its incarnation yet.
     const answer: ToldNode = { boot: Object.keys(groups).length === 0 ? 0 : life().bootEpoch, groups }
     return Buffer.from(JSON.stringify(answer))
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which members of one node have connected elsewhere since. A node that stood still or was cut off tells of their earlier connection late: that it is back, has a seat, or has ended.
-// None of it must touch the seat of the later connection, nor the records that the session has saved.
+// Fences stale reports from one node. After a pause or partition, a node may report the resume, join or close of a connection whose
+// session has since reconnected elsewhere. Such a report must not affect the newer connection or the session's saved records.
 import { asUnsent, type HeldRecord } from '../held-record.ts'
 import type { ShareGroup, ShareMember } from '../share-group.ts'
 import { HeldTable } from './held-table.ts'
@@ -8,7 +8,7 @@ import { HeldTable } from './held-table.ts'
 export class MovedMembers {
   readonly #group: ShareGroup
   readonly #isOfNode: (member: ShareMember) => boolean
-  /** Of the sessions for which the node has asked for a seat or for their records, by uid. */
+  /** The session epochs that this node has reported, by uid. */
   readonly #epochs = new Map<number, number>()
 
   constructor(group: ShareGroup, isOfNode: (member: ShareMember) => boolean) {
@@ -16,7 +16,7 @@ export class MovedMembers {
     this.#isOfNode = isOfNode
   }
 
-  /** The node asks for a seat. False when the group knows of a later connection. Nodes of earlier versions name no epoch. */
+  /** Whether the node may add the member: false if a newer connection is known. Older versions send no epoch. */
   admits(uid: number, epoch: number | undefined): boolean {
     if (epoch !== undefined) {
       this.#epochs.set(uid, epoch)
@@ -26,7 +26,7 @@ export class MovedMembers {
     return true
   }
 
-  /** The node asks what is still with a client that is back. `take` is not called when the group knows of a later connection: the records are for that one. */
+  /** Returns the records held for a resuming session. If a newer connection is known, they are left for it and `take` is not called. */
   recall(uid: number, epoch: number | undefined, take: () => readonly HeldRecord[]): readonly HeldRecord[] {
     if (epoch === undefined) return take()
     this.#epochs.set(uid, epoch)
@@ -36,17 +36,17 @@ export class MovedMembers {
     return records
   }
 
-  /** The node tells of the end of a connection. It may have had its seat before the node was out of reach, or with another broker. */
+  /** Records the epoch of a closing connection, which may have joined over an earlier stream or under a previous owner. */
   ends(uid: number, epoch: number | undefined): void {
     if (epoch !== undefined && !this.#epochs.has(uid)) this.#epochs.set(uid, epoch)
   }
 
-  /** The node is out of reach: the clients that were back there are not waited for. */
+  /** Cancels the recalls of an unreachable node. */
   endRecalls(): void {
     for (const uid of this.#epochs.keys()) this.#endRecall(uid)
   }
 
-  /** The member has moved, or is back elsewhere and about to take a seat there. */
+  /** Whether the member has moved, or is resuming on another node. */
   isSuperseded(uid: number): boolean {
     const recall = this.#group.recalls.get(uid)
     return this.hasMoved(uid) || (recall !== undefined && recall.epoch !== this.#epochs.get(uid))
@@ -57,7 +57,7 @@ export class MovedMembers {
     return (member !== undefined && !this.#isOfNode(member)) || this.#isOutdated(uid)
   }
 
-  /** The node says its last word on the member. Returns whether that has moved. */
+  /** Forgets the member after the node's final report. Returns whether it has moved. */
   part(uid: number): boolean {
     const hasMoved = this.hasMoved(uid)
     this.#endRecall(uid)
@@ -65,14 +65,14 @@ export class MovedMembers {
     return hasMoved
   }
 
-  /** What the session has of the group, wherever its client is. */
+  /** The group's records that the session holds, on any node. */
   withSession(uid: number): readonly HeldRecord[] {
     return this.#group.memberOf(uid)?.holds?.(this.#group.number) ?? this.#group.held(uid)
   }
 
   /**
-   * The earlier connection had these. What the session lacks was not saved, so none of it was sent at QoS 2: it goes to others. What a client has that is back is not known
-   * before it takes its seat: until then they are kept for it.
+   * Requeues the records of a superseded connection that the session did not save, and so never sent at QoS 2. During a recall they
+   * are held instead, because the saved set is unknown until the member is added.
    */
   handBack(uid: number, records: readonly HeldRecord[]): void {
     if (records.length === 0) return

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The broker that hands out, for those that have members of its groups: serves their streams, and keeps what they had when a stream breaks.
+// The owner's end of the dispatch streams. Serves the brokers that have members, and keeps their in-flight records when a stream
+// breaks.
 import { assertNever } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -19,9 +20,9 @@ export interface DeskServices {
   readonly saver: Pick<CursorSaver, 'saveNow'>
   readonly clock: Clock
   readonly standing: Pick<ClusterStanding, 'isFenced'>
-  /** The group is being taken over: it is not known yet what members elsewhere have of it. */
+  /** Whether a takeover is still recovering the group's state. */
   isTaking(name: string): boolean
-  /** Another node has asked for a group that is not handed out here. */
+  /** Another node tried to join a group that this broker does not dispatch. */
   missed(name: string): void
 }
 
@@ -54,13 +55,13 @@ export class ShareDesk {
     return guest
   }
 
-  /** A node has members of a group that was taken over just now: they are waited for, and what they have is not given to others. */
+  /** After a takeover, reserves the records that a node reported until that node joins. */
   expect(group: ShareGroup, { life, held, lasting }: NodeHoldings): void {
     this.#services.shares.keep(group)
     this.#strand(life, new GuestGroup(this.#services.shares, group, held, lasting))
   }
 
-  /** Lives of brokers were fenced: what their clients had goes to others. */
+  /** Requeues the unacknowledged messages of fenced brokers. */
   review(): void {
     for (const [node, { life, groups }] of this.#stranded) {
       if (!this.#services.standing.isFenced(life)) continue
@@ -69,13 +70,13 @@ export class ShareDesk {
     }
   }
 
-  /** Another broker has the group: those who sit here are to look for it. */
+  /** Ownership moved to another broker; tells remote members to reconnect there. */
   lose(group: ShareGroup): void {
     for (const stream of this.#streams) stream.lose(group)
     for (const { groups } of this.#stranded.values()) if (groups.get(group.shared.name)?.group === group) groups.delete(group.shared.name)
   }
 
-  /** The stream that the node has opened since, when the end of this one is noticed late. */
+  /** A newer stream from the same node, opened before this one was seen to close. */
   #heirOf(ended: GuestStream, node: number): GuestStream | undefined {
     const streams = [...this.#streams]
     return streams.slice(streams.indexOf(ended) + 1).findLast(({ life }) => life.node === node)
@@ -98,7 +99,7 @@ export class ShareDesk {
     this.review()
   }
 
-  /** The node has begun anew: nothing is left of what its clients had before. */
+  /** Releases the records held by earlier incarnations of a restarted node. */
   #endEarlier({ node, bootEpoch }: BrokerIdentity): void {
     const known = this.#stranded.get(node)
     if (known === undefined || known.life.bootEpoch >= bootEpoch) return
@@ -117,7 +118,7 @@ export class ShareDesk {
 
 interface GuestEvents {
   begun(life: BrokerIdentity): void
-  /** The node joins a group of which it may have been a guest before. */
+  /** Returns the node's suspended state for the group, if it joined before. */
   joined(group: ShareGroup): GuestGroup | undefined
   ended(life: BrokerIdentity, groups: Iterable<GuestGroup>): void
 }
@@ -127,7 +128,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
   readonly #stream: RpcDuplex
   readonly #events: GuestEvents
   readonly #given: GivenRecords
-  /** By the number that the node has given them. */
+  /** Keyed by the remote node's group number. */
   readonly #groups = new Map<number, GuestGroup>()
   #life: BrokerIdentity
   isOpen = true
@@ -198,7 +199,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
     } else if (message.call === 'join') void this.#join(message)
     else {
       const guest = this.#groups.get(message.group)
-      // Of a group that is not here any more nothing needs to be known.
+      // Calls for a group that has moved are ignored or refused.
       if (guest === undefined) {
         if ('id' in message) this.#answer({ id: message.id, refused: true })
       } else this.#tell(guest, message)
@@ -214,7 +215,7 @@ class GuestStream implements DuplexListener, GuestOutlet {
         guest.part()
         return
       case 'seat':
-        guest.seat(message, message.qos, message.held.map(heard), this)
+        guest.addMember(message, message.qos, message.held.map(heard), this)
         return
       case 'vacate':
         guest.vacate(message.seat, message.held.map(heard))
@@ -258,10 +259,10 @@ class GuestStream implements DuplexListener, GuestOutlet {
     const earlier = this.#groups.get(number)
     earlier?.rejoined()
     const guest = earlier ?? this.#events.joined(group)
-    // One that is known may have its claim already.
+    // Existing state may already pin the group.
     if (guest?.reclaim() === false) shares.settle(group, true)
     this.#groups.set(number, guest ?? new GuestGroup(shares, group))
-    // What was given before is to arrive before the answer, while the node takes nothing.
+    // Earlier records must arrive before the reply, while the node still discards them.
     this.#given.flush()
     this.#answer({ id, record: group.recordUid ?? 0 })
   }

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which broker hands out each shared group: the owner of its record. Every node follows the records; who takes one over does it by one compare-and-set.
+// Tracks the owner of each shared subscription. Every node watches the group records in the meta service; a takeover is one
+// compare-and-set.
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import type { StateFollower } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
 import type { OpenedRecord } from '../share-groups.ts'
 
-/** Told at once, and without an exception. */
+/** Called synchronously; must not throw. */
 export interface OwnersListener {
-  /** The record is different; undefined: there is none any more. */
+  /** A group's record changed; undefined if it was deleted. */
   recordChanged(name: string, record: Session | undefined): void
-  /** The session of a client is different. */
+  /** A client's session changed. */
   sessionChanged(clientId: string, session: Session | undefined): void
 }
 
@@ -57,20 +58,20 @@ export class ShareOwners implements StateFollower<SessionKey, Session> {
     return [...this.#records.keys()]
   }
 
-  /** The broker that hands out the group, unless it is known to be dead. */
+  /** The group's owner, unless it is fenced. */
   ownerOf(record: Session | undefined): BrokerIdentity | undefined {
     const owner = record?.owner
     return owner === undefined || this.#standing.isFenced(owner) ? undefined : owner
   }
 
-  /** Groups that nobody hands out. */
+  /** Groups without a live owner. */
   orphans(): readonly string[] {
     return [...this.#records.values()].filter((record) => this.ownerOf(record) === undefined).map(({ clientId }) => clientId)
   }
 
   /**
-   * Takes the group over from the owner that `before` names, or makes its record. Undefined when another broker has done so meanwhile: like the session of a user, the record of a
-   * broker is not given to others.
+   * Takes the group from the owner named in `before`, or creates its record. Undefined if another broker won the race. The
+   * compare-and-set reuses the check that binds a session to its user.
    */
   async take(
     name: string,

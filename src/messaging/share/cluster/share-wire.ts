@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What two brokers say to each other about shared groups. The one that has members opens the stream to the one that hands out.
+// The wire format of shared subscriptions between brokers. The broker with members opens a stream to the owner.
 //
-//   up   := kind u8 (1 call) | JSON                                             as MemberCall says
+//   up   := kind u8 (1 call) | JSON                                             see MemberCall
 //         | kind u8 (2 finished) | (group u32, log u32, position u64) *
-//   down := kind u8 (1 answer) | JSON                                           as DeskAnswer says
-//         | kind u8 (3 given) | log u32 | count u32 | (seat u32) * | record batch     a seat for each record
+//   down := kind u8 (1 reply) | JSON                                            see DispatchReply
+//         | kind u8 (3 dispatched) | log u32 | count u32 | (member u32) * | record batch     one member per record
 //
-// Groups and seats have numbers that the one who opened the stream has given them. All integers are big-endian.
+// The opening side assigns the group and membership numbers. Integers are big-endian. Call and field names are fixed by released
+// versions: `seat` is a membership number, and `lasting` lists the records of persistent sessions.
 
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
@@ -27,25 +28,25 @@ const GIVEN_HEADER_BYTES = 9
 /** A record in JSON: log, position, QoS. */
 export type ToldRecord = readonly [log: LogId, position: Position, qos: 1 | 2]
 
-/** A record of QoS 2 in JSON, with the lasting session that has it. */
+/** A QoS 2 record in JSON, with the persistent session that holds it. */
 type ToldLasting = readonly [uid: number, log: LogId, position: Position]
 
 export type MemberCall =
-  /** The first one. `boot`: of the life of the broker that calls. */
+  /** The first call. `boot` is the caller's boot epoch. */
   | { readonly call: 'hello'; readonly boot: number }
-  /** Answered with `record`, or `refused` when the group is not handed out here. */
+  /** The reply has `record`, or `refused` if the broker does not own the group. */
   | { readonly call: 'join'; readonly id: number; readonly group: number; readonly name: string }
-  /** All that the broker has of the group has been told: what else it had is not there any more. */
+  /** The caller has reported all its members and records. */
   | { readonly call: 'settled'; readonly group: number }
-  /** Nothing here concerns the group any more. */
+  /** Releases the caller's pin on the group. */
   | { readonly call: 'part'; readonly group: number }
-  /** A member is connected, or its subscription has changed. `held`: what it has of the group. */
+  /** Adds a connected member or updates its subscription. `held` lists its in-flight records. */
   | {
       readonly call: 'seat'
       readonly group: number
       readonly seat: number
       readonly uid: number
-      /** Of the session. Earlier versions do not tell it. */
+      /** Session epoch. Older versions omit it. */
       readonly epoch?: number
       readonly clientId: string
       readonly persistent: boolean
@@ -53,9 +54,9 @@ export type MemberCall =
       readonly window: number
       readonly held: readonly ToldRecord[]
     }
-  /** Nothing more is sent to the seat. What it was given and is not in `held` has not reached its client. */
+  /** Stops dispatching to a member. Its records missing from `held` never reached the client. */
   | { readonly call: 'vacate'; readonly group: number; readonly seat: number; readonly held: readonly ToldRecord[] }
-  /** These are as the methods of ShareGroup and ShareGroups of the same name. */
+  /** The next five map to `markOffline`, `leave`, `abandon`, `hold` and `left` of Dispatcher. */
   | { readonly call: 'seatAway'; readonly group: number; readonly uid: number; readonly qos: number }
   | { readonly call: 'leave'; readonly group: number; readonly uid: number }
   | { readonly call: 'giveUp'; readonly group: number; readonly records: readonly ToldRecord[] }
@@ -67,13 +68,13 @@ export type MemberCall =
       readonly records: readonly ToldRecord[]
     }
   | { readonly call: 'left'; readonly group: number; readonly uid: number; readonly clientId: string }
-  /** A client is back. Answered with `records`: those that are still with it. Earlier versions do not tell the `epoch` of its session. */
+  /** A session is resuming. The reply lists the `records` held for it. Older versions omit `epoch`. */
   | { readonly call: 'recall'; readonly id: number; readonly group: number; readonly uid: number; readonly epoch?: number }
-  /** Answered once it is committed how far the group has got. */
+  /** The reply follows once the group's cursors are committed. */
   | { readonly call: 'save'; readonly id: number; readonly group: number }
 
 export interface DeskAnswer {
-  /** Of the call; 0 when the group `lost` is not handed out here any more. */
+  /** Correlation id; 0 in a notification that the group `lost` has moved. */
   readonly id: number
   readonly lost?: number
   readonly refused?: true
@@ -82,27 +83,27 @@ export interface DeskAnswer {
   readonly records?: readonly ToldRecord[]
 }
 
-/** Records that were given to seats. */
+/** Dispatched records, each addressed to one member. */
 export interface Given {
   readonly log: LogId
   readonly batch: RecordBatch
   seatOf(record: number): number
 }
 
-/** What a broker has of one group: told to the one that takes the group over. */
+/** A broker's report on one group, sent to its new owner. */
 export interface ToldHoldings {
   readonly uids: readonly number[]
-  /** Earlier versions do not tell them. */
+  /** Older versions omit this. */
   readonly epochs?: readonly (readonly [uid: number, epoch: number])[]
   readonly held: readonly ToldRecord[]
   readonly done: readonly ToldRecord[]
-  /** As `ClusterGroup.unsavedSessions` says. Earlier versions do not tell them. */
+  /** See `ClusterGroup.unsavedSessions`. Older versions omit this. */
   readonly unsaved?: readonly SessionEpoch[]
-  /** As `ClusterGroup.lastingRecords` says. Earlier versions do not tell them. */
+  /** See `ClusterGroup.sessionRecords`. Older versions omit this. */
   readonly lasting?: readonly ToldLasting[]
 }
 
-/** The answer to the call `holdings`. */
+/** The reply to `holdings`. */
 export interface ToldNode {
   readonly boot: number
   readonly groups: Readonly<Record<string, ToldHoldings>>
@@ -166,7 +167,7 @@ function decodeJson<Message>(bytes: Buffer, shape: Shape): Message {
 
 export const isJson = (frame: Buffer): boolean => frame[0] === KIND.json
 
-/** `finished`: group, log and position of each, one after the other. */
+/** `finished` is a flat list of (group, log, position) triples. */
 export function encodeFinished(finished: readonly number[]): Buffer {
   const frame = Buffer.allocUnsafe(1 + (finished.length / 3) * FINISHED_BYTES)
   frame[0] = KIND.finished
