@@ -44,6 +44,7 @@ import { Outgoing } from './outgoing.ts'
 import { PublishHold } from './publish-hold.ts'
 import { refusalSentence } from './refusal.ts'
 import { tracedConnection } from './traced-connection.ts'
+import { ValidationPacer } from './validation-pacer.ts'
 
 /** For a client that does not read its goodbye. */
 const GRACE_MS = 2_000
@@ -76,6 +77,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   readonly #liveness: Liveness
   #expiry: LoginExpiry | undefined
   #hold: PublishHold | undefined
+  #pacer: ValidationPacer | undefined
   #ended = false
   #closed = false
   /** Nothing more can come from the client. What came before counts. */
@@ -222,6 +224,16 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.disconnect(reasonCode)
   }
 
+  chargeValidation(elapsedMs: number): void {
+    this.#pacer ??= new ValidationPacer(this.#context, this.#reader, this.#intake, () => {
+      if (this.#ended) return
+      this.#liveness.prolong()
+      this.#intake.review(0)
+      this.#finishInput()
+    })
+    this.#pacer.charge(elapsedMs)
+  }
+
   onAck(type: AckType, packetId: number, reasonCode: number): void {
     if (this.#session === undefined) this.#tooEarly()
     else if (handleAcknowledgement(this.#session, type, packetId, reasonCode) !== REASON.success)
@@ -338,6 +350,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   takenOver(): void {
     this.#hold?.giveUp()
+    this.#pacer?.runSlice()
     tellTakenOver(this.#context, this.#session?.clientId ?? '', this.#channel.remote)
     this.disconnect(REASON.sessionTakenOver)
   }
@@ -371,6 +384,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     // A client that has left does not come back with what it has sent.
     if (this.#closed) await this.#opening
     this.#hold?.giveUp()
+    this.#pacer?.runSlice()
     this.disconnect(hasOtherBrokers ? REASON.useAnotherServer : REASON.serverShuttingDown)
     await this.#opening
     await this.#session?.close(true)

@@ -20,6 +20,7 @@ export class IntakeLimits {
   #messagesTotal = 0
   #bytesTotal = 0
   #held = false
+  #isSuspended = false
   #ended = false
 
   constructor(context: BrokerContext, channel: Channel, traffic: ListenerTraffic, connection: Pausable) {
@@ -31,7 +32,7 @@ export class IntakeLimits {
 
   /** The client is silent because it is not listened to. */
   get held(): boolean {
-    return this.#held
+    return this.#held || this.#isSuspended
   }
 
   /** It has published a message. */
@@ -75,7 +76,18 @@ export class IntakeLimits {
   release(): void {
     if (this.#ended) return
     this.#held = false
-    this.#channel.resume()
+    if (!this.#isSuspended) this.#channel.resume()
+  }
+
+  /** Keeps the channel paused until `unsuspend`, independently of the limits. */
+  suspend(): void {
+    this.#isSuspended = true
+    this.#channel.pause()
+  }
+
+  unsuspend(): void {
+    this.#isSuspended = false
+    if (!this.#held) this.release()
   }
 
   end(): void {

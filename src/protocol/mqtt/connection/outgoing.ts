@@ -29,6 +29,7 @@ import { OutboundAliases } from './outbound-aliases.ts'
 /** The connection, as far as its sending half may end it. */
 interface Ending {
   disconnect(reasonCode: number): void
+  chargeValidation(elapsedMs: number): void
   takenOver(): void
   /** Handles no more packets. */
   hush(): void
@@ -441,6 +442,10 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   hush(): void {
     this.#channel.pause()
     this.#ending.hush()
+  }
+
+  chargeValidation(elapsedMs: number): void {
+    this.#ending.chargeValidation(elapsedMs)
   }
 
   takenOver(): void {

@@ -16,7 +16,10 @@ export function guardPublish(
   // One that is published later is counted then.
   if (delaySeconds > 0 && guard.onInvalid === 'count') return undefined
   const { principal } = session.access
+  const { clock } = session.context
+  const startMs = clock.monotonic()
   const problem = guard.judge(shard.topic, publish.retain, publish.bytes, publish.payloadStart, publish.payloadEnd, principal)
+  session.link.chargeValidation(clock.monotonic() - startMs)
   if (problem === undefined) return undefined
   switch (guard.onInvalid) {
     case 'disconnect':

@@ -51,4 +51,6 @@ export interface Link {
   refuse(reasonCode: number): void
   /** Something the session depends on has failed: says so and closes, without acknowledging anything more. */
   fail(error: unknown): void
+  /** Reports time spent on schema validation. The connection may yield before its next packet. */
+  chargeValidation(elapsedMs: number): void
 }

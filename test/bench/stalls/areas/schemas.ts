@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Schemas and payloads at the size limits, shaped to make compilation, comparison and validation expensive.
+import { RawClient } from '../../../cluster/raw-client.ts'
+import { encodePublish } from '../../../conformance/harness/wire.ts'
 import { times } from '../../../unit/broker/schema/languages.ts'
 import type { ProbedNode, Scenario } from '../scenario.ts'
 
@@ -79,6 +81,22 @@ export const SCENARIOS: readonly Scenario[] = [
     { items: { required: ['t'], properties: { t: { multipleOf: 0.1 }, id: { type: 'string' } } } },
     list(25_000, '{"t":21.50,"id":"sensor-1234567"}'),
   ),
+  {
+    name: '100 pipelined MQTT publishes that each use up their budget',
+    async prepare(node) {
+      await post(node, 'subjects/pipelined/versions', 'JSON', { items: { oneOf: BRANCHES } })
+      await node.http('PUT /api/v1/topic-settings/pipelined', 200, '{"settings":{"filter":"pipelined","schema":"pipelined"}}')
+    },
+    async run({ server }) {
+      const { client } = await RawClient.connect(server.port, 'pipelined', { protocolVersion: 5 })
+      const packets = times(100, (at) => encodePublish(5, { topic: 'pipelined', payload: list(300, '{"p7":1}'), qos: 1, packetId: at + 1 }))
+      client.sendBytes(Buffer.concat(packets))
+      const reasonCodes = new Set<unknown>()
+      for (const _ of packets) reasonCodes.add((await client.next('puback')).reasonCode)
+      await client.disconnect()
+      return `puback ${[...reasonCodes]}`
+    },
+  },
   check('a documented enum', 'JSON', { items: { oneOf: times(250, (at) => ({ const: at })) } }, list(250_000, '249')),
   check('many branches', 'JSON', { items: { oneOf: BRANCHES } }, list(80_000, '{"p7":1}')),
   check('exact bounds', 'JSON', { items: repeated({ minimum: 1 }) }, list(250_000, '1.0')),

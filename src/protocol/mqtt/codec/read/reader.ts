@@ -63,6 +63,8 @@ export class PacketReader {
   #holdsPublishes = false
   /** Paused for no other reason than that a PUBLISH is held. */
   #isAtPublish = false
+  /** Paused only by `suspend`. */
+  #isSuspended = false
   #sizeMax: number
   /** Result of the last remaining length of more than one byte. */
   #length = 0
@@ -120,16 +122,33 @@ export class PacketReader {
 
   /** Stops between two packets, also in the middle of a chunk. What comes is kept; more than `keptSizeMax` of it ends the connection, so stop the channel too. */
   pause(): void {
+    this.#isSuspended = false
     this.#isAtPublish = false
     if (this.#state !== OPEN) return
     this.#state = PAUSED
     this.#keptSize = 0
   }
 
+  /**
+   * Pauses until `unsuspend`, exempt from `keptSizeMax`. The caller must pause the channel, so that only input that the transport has
+   * already read still arrives, such as a large WebSocket message.
+   */
+  suspend(): void {
+    if (this.#state !== OPEN) return
+    this.pause()
+    this.#isSuspended = true
+  }
+
+  /** Resumes, unless the reader has also been paused for another reason. */
+  unsuspend(): void {
+    if (this.#isSuspended) this.resume()
+  }
+
   /** Goes on with what was kept. Hands over packets before it returns, unless a packet is being handed over now. */
   resume(): void {
     if (this.#state !== PAUSED) return
     this.#state = OPEN
+    this.#isSuspended = false
     this.#isAtPublish = false
     if (this.#isBusy || this.#carryEnd === 0) return
     const bytes = this.#carry
@@ -345,7 +364,7 @@ export class PacketReader {
   }
 
   #keep(chunk: Buffer): void {
-    this.#keptSize += chunk.length
+    if (!this.#isSuspended) this.#keptSize += chunk.length
     if (this.#keptSize > this.#limits.keptSizeMax) this.#fail(PROBLEM.keptBytes)
     else this.#append(chunk, 0, chunk.length)
   }

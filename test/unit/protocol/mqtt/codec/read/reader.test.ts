@@ -142,6 +142,21 @@ test('Nothing follows the CONNECT before it is answered', () => {
   assert.equal(recorder.calls.length, 12)
 })
 
+test('A suspended reader buffers past the limit, and unsuspending does not undo a pause', () => {
+  const { reader, calls } = connected(4, { keptSizeMax: 2 })
+  const pings = Buffer.from('c000c000c000', 'hex')
+  reader.suspend()
+  reader.push(pings)
+  assert.equal(calls.length, 0)
+  reader.unsuspend()
+  assert.equal(calls.length, 3)
+  reader.suspend()
+  reader.push(pings)
+  reader.pause()
+  reader.unsuspend()
+  assert.equal(calls.length, 3)
+})
+
 test('A paused reader takes a bounded number of bytes', () => {
   const recorder = connected(4, { keptSizeMax: 1000 })
   recorder.reader.pause()

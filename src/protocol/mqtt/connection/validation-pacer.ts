@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// Time-slices a connection's schema validation. Each payload has a work budget, but one chunk can hold hundreds of payloads.
+import type { PacketReader } from '../codec/index.ts'
+import type { BrokerContext } from '../context.ts'
+import type { IntakeLimits } from './intake-limits.ts'
+
+const SLICE_MS = 10
+
+export class ValidationPacer {
+  readonly #context: BrokerContext
+  readonly #reader: PacketReader
+  readonly #intake: IntakeLimits
+  readonly #afterSlice: () => void
+  /** Since the connection last yielded. */
+  #spentMs = 0
+
+  constructor(context: BrokerContext, reader: PacketReader, intake: IntakeLimits, afterSlice: () => void) {
+    this.#context = context
+    this.#reader = reader
+    this.#intake = intake
+    this.#afterSlice = afterSlice
+  }
+
+  /** Suspends input after the current packet once the slice is used up. */
+  charge(elapsedMs: number): void {
+    this.#spentMs += elapsedMs
+    if (this.#spentMs < SLICE_MS) return
+    this.#reader.suspend()
+    this.#intake.suspend()
+    const { clock, changes } = this.#context
+    // Waits for the end of the next turn, so that other sockets are polled first.
+    clock.endOfTurn(() => clock.endOfTurn(() => changes.run(() => this.runSlice())))
+  }
+
+  /** Handles buffered packets for one slice, and resumes the channel if none is left. */
+  runSlice(): void {
+    this.#spentMs = 0
+    this.#reader.unsuspend()
+    this.#afterSlice()
+    if (this.#spentMs < SLICE_MS) this.#intake.unsuspend()
+  }
+}
