@@ -52,7 +52,7 @@ export class Delivery implements TailSink {
     return this.#deferred?.has(log) === true
   }
 
-  #route(log: LogId, batch: RecordBatch, isQos0Only: boolean): void {
+  #route(log: LogId, batch: RecordBatch, isDeferred: boolean): void {
     const topics = batch.topics
     const routes = this.#routes
     const fanOut = this.#fanOut
@@ -60,8 +60,8 @@ export class Delivery implements TailSink {
     let count = 0
     let isWide = false
     for (let at = 0; at < topics.length; at++) {
-      const all = this.#table.route(topics[at] as string)
-      const route = isQos0Only ? all.filter(isQos0) : all
+      const topic = topics[at] as string
+      const route = isDeferred ? this.#table.routeAt(topic, log, batch.basePosition).filter(isQos0) : this.#table.route(topic)
       routes[at] = route
       if (route.length > widthMax) isWide = true
       else count += route.length

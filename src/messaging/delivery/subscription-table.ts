@@ -3,6 +3,7 @@
 import { assert } from '#base/assert'
 import { FilterTrie } from '#base/collection/filter-trie'
 import type { LogId, Position } from '#contract/client/engine-client'
+import { positionIn } from '#contract/record/positions'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
 
@@ -41,6 +42,8 @@ const ROUTES_MAX = 100_000
 export class SubscriptionTable {
   readonly #filters = new FilterTrie<Map<Subscriber, Subscription>>()
   readonly #routes = new Map<string, Route>()
+  /** Start positions inherited from a replaced subscription: resubscribing must not interrupt delivery [MQTT-3.8.4-4]. */
+  readonly #inheritedStarts = new WeakMap<Subscription, Subscription['since']>()
   #size = 0
 
   /** Total number of subscriptions. */
@@ -63,7 +66,9 @@ export class SubscriptionTable {
   /** Adds, or replaces the one with the same filter. */
   add(subscriber: Subscriber, subscription: Subscription): void {
     const subscribers = this.#filters.update(subscription.filter, (current) => current ?? new Map<Subscriber, Subscription>())
-    if (!subscribers.has(subscriber)) this.#size++
+    const replaced = subscribers.get(subscriber)
+    if (replaced === undefined) this.#size++
+    else this.#inheritedStarts.set(subscription, this.#startOf(replaced))
     subscribers.set(subscriber, subscription)
     this.#routes.clear()
   }
@@ -87,10 +92,20 @@ export class SubscriptionTable {
     return route
   }
 
-  #match(topic: string): Route {
+  /** Like `route`, without the subscriptions that started after the record at `position`. Not cached. */
+  routeAt(topic: string, log: LogId, position: Position): Route {
+    return this.#match(topic, (subscription) => (positionIn(this.#startOf(subscription), log) ?? 0) <= position)
+  }
+
+  #startOf(subscription: Subscription): Subscription['since'] {
+    return this.#inheritedStarts.get(subscription) ?? subscription.since
+  }
+
+  #match(topic: string, includes?: (subscription: Subscription) => boolean): Route {
     const found = new Map<Subscriber, Subscription[]>()
     for (const subscribers of this.#filters.matching(topic)) {
       for (const [subscriber, subscription] of subscribers) {
+        if (includes?.(subscription) === false) continue
         const others = found.get(subscriber)
         if (others === undefined) found.set(subscriber, [subscription])
         else others.push(subscription)

@@ -68,4 +68,25 @@ test('large compressed batches between small ones', async (context) => {
       [0, 1100, 1101].map((delta) => sent.length + delta),
     )
   })
+
+  await context.test('during unpacking, a new QoS 0 subscriber gets no earlier message and one that resubscribes misses none', async () => {
+    const connect = async () => {
+      const client = await connectAsync(`mqtt://127.0.0.1:${node.process.port}`, { reconnectPeriod: 0 })
+      context.after(() => void client.end(true))
+      const values: string[] = []
+      client.on('message', (_topic, payload) => values.push(payload.toString()))
+      return { values, subscribe: () => client.subscribeAsync('bulk', { qos: 0 }) }
+    }
+    const [early, late] = await Promise.all([connect(), connect()])
+    await early.subscribe()
+    const from = sent.length
+    await Promise.all([2000, 2000, 1].map(produce))
+
+    await Promise.all([early.subscribe(), late.subscribe()])
+    await produce(2)
+
+    await until(async () => [early, late].every(({ values }) => values.at(-1) === sent.at(-1)), { what: 'the last message is missing' })
+    assert.deepEqual(late.values, sent.slice(-2))
+    assert.deepEqual(early.values, sent.slice(from))
+  })
 })
