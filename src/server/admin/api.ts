@@ -110,7 +110,7 @@ class ApiRoutes {
         const permission = { holds: () => this.#mayStillCall(route, context, caller), watch: this.#options.watchCallers }
         return eventStream(context, reply as AsyncIterable<unknown>, this.#options.clock, permission)
       }
-      if (route.form === 'file') return fileResponse(reply as FileReply)
+      if (route.form === 'file') return fileResponse(reply as FileReply, () => this.#mayStillCall(route, context, caller))
       if (route.reply === undefined) return new Response(null, { status: 204 })
       return new Response(writeJson(reply, this.#share), { headers: { 'content-type': 'application/json', ...missingHeader(reply) } })
     } catch (thrown) {
@@ -123,11 +123,11 @@ class ApiRoutes {
     }
   }
 
-  /** Reauthorizes an open stream: its token can expire, and its operator or API key can be deleted. */
-  #mayStillCall({ role }: ApiRoute, context: Context, { address }: Caller): boolean {
+  /** Reauthorizes an open stream or download: its token can expire, and its operator or API key can be deleted. */
+  #mayStillCall({ role, worksWhileStarting }: ApiRoute, context: Context, { address }: Caller): boolean {
     if (role === 'anyone') return true
     try {
-      const caller = this.#options.identify(context.req.header('authorization') ?? '', address)
+      const caller = this.#options.identify(context.req.header('authorization') ?? '', address, worksWhileStarting)
       return caller !== undefined && hasRole(caller.role, role)
     } catch (error) {
       if (isPlatformError(error)) return false

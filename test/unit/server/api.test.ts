@@ -9,7 +9,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { LiveFeed } from '#base/pace/live-feed'
 import type { Logger } from '#base/port/logger'
 import { toPathSegment } from '#base/text/path-segment'
-import { type Caller, eventRoute, JSON_VALUE, PAGE_QUERY, pageOf, ROLES, route } from '#contract/http/route'
+import { type Caller, eventRoute, fileRoute, JSON_VALUE, PAGE_QUERY, pageOf, ROLES, route } from '#contract/http/route'
 import { NodeClock } from '#runtime'
 import { createApi } from '#server'
 import { HandClock } from '../hand-clock.ts'
@@ -76,6 +76,35 @@ function setUp() {
 }
 
 describe('the admin API', () => {
+  it('aborts a download and releases its source when the caller is deleted', async () => {
+    const callers = new Map(CALLERS)
+    let isReleased = false
+    async function* chunks() {
+      try {
+        yield Buffer.from('before')
+        callers.clear()
+        yield Buffer.from('after')
+      } finally {
+        isReleased = true
+      }
+    }
+    const download = fileRoute({ ...SPY, worksWhileStarting: true }, async () => ({ name: 'file', bytes: 11, chunks: chunks() }))
+    const api = createApi([download], {
+      clock: new HandClock(),
+      watchCallers: () => () => undefined,
+      logger: SILENT,
+      identify: (authorization, _address, worksWhileStarting) => (worksWhileStarting ? callers.get(authorization) : undefined),
+      addressOf: () => '192.0.2.1',
+    })
+
+    const reader = (await api.request('/api/v1/spy?on=a', { headers: { authorization: 'Bearer admin' } })).body?.getReader()
+
+    assert.ok(reader)
+    assert.equal(String((await reader.read()).value), 'before')
+    await assert.rejects(reader.read(), /revoked/)
+    assert.ok(isReleased)
+  })
+
   it('ends a stream at the next heartbeat when permission is lost without notice', async () => {
     const clock = new HandClock()
     const callers = new Map(CALLERS)
