@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Validates a parsed TOML array of tables against its schema, collecting all errors.
+// Validates a parsed TOML array of tables against its schema, collecting its errors.
 import { HIDDEN, type Tables } from './key.ts'
 import { type ConfigProblem, type Source, showShape, showValue } from './problem.ts'
 import { rowPath, snakeCase } from './schema.ts'
 import { nearest, SUGGESTIONS_MAX } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
 import { spelling } from './text/plain.ts'
+
+/** Tables after this many errors are not validated. */
+const PROBLEMS_MAX = 10_000
 
 export interface TablesReading {
   /** Keyed by camelCase name. Omitted optional keys are absent. */
@@ -38,6 +41,7 @@ export function readTables(path: string, { columns }: Tables, value: unknown, so
   const names = new TableNames(path, known, sourceOf, problems)
   const rows = value.map((table, index): Row => {
     const row: Record<string, unknown> = {}
+    if (problems.length >= PROBLEMS_MAX) return row
     if (others !== undefined)
       row[others] = Object.freeze(Object.fromEntries(Object.entries(table).filter(([name]) => !known.includes(name))))
     const written = others === undefined ? names.writtenIn(table, index) : undefined

@@ -6,8 +6,10 @@ import { problemsOf } from '#base/config/load'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
 import { SUGGESTIONS_MAX } from '#base/config/text/nearest'
 import type { EffectiveSetting } from '#base/config/text/render'
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { KV_LIMITS } from '#contract/client/kv-client'
 import { type ApiRoute, type FieldProblem, JSON_VALUE, RequestProblem, route, TIME } from '#contract/http/route'
 import type { ConfigVersion, RuntimeConfig } from '../config/runtime-config.ts'
 
@@ -128,8 +130,19 @@ const outcomeOf = (changed: ConfigVersion) => ({
   afterRestart: changed.changes.map(({ path }) => path).filter(needsRestart),
 })
 
+/** A version is stored as one metadata value. Strings that cannot fit are refused before the costly parsing of the tables in them. */
+function requireStorable(values: Readonly<Record<string, unknown>>): void {
+  const bytes = Object.values(values).reduce<number>((sum, value) => sum + (typeof value === 'string' ? Buffer.byteLength(value) : 0), 0)
+  if (bytes <= KV_LIMITS.valueBytesMax) return
+  throw new PlatformError(
+    ERROR_CODES.tooLarge,
+    `runtime overrides are limited to ${KV_LIMITS.valueBytesMax} bytes: put long lists in the configuration file`,
+  )
+}
+
 /** Validates the values and converts them to strings, by path. Throws a RequestProblem that lists the invalid ones. */
 function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly EffectiveSetting[]): ReadonlyMap<string, string | null> {
+  requireStorable(values)
   const texts = new Map<string, string | null>()
   const problems: FieldProblem[] = []
   for (const [name, value] of Object.entries(values)) {
@@ -145,7 +158,8 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
       else {
         const text = value === null ? null : typeof value === 'string' ? value : JSON.stringify(value)
         const mistakes = text === null ? [] : problemsOf({ version: 0, values: { [path]: text } })
-        for (const mistake of mistakes) refuse(`${mistake.value ?? mistake.path}: expected ${mistake.expected ?? 'a known key'}`)
+        for (const mistake of mistakes.slice(0, SUGGESTIONS_MAX))
+          refuse(`${mistake.value ?? mistake.path}: expected ${mistake.expected ?? 'a known key'}`)
         texts.set(path, text)
       }
     }

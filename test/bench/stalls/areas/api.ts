@@ -15,6 +15,10 @@ const sends = (name: string, call: string, status: number, body: () => string): 
   run: (node) => node.http(call, status, body()),
 })
 
+const topicTables = (count: number): string => JSON.stringify(Array.from({ length: count }, (_, at) => ({ filter: `t${at}` })))
+const setsTables = (name: string, status: number, text: () => string): Scenario =>
+  sends(`a table string with ${name}`, 'PATCH /api/v1/config', status, () => JSON.stringify({ values: { topic: text() } }))
+
 const publishes = (name: string, status: number, payload: () => string, encoding = 'plain'): Scenario =>
   sends(`publish ${name}`, PUBLISH, status, () => `{"topic":"large","qos":1,"payloadEncoding":"${encoding}","payload":${payload()}}`)
 
@@ -50,6 +54,11 @@ export const SCENARIOS: readonly Scenario[] = [
     JSON.stringify({ values: Object.fromEntries(Array.from({ length: 9990 }, (_, at) => [`mqtt.unknown_key_${at}`, 1])) }),
   ),
   sends('a configuration key of 1 MiB', 'PATCH /api/v1/config', 400, () => `{"values":{"${fill('k', 1)}":1}}`),
+  setsTables('256 KiB of empty tables', 400, () => `[${fill('{},', 0.25)}{}]`),
+  setsTables('256 KiB of opening brackets', 400, () => fill('[', 0.25)),
+  setsTables('1 MiB of valid tables', 413, () => topicTables(40_000)),
+  setsTables('13,000 valid tables', 413, () => topicTables(13_000)),
+  setsTables('4,990 valid tables', 200, () => topicTables(4990)),
   sends('9,990 unknown topic settings', 'PUT /api/v1/topic-settings/t', 400, () =>
     JSON.stringify({ settings: Object.fromEntries(Array.from({ length: 9990 }, (_, at) => [`unknown_key_${at}`, {}])) }),
   ),
