@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What every connection of MQTT shares. Made once by compose.ts.
+// The services and settings that all MQTT connections of a node share.
 import type { Config } from '#base/config/schema'
 import type { Random } from '#base/port/random'
 import type { SharedParts } from '#broker'
@@ -14,21 +14,21 @@ import type { FeedTurns } from './retained/feed-turns.ts'
 import type { AutoSubscriber } from './topic/auto-subscribe.ts'
 import type { TopicRewriter } from './topic/rewrite.ts'
 
-/** The settings of MQTT, and those of other sections that its rules depend on. */
+/** The `[mqtt]` settings, plus derived ones and those of related sections. */
 export type MqttSettings = Config['mqtt'] & {
   readonly storeQos0: boolean
   readonly sessionExpiryMaxSeconds: ExpirySeconds
-  /** What sessions are given of the time when they were away, besides the settings of topics. */
+  /** Limits on the backlog of offline sessions. Topic settings may add their own. */
   readonly offline: OfflineLimit
 }
 
 export interface BrokerContext extends SharedParts {
   readonly random: Random
-  /** Replaced as a whole when the configuration is reloaded: to be read at use. */
+  /** Replaced on reload, so it must not be cached. */
   readonly config: MqttSettings
   readonly feedTurns: FeedTurns
   readonly sessions: SessionRegistry
-  /** What logs remember of sessions that are over: in a cluster for a while longer, as another node may have one of their messages under way. */
+  /** Drops the QoS 2 state of ended sessions. A cluster delays this, since another node may still have one of their messages in flight. */
   readonly sequences: Pick<ShardSequences, 'forget'>
   /** Asks another broker to release a session that is being taken over. Undefined on a single node. */
   readonly displace: Displace | undefined
@@ -37,9 +37,9 @@ export interface BrokerContext extends SharedParts {
   readonly rewriter: TopicRewriter
   readonly autoSubscriber: AutoSubscriber
   readonly readerLimits: ReaderLimits
-  /** Used again for every packet with properties that is read. */
+  /** Reused for every incoming packet. */
   readonly propertyCursor: PropertyCursor
-  /** Used again for every message that is sent. */
+  /** Reused for every outgoing message. */
   readonly outgoingPublish: OutgoingPublish
   readonly spareBuffers: SpareBuffers
   readonly largePayloads: LargePayloads

@@ -135,7 +135,7 @@ test('a client that takes nothing of what waits for it is disconnected; a sessio
     publisher.sendBytes(publishOf('a', at, String(at).padEnd(64 * 1024)))
     await publisher.next('puback')
   }
-  await server.untilWritten('the client takes nothing')
+  await server.untilWritten('the client has stopped reading')
   assert.equal(await metric(server, 'robustmq_disconnects_total{cause="stalled"}'), 1)
   deaf.destroy()
   // On a busy machine a client that reads may stand still for a second, too.

@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// One copy of a large payload for all connections that wait to send it (D-578). A firmware image goes to thousands of slow devices: live, as a retained message, or
-// from the log. In the last two cases sessions read it each for itself, so equal payloads are told by their bytes.
+// Shares one copy of a large payload among all connections that have it queued, as when a firmware image goes to thousands of slow
+// devices (D-578). Sessions read retained and stored messages separately, so equal payloads are recognized by content.
 import { crc32c } from '#base/binary/crc32c'
 
-/** Smaller payloads are copied for each connection, into buffers that are used again. */
+/** Smaller payloads are copied into each connection's pooled buffer. */
 export const LARGE_PAYLOAD_BYTES_MIN = 128 * 1024
-/** A payload that stays where it is keeps all memory around it, such as its batch. That may be so many times larger. */
+/** An uncopied payload pins its whole backing buffer, which may be at most this many times larger. */
 const KEPT_TIMES_MAX = 4
-/** Of each end of a payload, for its key. */
+/** Bytes hashed at each end of a payload. */
 const SAMPLE_BYTES = 256
 
 interface Shared {
   readonly key: number
   readonly bytes: Buffer
-  /** Queues that it is in. */
+  /** Reference count. */
   holders: number
 }
 
-/** Those that wait in the queue of any connection of a node. */
+/** The large payloads queued on any connection of the node. */
 export class LargePayloads {
-  /** Of two with one key, the later. */
+  /** On a hash collision, the later payload replaces the earlier. */
   readonly #byKey = new Map<number, Shared>()
 
   take(payload: Buffer): Shared {
@@ -42,7 +42,7 @@ export class LargePayloads {
 const isEqual = (one: Buffer, other: Buffer): boolean =>
   (one.buffer === other.buffer && one.byteOffset === other.byteOffset && one.length === other.length) || one.equals(other)
 
-/** Those that wait in the queue of one connection. */
+/** The large payloads queued on one connection. */
 export class QueuedPayloads {
   readonly #all: LargePayloads
   /** In the order of the queue. */
@@ -52,14 +52,17 @@ export class QueuedPayloads {
     this.#all = all
   }
 
-  /** Returns equal bytes, to be queued in place of `payload`. Neither may be changed. `end`: all that the connection has been given to send, up to the end of these. */
+  /**
+   * Returns the shared copy to queue instead of `payload`; neither may be modified. `end` is its end offset in the connection's output
+   * stream.
+   */
   add(payload: Buffer, end: number): Buffer {
     const shared = this.#all.take(payload)
     this.#queued.push({ shared, end })
     return shared.bytes
   }
 
-  /** So much of all that the connection has been given has left its queue. */
+  /** Releases the payloads within the first `bytes` of the output stream, which have been sent. */
   left(bytes: number): void {
     for (let first = this.#queued[0]; first !== undefined && first.end <= bytes; first = this.#queued[0]) {
       this.#all.release(first.shared)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shows packets of either direction to those who trace a connection, as far as they can be read: nothing is checked here, and nothing fails.
-// User names, passwords and wills are left out.
+// Summarizes packets of either direction for packet traces. Parsing is best effort and never fails. User names, passwords and will
+// messages are omitted.
 import type { PacketSight } from '#broker'
 import { PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
@@ -11,11 +11,11 @@ const NAMES = Object.freeze([
   ...['SUBSCRIBE', 'SUBACK', 'UNSUBSCRIBE', 'UNSUBACK', 'PINGREQ', 'PINGRESP', 'DISCONNECT', 'AUTH'],
 ])
 
-/** Bytes of a payload, and entries of a list, that are shown. */
+/** How much of a payload or list a trace shows. */
 const PAYLOAD_BYTES_MAX = 100
 const ENTRIES_MAX = 20
 
-/** Calls `see` for each of the whole packets that `bytes` consists of. */
+/** Calls `visit` for each packet in `bytes`, which holds only whole packets. */
 export function seePackets(bytes: Buffer, version: ProtocolVersion, see: (packet: PacketSight) => void): void {
   for (let at = 0; at < bytes.length; ) {
     const first = bytes[at] as number
@@ -96,7 +96,7 @@ function publishFields(first: number, walk: Walk, isV5: boolean): Partial<Packet
   }
 }
 
-/** Reads fields one after the other; behind the end there are zeros. */
+/** A field reader that returns zeros past the end. */
 class Walk {
   readonly #bytes: Buffer
   readonly #end: number
@@ -112,7 +112,7 @@ class Walk {
     return this.#end - this.#at
   }
 
-  /** The next `size` bytes, to be read apart. */
+  /** A reader for the next `size` bytes. */
   within(size: number): Walk {
     return new Walk(this.#bytes, this.#at, Math.min(this.#at + size, this.#end))
   }
@@ -121,7 +121,7 @@ class Walk {
     this.#at = Math.min(this.#at + size, this.#end)
   }
 
-  /** A copy: the memory of packets is used again. */
+  /** Returns a copy, because packet buffers are reused. */
   rest(sizeMax: number): Buffer {
     return Buffer.from(this.#bytes.subarray(this.#at, Math.min(this.#at + sizeMax, this.#end)))
   }
@@ -147,7 +147,7 @@ class Walk {
     return this.#bytes.toString('utf8', start, this.#at)
   }
 
-  /** Of the properties of a PUBLISH. */
+  /** Finds the Topic Alias among the properties of a PUBLISH. */
   topicAlias(): number | undefined {
     while (this.left > 0) {
       switch (this.uint8()) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The packets a client sends, as values, and who receives them.
+// Decoded client packets, and the interface of their handler.
 import type { ExpirySeconds, Will } from '#contract/record/session'
 import type { ProtocolProblem } from './problem.ts'
 
@@ -28,33 +28,33 @@ export const PACKET = Object.freeze({
 /** PUBACK, PUBREC, PUBREL, PUBCOMP. */
 export type AckType = 4 | 5 | 6 | 7
 
-/** Name and value. Order and repetition mean something [MQTT-3.1.3-10]. */
+/** Order and duplicates must be preserved [MQTT-3.1.3-10]. */
 export type UserProperty = readonly [name: string, value: string]
 
-/** The largest Maximum Packet Size that clients know what to make of: paho throws an exception at one byte more. */
+/** The largest Maximum Packet Size that is safe to advertise: Paho throws at one byte more. */
 export const PACKET_SIZE_MAX = 268_435_455
 
-/** A packet size that bounds nothing: no maximum was given. */
+/** Stands for an absent Maximum Packet Size. */
 export const PACKET_SIZE_UNLIMITED = 0xffff_ffff
 
-/** In the terms of MQTT 5; for 3.x the fields have the values that mean the same. All buffers are copies. */
+/** A CONNECT in MQTT 5 terms; 3.x fields are mapped to their equivalents. All buffers are copies. */
 export interface ConnectPacket {
   readonly version: ProtocolVersion
-  /** A 3.x client that said it is a bridge. What it subscribes to has the options that a bridge needs. */
+  /** A 3.x client that set the bridge flag. Its subscriptions get No Local and Retain As Published. */
   readonly isBridge: boolean
-  /** May be empty: what that means is for the handler to say. */
+  /** May be empty; the handler decides whether that is allowed. */
   readonly clientId: string
   /** 3.x: Clean Session. */
   readonly cleanStart: boolean
   readonly keepAliveSeconds: number
   readonly userName: string | undefined
   readonly password: Buffer | undefined
-  /** Response topic and message expiry are checked; `headers` are the forwardable properties, as they came. */
+  /** `headers` holds the forwardable properties, as received. */
   readonly will: Will | undefined
   /** 3.x: 0 with Clean Session, EXPIRY_NEVER without. */
   readonly sessionExpirySeconds: ExpirySeconds
   readonly receiveMaximum: number
-  /** Largest packet the client takes, in bytes; PACKET_SIZE_UNLIMITED when it did not say. */
+  /** PACKET_SIZE_UNLIMITED if the client set none. */
   readonly maximumPacketSize: number
   readonly topicAliasMaximum: number
   readonly requestResponseInformation: boolean
@@ -89,7 +89,7 @@ export interface UnsubscribePacket {
 
 export interface DisconnectPacket {
   readonly reasonCode: number
-  /** Undefined: as it was in CONNECT. */
+  /** Undefined keeps the value from CONNECT. */
   readonly sessionExpirySeconds: ExpirySeconds | undefined
   readonly reasonString: string | undefined
   readonly userProperties: readonly UserProperty[]
@@ -103,7 +103,7 @@ export interface AuthPacket {
   readonly userProperties: readonly UserProperty[]
 }
 
-/** One PUBLISH, in the bytes it came in. Valid only during the call that hands it over: object and bytes are used again. */
+/** A zero-copy view of one PUBLISH. Valid only during the handler call, because the object and its bytes are reused. */
 export interface PublishView {
   readonly bytes: Buffer
   readonly dup: boolean
@@ -112,7 +112,7 @@ export interface PublishView {
   /** Start equals end when the topic is only named by its alias. */
   readonly topicStart: number
   readonly topicEnd: number
-  /** The topic name, checked. The same string object while the topic stays the same. Outlives the call. */
+  /** The validated topic name. It outlives the call, and is the same string object while the topic repeats. */
   readonly topic: string
   /** 0 at QoS 0. */
   readonly packetId: number
@@ -121,7 +121,7 @@ export interface PublishView {
   readonly propertiesEnd: number
   readonly payloadStart: number
   readonly payloadEnd: number
-  /** 0 for none. Whether it is within the maximum is for the handler to check. */
+  /** 0 for none. The handler checks it against the maximum. */
   readonly topicAlias: number
   /** -1 for none. */
   readonly messageExpirySeconds: number
@@ -129,7 +129,7 @@ export interface PublishView {
   readonly headers: Buffer
 }
 
-/** Who receives what a client sends. Called synchronously, in the order of the packets. Nothing comes after `onMalformed`. */
+/** Receives a client's packets, synchronously and in order. No call follows `onMalformed`. */
 export interface PacketHandler {
   onConnect(packet: ConnectPacket): void
   onPublish(publish: PublishView): void
@@ -139,6 +139,6 @@ export interface PacketHandler {
   onPingreq(): void
   onDisconnect(packet: DisconnectPacket): void
   onAuth(packet: AuthPacket): void
-  /** The reader is dead. Its `version` says in which dialect the problem may be answered; 0: none is known, close. */
+  /** The reader has stopped. Its `version` is the protocol version for an error reply; 0 means close without one. */
   onMalformed(problem: ProtocolProblem): void
 }

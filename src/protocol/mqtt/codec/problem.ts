@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What can be wrong with bytes from a client. Values, made once: a hostile client costs no allocation.
+// Protocol violations. They are preallocated values, so a hostile client causes no allocation.
 import { REASON } from './reason-code.ts'
 
-/** Why a connection has to end: a v5 reason code, and a sentence for the log. */
+/** Why a connection must close: an MQTT 5 reason code and a log message. */
 export class ProtocolProblem {
   readonly reasonCode: number
   readonly sentence: string
@@ -17,7 +17,7 @@ const malformed = (sentence: string) => Object.freeze(new ProtocolProblem(REASON
 const forbidden = (sentence: string) => Object.freeze(new ProtocolProblem(REASON.protocolError, sentence))
 const refused = (reasonCode: number, sentence: string) => Object.freeze(new ProtocolProblem(reasonCode, sentence))
 
-/** Malformed: the bytes are no packet. Forbidden: they are one that may not be sent. Refused: over a limit of this server. */
+/** `malformed`: not a valid packet. `forbidden`: a valid packet that the client may not send. `refused`: exceeds a server limit. */
 export const PROBLEM = Object.freeze({
   // Fixed header
   packetType: malformed('The packet type is reserved.'),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Properties of MQTT 5 (section 2.2.2): which there are, where a client may use them, and a strict walk over a section of them.
+// MQTT 5 properties (section 2.2.2): their identifiers, the packets that allow them, and a strict parser.
 //
 //   section  := length varint | property*
 //   property := identifier u8 | value          value: u8, u16, u32, varint, text, binary, or a pair of texts
@@ -57,7 +57,7 @@ const setOf = (...ids: readonly number[]): number => ids.reduce((set, id) => set
 const HOP = setOf(P.topicAlias, P.messageExpiryInterval, P.willDelayInterval, P.subscriptionIdentifier)
 const FORWARDED = [P.payloadFormatIndicator, P.contentType, P.responseTopic, P.correlationData, P.userProperty] as const
 
-/** Properties that are valid in each packet. Those that only a server may send there are among them, and are left to the packet's reader. */
+/** The valid properties of each packet. Server-only ones are included, and rejected by the packet's decoder. */
 export const ALLOWED = Object.freeze({
   connect: setOf(
     ...[P.sessionExpiryInterval, P.receiveMaximum, P.maximumPacketSize, P.topicAliasMaximum, P.userProperty],
@@ -81,7 +81,7 @@ export const isNumberProperty = (id: number): boolean => (KIND_OF[id] as number)
 const EMPTY = Buffer.alloc(0)
 const USER_PROPERTY_BIT = setOf(P.userProperty)
 
-/** Steps over a section and checks all that can be known without other packets. Its fields describe the current property. Reused. */
+/** Iterates over a property section and validates it. Its fields describe the current property. Reused across packets. */
 export class PropertyCursor {
   readonly #userPropertiesMax: number
   #bytes: Buffer = EMPTY
@@ -90,23 +90,22 @@ export class PropertyCursor {
   #allowed = 0
   #seen = 0
   #userProperties = 0
-  /** Where the hop properties lie: at most two of them are in a section that can be forwarded. */
+  /** The byte ranges of per-hop properties. A forwardable section has at most two. */
   #hop1Start = 0
   #hop1End = 0
   #hop2Start = 0
   #hop2End = 0
-  /** What ended the walk early. */
+  /** The violation that stopped the iteration. */
   problem: ProtocolProblem | undefined
   id = 0
-  /** Value of a number. */
+  /** The value of a numeric property. */
   value = 0
-  /** Content of a text or binary without its length; for a pair, of the name. */
+  /** The byte range of a string or binary value, or of a user property's name. */
   start = 0
   end = 0
-  /** Content of a pair's value. */
+  /** The byte range of a user property's value. */
   secondStart = 0
   secondEnd = 0
-  /** Where the section ends. */
   sectionEnd = 0
 
   constructor(userPropertiesMax: number) {
@@ -117,7 +116,7 @@ export class PropertyCursor {
     return this.#sectionStart
   }
 
-  /** Goes to the section whose length is at `at` and which may not reach past `limit`. False, with a problem, when it does. */
+  /** Starts at the section whose length field is at `at`. Returns false and sets `violation` if it extends past `limit`. */
   open(bytes: Buffer, at: number, limit: number, allowed: number): boolean {
     const length = readVariableInteger(bytes, at, limit)
     this.#bytes = bytes
@@ -135,7 +134,7 @@ export class PropertyCursor {
     return this.problem === undefined
   }
 
-  /** Moves to the next property. False at the end of the section, or at a problem. */
+  /** Moves to the next property. Returns false at the end of the section or on a violation. */
   next(): boolean {
     const at = this.#at
     if (at >= this.sectionEnd) return false
@@ -147,7 +146,7 @@ export class PropertyCursor {
     return true
   }
 
-  /** After the walk: the properties that are passed on with a message, copied as they stand. */
+  /** After the iteration, returns a copy of the properties that are forwarded with the message. */
   forwarded(): Buffer {
     const size = this.sectionEnd - this.#sectionStart - (this.#hop1End - this.#hop1Start) - (this.#hop2End - this.#hop2Start)
     if (size === 0) return EMPTY
@@ -225,7 +224,6 @@ export class PropertyCursor {
     return text && !isText(this.#bytes, this.start, this.end) ? PROBLEM.text : undefined
   }
 
-  /** The rules on values. */
   #rule(id: number): ProtocolProblem | undefined {
     switch (id) {
       case P.payloadFormatIndicator:

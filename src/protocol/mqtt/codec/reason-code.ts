@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// MQTT reason codes: their names, which of them a client may send, and what the 3.x dialects make of them.
+// MQTT 5 reason codes, which of them a client may send, and their MQTT 3.x equivalents.
 
 /** Reason codes of MQTT 5 (section 2.4). Zero has three names; it is one code. */
 export const REASON = Object.freeze({
@@ -50,7 +50,6 @@ export const REASON = Object.freeze({
   wildcardSubscriptionsNotSupported: 0xa2,
 })
 
-/** Whether a reason code says that what was asked for did not happen. */
 export const isFailure = (reasonCode: number): boolean => reasonCode >= 0x80
 
 /** CONNACK return codes of MQTT 3.1 and 3.1.1 (section 3.2.2.3). */
@@ -88,7 +87,7 @@ export const connackReturnCode = (reasonCode: number): number | undefined => RET
 /** SUBACK of 3.1.1 knows one failure (3.1.1 [MQTT-3.9.3-2]). */
 export const subackReturnCode = (reasonCode: number): number => (isFailure(reasonCode) ? 0x80 : reasonCode)
 
-/** Packets in which a client sends a reason code. Bits of one table. */
+/** Bit flags for the packets in which a client sends a reason code. */
 export const REASON_USE = Object.freeze({ pubackPubrec: 1, pubrelPubcomp: 2, disconnect: 4, auth: 8 })
 
 const usesOf = (): Uint8Array => {

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Output buffers that the system has taken, for the next connection that has much to send. A new buffer for each write is garbage a moment later, and V8
-// collects the whole heap for every few megabytes of such garbage.
+// A pool of output buffers. A new buffer per write becomes garbage at once, and V8 runs a full collection for every few megabytes of
+// it.
 
 /** Node cuts smaller buffers from a slab of its own, which is cheap. */
 const SPARE_SIZE_MIN = 4096
 const SPARE_SIZE_MAX = 128 * 1024
-/** Of all buffers that wait to be used again. */
+/** Total size of the pooled buffers. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
 
 export class SpareBuffers {
-  /** By the power of two that is their size. */
+  /** Indexed by the base-2 logarithm of the size. */
   readonly #kept: Buffer[][] = Array.from({ length: powerFor(SPARE_SIZE_MAX) + 1 }, () => [])
   #keptBytes = 0
 
@@ -23,7 +23,7 @@ export class SpareBuffers {
     return spare
   }
 
-  /** A buffer that `take` has returned, and that nobody reads any more. */
+  /** Returns a buffer from `take` that is no longer in use. */
   give(buffer: Buffer): void {
     const size = buffer.length
     if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX || this.#keptBytes + size > KEPT_BYTES_MAX) return

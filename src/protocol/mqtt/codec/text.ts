@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The two rules of every string in MQTT, and the shape of topic names; checked on the bytes, before anything is decoded.
+// Validates MQTT strings and topic names on their bytes, before decoding.
 import { PROBLEM, type ProtocolProblem } from './problem.ts'
 
 const SLASH = 0x2f
 const PLUS = 0x2b
 const HASH = 0x23
 
-/** Bounds on topic names and topic filters. Their size needs none: it has two bytes. */
+/** Limits on topic names and filters. The two-byte length prefix already bounds their size. */
 export interface TopicLimits {
   readonly topicLevelsMax: number
 }
@@ -28,7 +28,7 @@ export function isText(bytes: Buffer, start: number, end: number): boolean {
   return true
 }
 
-/** Size of the sequence of two to four bytes that begins with `lead`; 0 when it is none. Overlong forms, surrogates and what is past U+10FFFF are none. */
+/** The length of the multi-byte sequence starting with `lead`; 0 for an invalid or overlong one, a surrogate, or a value past U+10FFFF. */
 function sequenceSize(bytes: Buffer, at: number, end: number, lead: number): number {
   const size = lead < 0xc2 ? 0 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : lead < 0xf5 ? 4 : 0
   if (size === 0 || at + size > end) return 0
@@ -40,20 +40,19 @@ function sequenceSize(bytes: Buffer, at: number, end: number, lead: number): num
   return size
 }
 
-/** Whether bytes hold a wildcard. Their values appear in no sequence of more than one byte. */
+/** Safe on UTF-8, because ASCII bytes never occur inside a multi-byte sequence. */
 export function hasWildcardByte(bytes: Buffer, start: number, end: number): boolean {
   for (let at = start; at < end; at++) if (bytes[at] === PLUS || bytes[at] === HASH) return true
   return false
 }
 
-/** Levels of a topic name or filter: slashes and one. */
 export function levelCount(bytes: Buffer, start: number, end: number): number {
   let levels = 1
   for (let at = start; at < end; at++) if (bytes[at] === SLASH) levels++
   return levels
 }
 
-/** What is wrong with a topic name that is not empty. One pass for ASCII, which nearly all are. */
+/** Validates a non-empty topic name, in one pass if it is ASCII. */
 export function topicProblem(bytes: Buffer, start: number, end: number, limits: TopicLimits): ProtocolProblem | undefined {
   let levels = 1
   for (let at = start; at < end; at++) {

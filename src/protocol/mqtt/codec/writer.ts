@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The packets that are sent often: PUBLISH and its acknowledgements. All packets of a connection's loop turn become one buffer.
+// Encodes the frequent packets: PUBLISH and its acknowledgements. A connection's packets of one event-loop turn share one buffer.
 //
 // Properties of a PUBLISH, MQTT 5:  subscription identifier* | [message expiry interval] | [topic alias] | [user property 'offset'] | headers as they were received
 import { ByteCopier, copyBytes } from '#base/binary/byte-copier'
@@ -12,7 +12,7 @@ const EMPTY = Buffer.alloc(0)
 const NONE: readonly number[] = Object.freeze([])
 const OFFSET_NAME = Buffer.from('offset')
 
-/** A PUBLISH to be written. Meant to be used again: set what differs. Properties count for MQTT 5 only. */
+/** A reusable description of a PUBLISH to encode. Properties apply only to MQTT 5. */
 export class OutgoingPublish {
   /** UTF-8: `topicBytes[topicStart, topicEnd)`. Empty when the alias alone names the topic. */
   topicBytes: Buffer = EMPTY
@@ -25,11 +25,11 @@ export class OutgoingPublish {
   packetId = 0
   /** Subscription identifiers. */
   identifiers: readonly number[] = NONE
-  /** What is left of the message's life; -1 for none. */
+  /** The remaining Message Expiry Interval; -1 for none. */
   messageExpirySeconds = -1
   /** 0 for none. */
   topicAlias = 0
-  /** Place of the message in its log, told as user property 'offset'; -1 for none. */
+  /** The message's log position, sent as the user property 'offset'; -1 for none. */
   offset = -1
   /** Forwarded properties: `headers[headersStart, headersEnd)`. */
   headers: Buffer = EMPTY
@@ -60,11 +60,11 @@ export interface EncodedPublish {
 
 const ACK_FIRST = Object.freeze({ 4: 0x40, 5: 0x50, 6: 0x62, 7: 0x70 })
 
-/** First room of a loop turn's buffer, and the most that is kept as an expectation of the next. */
+/** Bounds on the initial buffer size, which is predicted from the previous turn. */
 const TURN_SIZE_MIN = 64
 const TURN_SIZE_EXPECTED_MAX = 64 * 1024
 
-/** A turn with so many bytes has many messages, or large ones. */
+/** From this many bytes in a turn, a `ByteCopier` pays off. */
 const BUSY_TURN_SIZE = 512
 
 /** Writes the packets of one connection. Holds no memory between turns. */
@@ -72,7 +72,6 @@ export class PacketWriter {
   #bytes: Buffer = EMPTY
   #at = 0
   #expected = TURN_SIZE_MIN
-  /** Of topics and payloads, in a turn that has many. */
   #copier: ByteCopier | undefined
   readonly #spares: SpareBuffers | undefined
 
@@ -80,7 +79,7 @@ export class PacketWriter {
     this.#spares = spares
   }
 
-  /** The memory of what `take` returns next: it goes back to the spare buffers when that has been sent. */
+  /** The backing buffer of the next `take`, to be returned to the pool once sent. */
   get memory(): Buffer {
     return this.#bytes
   }
@@ -138,11 +137,11 @@ export class PacketWriter {
     this.#at += packet.length
   }
 
-  /** What was written, which belongs to the caller from now on. Empty when nothing was. */
+  /** Returns the written bytes and transfers their ownership to the caller. */
   take(): Buffer {
     if (this.#at === 0) return EMPTY
     const taken = this.#bytes.subarray(0, this.#at)
-    // The rest of a burst is small and says little of the next one: the expectation sinks by halves.
+    // The prediction only halves, because the small tail of a burst says little about the next burst.
     this.#expected = Math.min(TURN_SIZE_EXPECTED_MAX, Math.max(TURN_SIZE_MIN, this.#at, this.#expected >>> 1))
     this.#bytes = EMPTY
     this.#at = 0

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who the client is: by user name and password in CONNECT, or by an exchange of AUTH packets before CONNACK and, at the client's wish, again
-// while it is connected (MQTT 5 section 4.12).
+// Authenticates a client by the credentials in CONNECT, or by enhanced authentication with AUTH packets, including re-authentication
+// (MQTT 5 section 4.12).
 import { hostOf } from '#base/address'
 import { assert } from '#base/assert'
 import type { ListenerAdmission } from '#base/config/listener'
@@ -9,22 +9,21 @@ import type { Access, Account, Exchange, LoginStep, LoginVerdict, Principal, Sec
 import { type AuthPacket, type ConnectPacket, REASON } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'
 
-/** The connection, as far as authentication moves it. */
+/** What authentication needs of the connection. */
 export interface Dialogue {
   sendAuth(reasonCode: number, method: string, data: Buffer | undefined): void
-  /** Reads on while there is no session yet: the client has to answer. */
+  /** Resumes reading before the session exists, to receive the client's next AUTH. */
   listen(): void
-  /** Reads no further: the answer is being worked on. */
+  /** Pauses reading while an AUTH is verified. */
   hush(): void
-  /** Ends the connection of a client that could not prove itself again. */
+  /** Disconnects a client whose re-authentication failed. */
   disconnect(reasonCode: number): void
   fail(error: unknown): void
 }
 
-/** What the channel knows of the client. */
 export type Peer = Pick<Channel, 'remote' | 'certificate'>
 
-/** What CONNACK says of the exchange that came before it. */
+/** The server's final authentication data, sent in CONNACK. */
 export interface ServerProof {
   readonly method: string
   readonly data: Buffer
@@ -35,7 +34,7 @@ export type Admission = { readonly kind: 'admitted'; readonly access: Access; re
 interface Refused {
   readonly kind: 'refused'
   readonly reasonCode: number
-  /** A sentence for the log. */
+  /** The log message. */
   readonly why: string
 }
 
@@ -54,9 +53,9 @@ export class Authentication {
   #method: string | undefined
   #access: Access | undefined
   #exchange: Exchange | undefined
-  /** Whom the client said to be in the last exchange. */
+  /** The user name claimed in the last exchange. */
   #named: string | undefined
-  /** Gives the client's next AUTH to who waits for it. */
+  /** Resolves the wait for the client's next AUTH. */
   #expecting: ((packet: AuthPacket | undefined) => void) | undefined
   #ended = false
 
@@ -74,20 +73,20 @@ export class Authentication {
     this.#admission = admission
   }
 
-  /** Decides on a CONNECT. Rejects when a bug or a failure keeps it from a decision. */
+  /** Authenticates a CONNECT. Rejects only on an internal error. */
   async admit(packet: ConnectPacket, clientId: string): Promise<Admission> {
     const { authenticationMethod: method, userName } = packet
     const admission =
       method === undefined ? await this.#admitByPassword(packet, clientId) : await this.#admitByExchange(method, packet, clientId)
     if (admission.kind === 'admitted') this.#access = admission.access
-    // An id that the server has made says nothing, and is another one each time.
+    // A server-assigned id differs every time, so it is not logged.
     else this.#tellRefused(admission, packet.clientId === '' ? undefined : clientId, this.#named ?? userName)
     return admission
   }
 
-  /** AUTH from the client. Returns the reason code to end the connection with, REASON.success to go on. */
+  /** Handles an AUTH packet. Returns REASON.success, or the reason code to disconnect with. */
   receive(packet: AuthPacket): number {
-    // Without a method in CONNECT there is nothing to continue [MQTT-4.12.0-7], and none may be changed on the way.
+    // AUTH requires the method named in CONNECT [MQTT-4.12.0-7].
     if (this.#method === undefined || packet.authenticationMethod !== this.#method) return REASON.protocolError
     if (packet.reasonCode === REASON.reauthenticate) {
       if (this.#access === undefined || this.#exchange !== undefined) return REASON.protocolError
@@ -103,7 +102,7 @@ export class Authentication {
     return REASON.success
   }
 
-  /** The connection has ended: nobody will answer. */
+  /** Aborts a pending exchange when the connection closes. */
   end(): void {
     this.#ended = true
     this.#expecting?.(undefined)
@@ -112,10 +111,10 @@ export class Authentication {
 
   async #admitByPassword({ userName, password }: ConnectPacket, clientId: string): Promise<Admission> {
     const security = this.#security
-    // A verified certificate is worth more than a password; what CONNECT says beside it does not matter.
+    // A verified certificate takes precedence over the credentials in CONNECT.
     const certified = security.accountOf(this.#certificate, this.#admission)
     if (certified !== undefined) return this.#admitted(clientId, certified, undefined)
-    // A name that nobody vouches for is no identity: rules do not see it.
+    // An unverified user name is ignored, so ACL rules never see it.
     const isNameless = userName === undefined && (password === undefined || !security.takesTokens(this.#admission))
     if (isNameless || !security.hasUsers(this.#admission)) {
       return security.allowsAnonymous(this.#admission) ? this.#admitted(clientId, undefined, undefined) : NO_USER
@@ -155,7 +154,7 @@ export class Authentication {
     }
   }
 
-  /** Goes to and fro until the exchange has an end. */
+  /** Runs challenge and response rounds until the exchange ends. */
   async #converse(exchange: Exchange, first: Buffer | undefined): Promise<Exclude<LoginStep, { kind: 'challenge' }>> {
     this.#exchange = exchange
     try {
@@ -175,9 +174,9 @@ export class Authentication {
   }
 
   #tellRefused(refusal: Refused, clientId: string | undefined, userName: string | undefined): void {
-    // A client that left during the exchange was refused nothing.
+    // A client that disconnected during the exchange was not refused.
     if (this.#ended) return
-    // A source that cannot tell refuses everybody.
+    // A failed authentication source affects all clients, so its log line is rate-limited as one.
     const concerned = refusal === UNCHECKED ? '' : undefined
     this.#refusals.refused({ clientId, address: this.#address }, refusal.why, { user: userName }, concerned)
   }
@@ -212,7 +211,7 @@ const THROTTLED = refused(REASON.connectionRateExceeded, 'a client is refused: i
 const BUSY = refused(REASON.serverBusy, 'a client is refused: too many passwords wait to be checked')
 const UNCHECKED = refused(REASON.serverUnavailable, 'a client is refused: its password could not be checked')
 
-/** What a client is told that is not let in. Whether the user exists is not among it. */
+/** Maps a verdict to a refusal, without revealing whether the user exists. */
 function refusalOf(verdict: Exclude<LoginVerdict | LoginStep, { kind: 'accepted' | 'challenge' }>): Refused {
   switch (verdict.kind) {
     case 'distrusted':

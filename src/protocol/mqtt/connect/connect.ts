@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// CONNECT (MQTT 5 section 3.1): opens the session in meta, taking it over from whoever has it, and takes up what it left.
+// Handles CONNECT (MQTT 5 section 3.1): checks the packet, then opens or takes over the session in the meta service and resumes it.
 
 import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
@@ -12,21 +12,21 @@ import type { SessionCore } from '../session/session-core.ts'
 import { openOwnSession } from './session-claim.ts'
 import { takeUp } from './take-up.ts'
 
-/** What CONNACK says of a connection that is accepted. */
+/** The result of an accepted CONNECT. */
 export interface Accepted {
   readonly session: SessionCore
   readonly present: boolean
-  /** As granted, which may be less than was asked for. */
+  /** The granted interval, which may be less than the requested one. */
   readonly expirySeconds: ExpirySeconds
 }
 
-/** Bytes of randomness in a client id that the server makes. */
+/** Random bytes in a server-assigned client id. */
 const CLIENT_ID_RANDOM_BYTES = 12
 
-/** What a connected client costs at most, without its subscriptions. */
+/** Upper bound on the heap per connected client, without subscriptions. */
 const CLIENT_BYTES = 16 * 1024
 
-/** Why a CONNECT is not accepted; REASON.success when nothing speaks against it. */
+/** The checks before authentication. Returns REASON.success or the reason for refusal. */
 export function refuseConnect(context: BrokerContext, address: string, packet: ConnectPacket): number {
   const { config } = context
   if (!context.flapping.receive(address, packet.clientId, packet.userName)) return refuseFlapping(context, address, packet)
@@ -34,7 +34,7 @@ export function refuseConnect(context: BrokerContext, address: string, packet: C
   if (context.diskAlarm.full.refuses()) return REASON.serverUnavailable
   if (!context.heapRoom.take(CLIENT_BYTES)) return refuseForHeap(context, address, packet)
   if (Buffer.byteLength(packet.clientId) > config.clientIdBytesMax) return REASON.clientIdentifierNotValid
-  // A session that is to be found again needs a name [MQTT-3.1.3-8 of 3.1.1]; in 3.1 every session does.
+  // A persistent session needs a client id (3.1.1 [MQTT-3.1.3-8]); in 3.1 every session does.
   if (packet.clientId === '' && (packet.version === 3 || (packet.version === 4 && !packet.cleanStart)))
     return REASON.clientIdentifierNotValid
   if (packet.will !== undefined) {
@@ -46,14 +46,13 @@ export function refuseConnect(context: BrokerContext, address: string, packet: C
 
 function refuseForHeap({ metrics, refusals }: BrokerContext, address: string, { userName }: ConnectPacket): number {
   metrics.limits.heap.add(1)
-  // Each would have a line of its own under its client id.
+  // Without the client id, so that these refusals share one rate-limited log line.
   refusals.refused({ clientId: undefined, address }, 'a client is refused: the heap has no room for it (--max-old-space-size)', {
     user: userName,
   })
   return REASON.quotaExceeded
 }
 
-/** The client, or its address, has connected too often. */
 function refuseFlapping({ metrics, refusals }: BrokerContext, address: string, { clientId, userName }: ConnectPacket): number {
   metrics.limits.flapping.add(1)
   const what = 'a client is refused: it, or its address, has connected too often (security.flapping)'
@@ -61,7 +60,7 @@ function refuseFlapping({ metrics, refusals }: BrokerContext, address: string, {
   return REASON.banned
 }
 
-/** Why a client that is who it says to be is not accepted all the same; REASON.success when nothing speaks against it. */
+/** The checks after authentication: bans, will message and flapping. Returns REASON.success or the reason for refusal. */
 export function refuseKnown(context: BrokerContext, packet: ConnectPacket, access: Access): number {
   const ban = context.security.banOf(access.principal)
   if (ban !== undefined) {
@@ -93,11 +92,14 @@ function refuseWill(context: BrokerContext, { will }: ConnectPacket, access: Acc
   return REASON.notAuthorized
 }
 
-/** The client's own id, or one that nobody has. */
+/** The client's id, or a random one if it sent none. */
 export const clientIdOf = (context: BrokerContext, packet: ConnectPacket): string =>
   packet.clientId === '' ? `auto-${context.random.bytes(CLIENT_ID_RANDOM_BYTES).toString('hex')}` : packet.clientId
 
-/** Opens the session; undefined when it is another user's. Nobody else opens or closes the same one meanwhile on this node: the registry sees to that. */
+/**
+ * Returns undefined if the session belongs to another user. The session registry serializes opens and closes of one session on this
+ * node.
+ */
 export async function openSession(
   context: BrokerContext,
   link: Link,
@@ -116,7 +118,7 @@ export async function openSession(
     owner: context.identity(),
     cleanStart: packet.cleanStart,
     expirySeconds,
-    // Whether the will may be published is asked again when it is fired (Q22).
+    // The author is stored so that the ACL can be checked again when the will message is published.
     will: packet.will && {
       ...packet.will,
       topic: willTopicOf(context, packet.will.topic, access.principal) ?? packet.will.topic,
@@ -131,19 +133,20 @@ export async function openSession(
     const session = await takeUp(context, link, opened, access, Math.min(packet.receiveMaximum, config.inflightMax))
     return { session, present: opened.present, expirySeconds }
   } catch (error) {
-    // Meta believes that the client is connected: it is not going to be.
+    // The meta service already records the client as connected.
     await context.away.leave(opened.session, true)
     throw error
   }
 }
 
-/** The client is back: ends what waited for it. Publishes the will of the connection before, when that is due by now. */
+/** Cancels the offline session's timers, and publishes the previous connection's will message if it is due. */
 async function settlePrevious(context: BrokerContext, opened: OpenedSession): Promise<OpenedSession> {
   const { session, previous } = opened
   if (previous !== undefined) context.away.returned(previous)
   if (session.owed !== undefined) {
     await context.away.settleOwed(session)
-    // A session owes one will at most: an opening that came meanwhile has dropped that of this connection, which therefore must not be accepted.
+    // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
+    // be refused.
     if (context.sessions.isDisplaced(session.clientId, session.epoch)) throw new Error('another connection has taken it over meanwhile')
     return { ...opened, session: { ...session, owed: undefined } }
   }
@@ -152,8 +155,7 @@ async function settlePrevious(context: BrokerContext, opened: OpenedSession): Pr
 }
 
 /**
- * Whether the will that the opening has found is due by it: with the end of the session any delay ends [MQTT-3.1.2-8], and a connection that is taken over,
- * from another broker or because it could not be closed, ends now. Another broker that has just closed it may be publishing the will, under the same sequence.
- * Asked only while a cluster is upgraded: else meta keeps such a will as owed.
+ * Whether the previous will message is due now: its session has ended [MQTT-3.1.2-8], or it has no delay. Another broker may be
+ * publishing it too, under the same sequence. Needed only during a rolling upgrade; otherwise the meta service marks it as pending.
  */
 const endsWill = ({ present, previous }: OpenedSession): boolean => !present || previous?.will?.delaySeconds === 0

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whose session it is. A client id is no secret: who names one must not get, or end, what another user has under it.
+// Binds sessions to users. A client id is no secret, so knowing one must not let a client take over or end another user's session.
 
 import type { Access } from '#broker'
 import type { ForeignSession, OpenedSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
@@ -9,7 +9,8 @@ import type { BrokerContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 
 /**
- * Whether the client may have the session under its id, by the users of now: it may have waited. `connected`: that session, while another connection has it.
+ * Whether the client may use the session under its id. Its user is checked again, since the client may have waited. `connected` is the
+ * session if another connection has it.
  */
 export function admitsToSession(context: BrokerContext, access: Access, connected: RegisteredSession | undefined): boolean {
   const { security, away } = context
@@ -35,7 +36,7 @@ function mayHave({ security, refusals }: BrokerContext, access: Access, holder: 
   return false
 }
 
-/** Opens the session for the client. Undefined when another broker has it for a user to whom it belongs. */
+/** Opens the session. Returns undefined if the meta service has it bound to another user. */
 export async function openOwnSession(
   context: BrokerContext,
   request: OpenSessionRequest,
@@ -57,6 +58,6 @@ export async function openOwnSession(
 function claimOf({ account }: Access, { cleanStart }: OpenSessionRequest, holder: SessionUser | undefined): SessionClaim {
   const own = account && { userName: account.userName, source: account.source }
   if (holder === undefined || holder.userName === own?.userName) return { user: own, insteadOf: undefined }
-  // A superuser who looks into a session leaves it to its user.
+  // A superuser who resumes a session does not become its owner.
   return { user: account?.superuser === true && !cleanStart ? holder : own, insteadOf: holder.userName }
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes a session that meta has opened ready to be served: with what an earlier connection left, and with the subscriptions that a client gets without asking.
+// Resumes a session that the meta service has opened: restores its stored state and adds its automatic subscriptions.
 //
-// A session may have a hundred thousand subscriptions, so they are put into place over many turns of the loop, while the session takes no message. It goes live in one
-// step at the end, and reads from the logs what came until then (D-577).
+// A session may have 100,000 subscriptions, so they are restored over many event-loop turns while it receives no messages. It then
+// goes live in one step, and reads what it missed from the logs (D-577).
 import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
@@ -39,7 +39,7 @@ export async function takeUp(
     }
     const seats = await session.shared.reclaim(allowed.filter(({ filter }) => isShared(filter)))
     const automatic = await prepareAutomatic(session)
-    // From here to the CONNACK nothing else runs: the session is live from exactly where its cursors are taken up.
+    // No await from here to CONNACK, so live delivery starts exactly where the cursors are restored.
     session.goLive()
     if (present) {
       session.restore(opened.cursors, concerned)
@@ -57,7 +57,7 @@ export async function takeUp(
   }
 }
 
-/** When it rejects, the session holds exactly those whose interest is registered. */
+/** On failure, the session holds exactly the subscriptions whose interest was registered. */
 async function restoreSubscriptions(
   session: SessionCore,
   stored: readonly Subscription[],
@@ -87,13 +87,13 @@ async function restoreSubscriptions(
   if (failures.length > 0) throw failures[0]
 }
 
-/** The packet ids of QoS 2 that the client has still to release. */
+/** Restores the QoS 2 packet ids that still await PUBREL. */
 async function restoreReleases({ context, uid, releases }: SessionCore): Promise<void> {
   for (const { sequence, log } of await context.store.unreleased(uid)) if (sequence <= PACKET_ID_MAX) releases.restore(sequence, log)
   for (const packetId of await context.delayed.unreleased(uid)) releases.restore(packetId, DELAYED_LOG)
 }
 
-/** The subscriptions of an earlier connection that its client may still have; the others end (Q22). */
+/** Returns the stored subscriptions that the ACL still allows, and deletes the others. */
 async function keepAllowed(context: BrokerContext, opened: OpenedSession, access: Access): Promise<readonly Subscription[]> {
   const { meta, security, refusals, changes } = context
   const allowed: Subscription[] = []
@@ -103,7 +103,7 @@ async function keepAllowed(context: BrokerContext, opened: OpenedSession, access
   security.metrics.denied.subscribe.add(lost.length)
   const filters = lost.map(({ filter }) => filter)
   const { clientId, userName, address } = access.principal
-  refusals.refused({ clientId, address }, 'a session goes on without subscriptions that the rules do not allow any more', {
+  refusals.refused({ clientId, address }, 'a session resumes without the subscriptions that the ACL no longer allows', {
     user: userName,
     count: lost.length,
     first: filters[0],

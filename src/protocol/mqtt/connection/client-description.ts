@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What operators are told when a client comes and goes.
+// Events and metrics for client connects and disconnects.
 import type { DisconnectCause } from '#broker'
 import type { ConnectPacket } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reason codes of MQTT in the fewer words of transports that can say why they close.
+// Maps MQTT reason codes to the close reasons of transports such as WebSocket.
 import type { CloseReason } from '#base/port/network'
 import { REASON } from '../codec/index.ts'
 
@@ -16,5 +16,5 @@ const REASONS: ReadonlyMap<number, CloseReason> = new Map([
   [REASON.success, 'done'],
 ])
 
-/** Every other code says that the client may not do what it did. */
+/** Unlisted codes count as policy violations. */
 export const closeReasonOf = (reasonCode: number): CloseReason => REASONS.get(reasonCode) ?? 'policy'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One client connection: what arrives is handed to the rule of its packet, and every way in which the connection can end is here.
+// One MQTT connection: dispatches incoming packets to their handlers, and implements every way in which the connection can end.
 
 import { hostOf } from '#base/address'
 import type { ListenerAdmission } from '#base/config/listener'
@@ -46,11 +46,11 @@ import { refusalSentence } from './refusal.ts'
 import { tracedConnection } from './traced-connection.ts'
 import { ValidationPacer } from './validation-pacer.ts'
 
-/** For a client that does not read its goodbye. */
+/** How long a closing connection may take to flush its output. */
 const GRACE_MS = 2_000
-/** Messages of one client that may wait to be stored before its socket is read no further. */
+/** Unacknowledged incoming messages at which the socket is paused. */
 const INBOUND_MAX = 8_192
-/** Bytes that are read ahead while a session is being opened: enough for all that a simple client has to say. */
+/** Bytes buffered while the session is opened: enough for a client that connects, publishes and disconnects without waiting. */
 const AHEAD_BYTES_MAX = 64 * 1024
 
 /** The state that all connections of one listener share. */
@@ -68,11 +68,10 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   readonly #intake: IntakeLimits
   readonly #listener: MqttListener
   #session: SessionCore | undefined
-  /** Once it is accepted. */
+  /** Set once CONNECT is accepted. */
   #listed: ListedClient | undefined
-  /** As CONNECT says. */
   #clientId: string | undefined
-  /** While the client is being authenticated, and afterwards if it may do so again. */
+  /** Set during authentication, and kept if the client may re-authenticate. */
   #authentication: Authentication | undefined
   readonly #liveness: Liveness
   #expiry: LoginExpiry | undefined
@@ -80,14 +79,13 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   #pacer: ValidationPacer | undefined
   #ended = false
   #closed = false
-  /** Nothing more can come from the client. What came before counts. */
+  /** The client has closed its side. Input received earlier is still processed. */
   #isInputOver = false
-  /** Why it ends, until something else is known. */
   #cause: DisconnectCause = 'lost'
-  /** The client has said goodbye and does not want its will published [MQTT-3.14.4-3]. */
+  /** The client disconnected normally, which discards its will message [MQTT-3.14.4-3]. */
   #withoutWill = false
   #opening: Promise<void> | undefined
-  /** The client id for which it waits behind other connections of the client. */
+  /** The client id, while this connection is queued behind others with the same id. */
   #waitsFor: string | undefined
 
   constructor(context: BrokerContext, channel: Channel, listener: MqttListener) {
@@ -152,7 +150,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     else this.onEnd()
   }
 
-  /** Nothing piles up: neither messages that wait to be stored, nor subscriptions, nor answers that the client does not read. */
+  /** False while unstored messages, subscription changes or unread replies exceed their limits. */
   get relieved(): boolean {
     const session = this.#session
     return !this.#out.overfull && (session === undefined || (session.inbound.size < INBOUND_MAX && session.changes.hasRoom))
@@ -164,7 +162,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   resumeReading(): void {
     if (this.#ended) return
-    // Nothing could be heard of the client meanwhile.
+    // The pause must not count against the keep alive.
     this.#liveness.prolong()
     this.#intake.release()
   }
@@ -186,7 +184,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     if (this.#session !== undefined) changes.run(() => this.disconnect(REASON.keepAliveTimeout))
     else
       changes.run(() => {
-        // It may have been let in while others were turned away.
+        // The client may have been accepted while this callback was queued.
         if (this.#session !== undefined) return
         const hasSaidAll = this.#opening !== undefined && this.#reader.isPaused
         if (hasSaidAll)
@@ -206,7 +204,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
       this.#refuseConnect(refusal)
       return
     }
-    // What was sent along with CONNECT waits until the session is there.
+    // Packets pipelined behind CONNECT wait for the session.
     this.#reader.pause()
     this.#opening = this.#context.diskAlarm.full.during(this, this.#open(packet))
   }
@@ -268,7 +266,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     const session = this.#session
     const { sessionExpirySeconds } = packet
     if (session !== undefined && sessionExpirySeconds !== undefined) {
-      // A session that was to end with the connection cannot be kept after all [MQTT-3.14.2-2].
+      // A Session Expiry Interval of zero cannot be raised [MQTT-3.14.2-2].
       if (!session.persistent && sessionExpirySeconds > 0) {
         this.disconnect(REASON.protocolError)
         return
@@ -325,7 +323,6 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     }
   }
 
-  /** As those see it who trace its packets. */
   get traced(): TracedConnection {
     const known = () => ({ session: this.#session, clientId: this.clientId })
     return tracedConnection(this.#channel.remote, this.#reader, this.#out, known)
@@ -333,7 +330,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   // ---- the ways to end
 
-  /** Tells the client why, in dialects that can, and closes. `sentence` is for the log. */
+  /** Sends DISCONNECT to an MQTT 5 client, logs `message` and closes. */
   disconnect(reasonCode: number, sentence = refusalSentence(reasonCode)): void {
     if (this.#ended) return
     this.#tellRefused(reasonCode, sentence)
@@ -359,10 +356,10 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     if (this.#session !== undefined) tellTooLarge(this.#session)
   }
 
-  /** The client does not read: it could not be told. What is stored for it stays stored. */
+  /** Drops a client that has stopped reading. Its stored messages are kept. */
   stalled(): void {
     if (this.#ended) return
-    this.#context.logger.log('info', 'closing a connection: the client takes nothing of what waits for it', {
+    this.#context.logger.log('info', 'closing a connection: the client has stopped reading', {
       client: this.#session?.clientId,
     })
     this.#cause = 'stalled'
@@ -381,7 +378,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   }
 
   async shutDown(hasOtherBrokers: boolean): Promise<void> {
-    // A client that has left does not come back with what it has sent.
+    // A client that has already closed will not resend, so its pipelined packets are processed first.
     if (this.#closed) await this.#opening
     this.#hold?.giveUp()
     this.#pacer?.runSlice()
@@ -420,13 +417,13 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
       context.logger.log('warn', `a session could not be opened: ${messageOf(error)}`, { client: clientId })
       this.#refuseConnect(REASON.serverUnavailable)
     }
-    // The client left while its session was being opened, or said all that it had to say before.
+    // The connection may have ended while the session was being opened.
     if (!this.#ended || this.#session === undefined) return
     await this.#session.close(!this.#withoutWill)
     context.sessions.remove(clientId, this.#session)
   }
 
-  /** Who the client is; undefined when it is not let in, or has left. */
+  /** Returns undefined if the client is refused or has disconnected. */
   async #admit(packet: ConnectPacket, clientId: string): Promise<Extract<Admission, { kind: 'admitted' }> | undefined> {
     const authentication = new Authentication(this.#context, this, this.#channel, this.#listener.admission)
     this.#authentication = authentication
@@ -462,14 +459,14 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
       serverKeepAliveSeconds: granted === packet.keepAliveSeconds ? undefined : granted,
       proof,
     })
-    // A client that takes no packet as large as CONNACK would wait for it for ever. Nothing may be said before it [MQTT-3.14.0-1].
+    // CONNACK exceeds the client's Maximum Packet Size, and no DISCONNECT may precede it [MQTT-3.14.0-1].
     if (!said) this.#endQuietly()
-    // Users and rules may have changed since the client was let in.
+    // Users and ACL rules may have changed since authentication.
     else reviewSession(session)
     if (!this.#ended) this.#readOn(session)
   }
 
-  /** Handles what has come since CONNECT, before anybody can take the session over. */
+  /** Processes the packets pipelined behind CONNECT, before a takeover can intervene. */
   #readOn(session: SessionCore): void {
     const { keptBytes } = this.#reader
     this.#channel.resume()
@@ -480,11 +477,11 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     session.resume()
   }
 
-  /** Ends the connection of a client that can send nothing more, when all that it has sent is handled and, if it still reads, answered. */
+  /** After end of input, closes the connection once all packets are handled and, if the client still reads, acknowledged. */
   #finishInput(): void {
     if (!this.#isInputOver || this.#ended) return
     const { isPaused, keptBytes } = this.#reader
-    // Of one that waits behind other connections it is not worth opening a session in which nothing happens.
+    // A queued connection with no further packets is closed without opening its session.
     if (isPaused && (keptBytes > 0 || (!this.#closed && this.#waitsFor === undefined))) return
     if (this.#closed || this.#session === undefined) this.#endQuietly()
     else void this.#session.answered().then(() => this.#endQuietly())
@@ -504,7 +501,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#channel.end(GRACE_MS, closeReasonOf(reasonCode))
   }
 
-  /** Closes a connection of which no dialect is known: there is nothing to say. */
+  /** Closes without a reply, because the protocol version is unknown. */
   #refuse(sentence: string): void {
     if (this.#ended) return
     this.#context.metrics.connectionsRefused.add(1)

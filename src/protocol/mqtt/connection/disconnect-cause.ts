@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why a connection ended, in the few words of metrics and events.
+// Maps reason codes to the disconnect causes of metrics and events.
 import type { DisconnectCause } from '#broker'
 import { REASON } from '../codec/index.ts'
 import type { BrokerContext } from '../context.ts'
@@ -18,7 +18,7 @@ const CAUSES: ReadonlyMap<number, DisconnectCause> = new Map([
   [REASON.packetTooLarge, 'limit'],
 ])
 
-/** Of a connection that the server ends with a reason code. Every other code says that the client broke a rule of the protocol. */
+/** The cause of a server-initiated disconnect. Unlisted codes count as protocol violations. */
 export const causeOf = (reasonCode: number): DisconnectCause => CAUSES.get(reasonCode) ?? 'protocol'
 
 export function tellTakenOver({ metrics, events }: BrokerContext, clientId: string, remote: string): void {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides after each chunk whether a connection is read further: back-pressure of the node, rates of the client, and alarms that concern publishers. One reason
-// at a time holds a connection up; when it is over, the next chunk finds out about the others.
+// Decides after each chunk whether to pause a connection: for backpressure, rate limits, or disk and memory alarms. One reason applies
+// at a time; the others are checked after the next chunk.
 
 import type { Timer } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
@@ -12,7 +12,7 @@ export class IntakeLimits {
   readonly #channel: Channel
   readonly #traffic: ListenerTraffic
   readonly #connection: Pausable
-  /** From the first time that there is a limit. */
+  /** Created when a limit is first configured. */
   #messageRate: RateLimit | undefined
   #byteRate: RateLimit | undefined
   #timer: Timer | undefined
@@ -30,12 +30,12 @@ export class IntakeLimits {
     this.#connection = connection
   }
 
-  /** The client is silent because it is not listened to. */
+  /** Whether reading is paused. */
   get held(): boolean {
     return this.#held || this.#isSuspended
   }
 
-  /** It has published a message. */
+  /** Counts an incoming PUBLISH. */
   published(): void {
     this.#messages++
     this.#messagesTotal++
@@ -46,13 +46,13 @@ export class IntakeLimits {
     return { messages: this.#messagesTotal, bytes: this.#bytesTotal }
   }
 
-  /** A chunk has been read. */
+  /** Accounts for a chunk, and pauses the connection if a limit is reached. */
   review(bytes: number): void {
     this.#bytesTotal += bytes
     const messages = this.#messages
     this.#messages = 0
     const waitMs = this.#owedMs(messages, bytes)
-    // What still comes while it is held counts, and is taken: the transport had read it already.
+    // Chunks that the transport had already read still arrive during a pause.
     if (this.#held) return
     const { backpressure, diskAlarm, memoryAlarm, metrics } = this.#context
     if (waitMs > 0) {
@@ -72,7 +72,7 @@ export class IntakeLimits {
     }
   }
 
-  /** Reads on. */
+  /** Resumes reading. */
   release(): void {
     if (this.#ended) return
     this.#held = false

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A connected client as operators see it, and what they do to it.
+// A connected client's entry in the admin API's client list.
 import { type ClientWindow, type SessionClient, TrafficRate } from '#broker'
 import type { ClientTraffic, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
-/** Known when the client has connected, and the same from then on. */
+/** The attributes of a connection that are fixed at CONNECT. */
 export interface Arrival {
   readonly remote: string
   readonly listener: string

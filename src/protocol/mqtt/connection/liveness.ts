@@ -1,23 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a client is still there: it has to connect in time, and to be heard within one and a half times its keep alive [MQTT-3.1.2-22].
+// Enforces the connect timeout, and the keep alive with its grace factor of 1.5 [MQTT-3.1.2-22].
 import type { Clock } from '#base/port/clock'
 import type { DeadlineWheel, Expiring } from '#broker'
 import type { ConnectPacket } from '../codec/index.ts'
 
 export interface Living {
-  /** The client is silent because it is not listened to. */
+  /** The broker has paused reading, so silence is not the client's fault. */
   readonly isHeld: boolean
-  /** Bytes that wait for the client. */
+  /** Bytes queued for the client. */
   readonly waitingBytes: number
-  /** Bytes that the client has taken so far. */
+  /** Bytes that the transport has sent so far. */
   readonly takenBytes: number
-  /** The time is up. */
   silent(): void
 }
 
 /**
- * So many bytes are as good as a packet: a large message on a slow link is longer on its way than the keep alive, and many clients cannot ping meanwhile.
- * A client that sends less of a packet in that time only wants to keep its place.
+ * This many bytes count as activity: a large message on a slow link can outlast the keep alive, and the client cannot ping meanwhile.
+ * A slower trickle does not count.
  */
 const LIFE_BYTES = 256
 
@@ -26,9 +25,9 @@ export class Liveness implements Expiring {
   readonly #deadlines: DeadlineWheel
   readonly #client: Living
   #periodMs = Number.POSITIVE_INFINITY
-  /** Bytes heard since the deadline was moved. */
+  /** Bytes received since the deadline was last extended. */
   #heardBytes = 0
-  /** What the client had taken when its time was up the last time, although something waited for it; -1 when it was heard since. */
+  /** `takenBytes` at the last deadline; -1 if the client has been active since. */
   #takenBytes = -1
   deadlineMs: number
 
@@ -40,7 +39,7 @@ export class Liveness implements Expiring {
     deadlines.add(this)
   }
 
-  /** The client is accepted. `keepAliveSeconds`: 0 for none. */
+  /** Switches from the connect timeout to the keep alive; 0 disables it. */
   begin(keepAliveSeconds: number): void {
     this.#deadlines.remove(this)
     if (keepAliveSeconds === 0) return
@@ -75,7 +74,7 @@ export class Liveness implements Expiring {
     this.#deadlines.remove(this)
   }
 
-  /** A client that is busy with a large message takes some of it in each period. Whether it does is not known before the second one. */
+  /** Whether the client is still downloading queued output. Progress can be judged only from the second deadline on. */
   #isTaking(): boolean {
     const { waitingBytes, takenBytes } = this.#client
     if (waitingBytes === 0 || takenBytes === this.#takenBytes) return false
@@ -84,10 +83,10 @@ export class Liveness implements Expiring {
   }
 }
 
-/** The longest keep alive that can be asked for: a maximum of as much bounds nothing, and 0 stays off. */
+/** The protocol's maximum. A configured maximum this high imposes no limit, and allows 0. */
 const KEEP_ALIVE_LIMIT = 65_535
 
-/** Seconds: what the client asks for, or less where it can be told so. 0 for none. */
+/** The keep alive in seconds; 0 for none. Only MQTT 5 clients can be given less than they requested. */
 export function grantedKeepAlive({ version, keepAliveSeconds: asked }: ConnectPacket, maxMs: number): number {
   const secondsMax = Math.floor(maxMs / 1000)
   return version === 5 && (asked === 0 || asked > secondsMax) && secondsMax < KEEP_ALIVE_LIMIT ? secondsMax : asked

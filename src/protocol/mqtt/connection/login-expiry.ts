@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A client that came in with a token is looked at again when that expires.
+// Reauthorizes a client when its token expires.
 import type { Clock } from '#base/port/clock'
 import type { DeadlineWheel, Expiring } from '#broker'
 
@@ -10,7 +10,7 @@ export class LoginExpiry implements Expiring {
   readonly #review: () => void
   #isOver = false
 
-  /** `review` calls `end` when the client has to go. */
+  /** `review` must call `end` if it disconnects the client. */
   constructor(clock: Clock, deadlines: DeadlineWheel, expiresAtMs: number, review: () => void) {
     this.#clock = clock
     this.#deadlines = deadlines
@@ -19,7 +19,7 @@ export class LoginExpiry implements Expiring {
     deadlines.add(this)
   }
 
-  /** The clock by which tokens expire may be set. */
+  /** Computed on every read, because the wall clock may be adjusted. */
   get deadlineMs(): number {
     return this.#clock.monotonic() + this.#expiresAtMs - this.#clock.realtime()
   }

@@ -2,13 +2,13 @@
 // Topic aliases towards a client (MQTT 5 section 3.3.2.3.4): the first topics that are sent get one, until the client's maximum is reached.
 import type { OutgoingPublish } from '../codec/index.ts'
 
-/** Aliases that one connection may cost memory for, however many the client allows. */
+/** Bounds the memory per connection, however many aliases the client allows. */
 const ALIASES_MAX = 256
 
 export class OutboundAliases {
   readonly #limit: number
   readonly #aliases = new Map<string, number>()
-  /** Given out by the packet that is being written. */
+  /** The topic that the packet being written introduces. */
   #fresh: string | undefined
 
   /** `maximum`: the client's Topic Alias Maximum [MQTT-3.1.2-26]. */
@@ -16,7 +16,7 @@ export class OutboundAliases {
     this.#limit = Math.min(maximum, ALIASES_MAX)
   }
 
-  /** Names the topic of a packet by its alias, or gives it one. The packet must be sent before any other is asked for. */
+  /** Replaces the packet's topic with its alias, or assigns one. The packet must be written before the next call. */
   apply(publish: OutgoingPublish, topic: string): void {
     this.#fresh = undefined
     const known = this.#aliases.get(topic)

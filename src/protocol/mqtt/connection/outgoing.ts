@@ -26,7 +26,7 @@ import type { BrokerContext } from '../context.ts'
 import type { Link } from '../session/link.ts'
 import { OutboundAliases } from './outbound-aliases.ts'
 
-/** The connection, as far as its sending half may end it. */
+/** The connection's callbacks for failures and shutdown. */
 interface Ending {
   disconnect(reasonCode: number): void
   chargeValidation(elapsedMs: number): void
@@ -35,27 +35,27 @@ interface Ending {
   hush(): void
   /** A message was larger than the client accepts. */
   tooLarge(): void
-  /** The client takes nothing of what is queued for it. */
+  /** The client has stopped reading. */
   stalled(): void
   fail(error: unknown): void
 }
 
-/** What CONNACK says of this connection; members are absent where the client got what it asked for. */
+/** The per-connection properties of CONNACK. A member is undefined if the client got what it requested. */
 export interface ConnackTerms {
   readonly assignedClientId: string | undefined
   readonly sessionExpirySeconds: number | undefined
   readonly serverKeepAliveSeconds: number | undefined
-  /** Of a client that was authenticated by an exchange: the method, and what proves the server to it. */
+  /** The server's final data of enhanced authentication. */
   readonly proof: { readonly method: string; readonly data: Buffer } | undefined
 }
 
-/** Output queued for a connection beyond which messages that can wait in the log do so. */
+/** Queued output above which stored messages stay in the log instead of being sent. */
 const ROOMY_BYTES_MAX = 1024 * 1024
-/** Answers queued for a client that does not read them, beyond which it is read no further. */
+/** Unread replies above which the client's input is paused. */
 const ANSWERS_BYTES_MAX = 1024 * 1024
-/** Output of one connection that is written before the loop turn ends. */
+/** Buffered output at which a write happens before the end of the turn. */
 const TURN_BYTES_MAX = 64 * 1024
-/** Of a PUBLISH: what comes before topic, forwarded properties and payload, about. */
+/** Approximate size of a PUBLISH without topic, forwarded properties and payload. */
 const HEAD_BYTES = 16
 const RECEIVE_MAXIMUM_DEFAULT = 65_535
 
@@ -67,11 +67,11 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   readonly #writer: PacketWriter
   #version: ProtocolVersion = 4
   #sizeMax = PACKET_SIZE_UNLIMITED
-  /** The client takes reason strings [MQTT-3.1.2-29]. */
+  /** The client accepts reason strings [MQTT-3.1.2-29]. */
   #wantsReasons = false
   #waiting = false
   #aliases: OutboundAliases | undefined
-  /** From the first large message on. */
+  /** Created by the first large message. */
   #payloads: QueuedPayloads | undefined
   #finished = false
   /** Bytes that the transport had not taken at the last flush. */
@@ -80,9 +80,9 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   #messages = 0
   /** Bytes handed to the transport so far. */
   #handedBytes = 0
-  /** Gets whole packets as they are sent; undefined while nobody looks on. */
+  /** Receives outgoing packets. Set only while the connection is traced. */
   tap: ((packets: Buffer) => void) | undefined
-  /** The client took longer than others should wait for. */
+  /** The client is too slow to exert backpressure on publishers any longer. */
   #slow = false
 
   constructor(context: BrokerContext, channel: Channel, traffic: Pick<ListenerTraffic, 'sent'>, ending: Ending) {
@@ -100,12 +100,11 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#sizeMax = sizeMax
   }
 
-  /** The client knows what to make of topic aliases. Only packets that are written at once have them: those leave in the order of writing. */
+  /** Enables topic aliases. Only packets that are sent at once use them, because held packets may be reordered. */
   setAliasMaximum(maximum: number): void {
     if (maximum > 0) this.#aliases = new OutboundAliases(maximum)
   }
 
-  /** What a topic alias stands for. */
   topicOf(alias: number): string | undefined {
     return this.#aliases?.topicOf(alias)
   }
@@ -118,7 +117,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     return !this.#finished && this.#hasRoom(ROOMY_BYTES_MAX)
   }
 
-  /** False only while something is queued, so that there is a drain to wait for. A client that is refused room is watched: it may have stopped reading. */
+  /** Returns false only while output is queued, so a drain event will follow. The client is then watched for a stall. */
   #hasRoom(bytesMax: number): boolean {
     if (this.#queuedBytes === 0) return true
     if (this.#queuedBytes + this.#writer.size < Math.min(bytesMax, this.#context.output.queueBytesMax)) return true
@@ -161,7 +160,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
 
   #send(publish: OutgoingPublish): boolean {
     const payloadBytes = publish.payloadEnd - publish.payloadStart
-    // The buffer of a turn is not grown for large messages: each step would be a copy, and the old one garbage.
+    // Flush instead of growing the buffer, which would copy it and create garbage.
     const size = HEAD_BYTES + publish.topicEnd - publish.topicStart + publish.headersEnd - publish.headersStart + payloadBytes
     if (this.#writer.size + size > TURN_BYTES_MAX) this.#hand()
     const isLarge = payloadBytes >= LARGE_PAYLOAD_BYTES_MIN
@@ -172,7 +171,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     return true
   }
 
-  /** Writes past the buffer of the turn, which must be empty, and without a copy of the payload. Who traces packets needs them in one piece. */
+  /** Writes a payload without copying it; the turn's buffer must be empty. Traced packets are copied, since the tap needs them whole. */
   #sendLarge(publish: OutgoingPublish): boolean {
     if (this.#channel.writeJoined === undefined || this.tap !== undefined || this.#finished)
       return this.#writer.publish(this.#version, publish, this.#sizeMax)
@@ -278,7 +277,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     return false
   }
 
-  /** What is left of a message's life [MQTT-3.3.2-6]; -1 for no end. */
+  /** The remaining Message Expiry Interval [MQTT-3.3.2-6]; -1 for none. */
   #remainingSeconds(expiryMs: number): number {
     return expiryMs === 0 ? -1 : Math.max(0, Math.ceil((expiryMs - this.#context.clock.realtime()) / 1000))
   }
@@ -292,7 +291,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   }
 
   sendAck(type: number, packetId: number, reasonCode: number): boolean {
-    // 3.x can only say yes. Not saying anything keeps the message with the client, which sends it again when it has connected anew.
+    // MQTT 3.x has no negative acknowledgement. Disconnecting makes the client resend the message.
     if (isFailure(reasonCode) && this.#version !== 5 && type <= PACKET.pubrec) {
       this.#ending.disconnect(reasonCode)
       return false
@@ -307,7 +306,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#schedule()
   }
 
-  /** `reasonString` says why, to a client that wants to know. */
+  /** `reasonString` is sent only if the client requested problem information. */
   sendSuback(packetId: number, reasonCodes: readonly number[], reasonString?: string): void {
     this.sendBytes(encodeSuback(this.#version, packetId, reasonCodes, this.#wantsReasons ? { reasonString } : {}, this.#sizeMax))
   }
@@ -316,7 +315,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.sendBytes(encodeUnsuback(this.#version, packetId, reasonCodes, {}, this.#sizeMax))
   }
 
-  /** False when it is larger than the client accepts: nothing is sent. */
+  /** Returns false, sending nothing, if the packet exceeds the client's maximum size. */
   sendConnack(present: boolean, terms: ConnackTerms): boolean {
     const { config } = this.#context
     const properties = {
@@ -346,7 +345,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.sendBytes(encodeAuth(reasonCode, { authenticationMethod, authenticationData }, this.#sizeMax))
   }
 
-  /** `serverReference`: where the client is to go; '' for nowhere in particular. */
+  /** `serverReference` is omitted if empty. */
   sendDisconnect(reasonCode: number, serverReference = ''): void {
     const properties = serverReference === '' ? {} : { serverReference }
     this.sendBytes(encodeDisconnect(this.#version, reasonCode, properties, this.#sizeMax))
@@ -369,7 +368,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#handed(bytes.length)
   }
 
-  /** So many bytes were given to the transport. */
+  /** Accounts for bytes passed to the transport. */
   #handed(bytes: number): void {
     this.#context.metrics.bytesSent.add(bytes)
     this.#traffic.sent(bytes)
@@ -378,7 +377,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     if (this.#queuedBytes > ROOMY_BYTES_MAX) this.#context.stalls.watch(this)
   }
 
-  /** A queue that nothing more comes into is not counted: it is gone within the grace of the connection's end. */
+  /** A finished connection's queue is not counted, because it is gone within the close grace period. */
   #setQueued(bytes: number): void {
     const counted = this.#finished ? 0 : bytes
     if (counted !== this.#queuedBytes) this.#context.output.change(counted - this.#queuedBytes)
@@ -408,7 +407,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     return this.#queuedBytes > Math.max(0, Math.min(ROOMY_BYTES_MAX, this.#context.output.queueBytesMax))
   }
 
-  /** More is queued than messages can have put there: the client asks and does not read the answers. */
+  /** Whether more is queued than messages can account for: the client sends requests without reading the replies. */
   get overfull(): boolean {
     const bytesMax = this.#context.config.writeQueueBytes + ANSWERS_BYTES_MAX
     if (this.#queuedBytes + this.#writer.size <= bytesMax) return false
@@ -420,7 +419,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#slow = true
   }
 
-  /** Hands over what there is; nothing is sent after it. */
+  /** Flushes, and sends nothing afterwards. */
   finish(): void {
     this.flush()
     this.#finish()
@@ -461,7 +460,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   }
 
   #schedule(): void {
-    // One turn may read megabytes: whether the client keeps up must show before its end.
+    // One turn may produce megabytes, so backpressure must show before it ends.
     if (this.#writer.size >= TURN_BYTES_MAX) this.#hand()
     if (this.#waiting || this.#finished) return
     this.#waiting = true

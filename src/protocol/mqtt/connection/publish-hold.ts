@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lets a PUBLISH, and all behind it, wait until the subscriptions that its client has changed before are in force. Programs subscribe and publish without waiting for
-// SUBACK, and expect their own message, or the answer to it (D-576).
+// Delays a PUBLISH, and the packets behind it, until the client's earlier subscription changes are in effect. Many programs subscribe
+// and publish without waiting for SUBACK, and still expect the message or its reply (D-576).
 import type { Clock, Timer } from '#base/port/clock'
 import type { PacketReader } from '../codec/index.ts'
 
-/** For all waits of one hold together: a client may subscribe and publish in turn thousands of times, and its PINGREQ is behind all that. */
+/** The total delay of one hold. A client may alternate SUBSCRIBE and PUBLISH thousands of times, with its PINGREQ behind them. */
 const WAIT_MS_MAX = 1_000
-/** Of packets that wait. */
+/** Maximum bytes of delayed packets. */
 const BYTES_MAX = 64 * 1024
 
 type HeldReader = Pick<PacketReader, 'holdPublishes' | 'releasePublishes' | 'keptBytes'>
 
 interface Changes {
-  /** Resolves when no change of the subscriptions waits. */
+  /** Resolves when no subscription change is pending. */
   settled(): Promise<void>
 }
 
-/** Told after each release, in which the reader may have gone on. A hold that is over is not to be used again. */
+/** Called after each release. Once `isOver` is true, the hold must not be used again. */
 type Released = (isOver: boolean) => void
 
-/** Lasts from a change of the subscriptions until none is left, also among the packets that waited. */
+/** Lasts from a subscription change until none is pending, including those among the delayed packets. */
 export class PublishHold {
   readonly #reader: HeldReader
   readonly #changes: Changes
@@ -35,7 +35,7 @@ export class PublishHold {
     this.#timer = clock.after(WAIT_MS_MAX, () => this.giveUp())
   }
 
-  /** The client has asked for a change. */
+  /** Reports a SUBSCRIBE or UNSUBSCRIBE. */
   changed(): void {
     if (!this.#isGivenUp) this.#reader.holdPublishes()
     if (this.#isWatching) return
@@ -43,13 +43,13 @@ export class PublishHold {
     void this.#changes.settled().then(() => this.#settled())
   }
 
-  /** Call it before the reader is given so many bytes. */
+  /** Must be called before a chunk of this size is pushed to the reader. */
   expect(bytes: number): void {
     const { keptBytes } = this.#reader
     if (keptBytes > 0 && keptBytes + bytes > BYTES_MAX) this.giveUp()
   }
 
-  /** No packet waits from now on, as long as this hold lasts. */
+  /** Stops delaying packets for the rest of this hold. */
   giveUp(): void {
     this.#isGivenUp = true
     this.#reader.releasePublishes()

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A connection as those see it who trace its packets.
+// Adapts a connection to the packet tracer.
 
 import type { TracedConnection } from '#broker'
 import { type PacketReader, seePackets } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import type { Outgoing } from './outgoing.ts'
 
-/** What becomes known of a connection with time. */
+/** Connection state that becomes available after CONNECT. */
 interface Known {
   readonly session: Pick<SessionCore, 'intake'> | undefined
   readonly clientId: string | undefined
@@ -20,7 +20,7 @@ export const tracedConnection = (remote: string, reader: PacketReader, out: Outg
   get isTapped() {
     return reader.tap !== undefined
   },
-  // CONNECT says itself of which version it is.
+  // The version is unknown only for CONNECT, which carries its own.
   read: (packets, see) => seePackets(packets, reader.version || 4, see),
   tap(received, sent) {
     reader.tap = received

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions whose client is away: their wills come due, and they expire. Kept by time in memory; meta decides in the end, because every
-// write names the epoch, and a client that has come back has raised it.
+// Timers of offline sessions: will messages and session expiry. The timers are in memory; the meta service has the last word, because
+// every write names the session's epoch, which a reconnect raises.
 //
-// A will leaves its session only by being published (Q13): what is due is settled before the session expires, and before its client is given a session again. One that is due by the client's
-// return stays in the new session as owed until the broker that has opened it has published it; when that broker does not, it is settled as all else is.
+// A will message is removed from its session only by being published, and that happens before the session expires or is reopened. One
+// that a reconnect makes due stays in the new session as `owed` until it is published.
 //
-// In a cluster every broker knows all sessions that are away, whoever has closed them. What is due at once is settled by the broker that has closed the session. All else, and what that
-// broker has left undone, is settled by the node with the duties of the session's data group. Two that try all the same append under one sequence.
+// In a cluster, every broker tracks all offline sessions. The broker that closes a session runs what is due immediately. The node
+// responsible for the session's data group runs everything else, including what that broker failed to do. If two nodes both publish a
+// will message, its sequence number deduplicates it.
 
 import { Heap } from '#base/collection/heap'
 import { isPlatformError, messageOf } from '#base/error'
@@ -21,51 +22,51 @@ import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE
 import { Duty, type ShardStore, type ShareRegistry } from '#messaging'
 import type { WillPublisher } from './will.ts'
 
-/** A session whose client is away, with the will that is not yet published. */
+/** An offline session, with any unpublished will message. */
 interface Away {
   readonly session: Session
-  /** When the client left, by the monotonic clock: durations pass whatever happens to the time of day. Before this process began, in terms of the time of day now. */
+  /** The disconnect time on the monotonic clock, so that wall clock changes do not affect timers. */
   readonly sinceMs: number
 }
 
-/** Names its session and holds nothing of it: it may lie in the heap long after the client has come back. */
+/** A scheduled action. It refers to its session by name, because it may stay in the heap long after the client has reconnected. */
 interface Due {
-  /** By the monotonic clock. */
+  /** On the monotonic clock. */
   readonly atMs: number
   readonly order: number
-  /** 'owed': the will of the connection before. 'orphan': its broker is dead, and the session is still to be closed. */
+  /** 'owed': publish the previous connection's will message. 'orphan': close a session whose broker has died. */
   readonly kind: 'owed' | 'will' | 'expiry' | 'orphan'
-  /** Of its session. */
+  /** The session's `nameOf`. */
   readonly name: string
   readonly epoch: number
 }
 
-/** A connection that is gone. */
+/** A disconnect that is still to be recorded. */
 interface Leaving {
   readonly session: Session
   readonly keepWill: boolean
-  /** When that was, by both clocks. */
+  /** The disconnect time on the wall clock; `sinceMs` is on the monotonic clock. */
   readonly nowMs: number
   readonly sinceMs: number
 }
 
-/** Timers are set at most this far ahead: they have a limit. */
+/** Caps each wait, because timers have a maximum delay. */
 const TIMER_MS_MAX = 60_000
 const RETRY_MS = 1_000
-/** Dues that may be void before the heap is swept. */
+/** Stale deadlines tolerated before the heap is swept. */
 const DUES_MIN = 1_000
 const DONE = Object.freeze({ kind: 'done' })
 const PAGE = 1_000
-/** Dues that are being settled at the same time. */
+/** Maximum actions running concurrently. */
 const SETTLING_MAX = 1_000
-/** A broker has so long to settle what is due at once when it closes or opens a session. */
+/** The head start of the broker that closed or opened a session, before another node runs what is due. */
 const CLOSER_MS = 10_000
 
-/** How a broker knows what the others do. */
+/** The cluster's view of sessions on other brokers. */
 export interface SharedPresence {
   readonly watch: SessionWatch
   readonly standing: Pick<ClusterStanding, 'isFenced' | 'follow'>
-  /** Called with every session that has changed: a connection that this broker serves under a lower epoch has been taken over. The node that took it over may not have known whom to ask. */
+  /** Called for every changed session. A local connection with a lower epoch has been taken over, possibly without notice. */
   readonly onChange: (session: Session) => void
 }
 
@@ -77,21 +78,21 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   readonly #events: Pick<BrokerEvents, 'tell'>
   readonly #clock: Clock
   readonly #logger: Logger
-  /** Undefined on a single node, which has closed all sessions itself. */
+  /** Undefined on a standalone node. */
   readonly #cluster: SharedPresence | undefined
   readonly #duty: Duty<Due> | undefined
   readonly #due = new Heap<Due>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order))
-  /** A due whose session is not here any more, or has another epoch by now, is void. */
+  /** A deadline is stale if its session is missing here or has another epoch. */
   readonly #away = new Map<string, Away>()
-  /** Sessions of a cluster that are open, and still owe the will of the connection before. */
+  /** Connected sessions in the cluster whose previous will message is still unpublished. */
   readonly #owing = new Map<string, Away>()
-  /** Wills that are being published, by session and epoch: whoever finds one due meanwhile waits for it. */
+  /** Will messages being published, by session and epoch, so that concurrent callers share one attempt. */
   readonly #publishing = new Map<string, Promise<void>>()
   #order = 0
   #timer: Timer | undefined
-  /** Thousands may be due at one moment. */
+  /** Time-slices the work, since thousands of deadlines may expire together. */
   readonly #share: LoopShare
-  /** Goes through what is due; the timer is set again afterwards. */
+  /** While true, the timer is not armed. */
   #isGoingThrough = false
   #stopped = false
   readonly #settling = new Set<Promise<void>>()
@@ -123,12 +124,11 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     this.#duty = new Duty(cluster.watch, clock, { isLive: (due) => this.#isLive(due), takeUp })
   }
 
-  /** Sessions that wait for their client. */
   get size(): number {
     return this.#away.size
   }
 
-  /** Takes up what an earlier life of this node left: its open sessions have lost their connection now, the others go on waiting. */
+  /** Loads the stored sessions. Those that an earlier incarnation left open count as disconnected now. */
   async start(identity: BrokerIdentity): Promise<void> {
     if (this.#cluster !== undefined) {
       const { watch, standing } = this.#cluster
@@ -151,7 +151,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     await Promise.all(this.#settling)
   }
 
-  /** A session of the cluster is different now, whichever broker has done it. */
+  /** Applies a session change made by any broker. */
   changed(key: SessionKey, session: Session | undefined, isNews: boolean): void {
     if (key.tenant === SHARE_TENANT) return
     if (session !== undefined) this.#cluster?.onChange(session)
@@ -174,7 +174,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
       }
     } else if (isKnown && known.session.owner === undefined) this.#away.set(name, { session, sinceMs: known.sinceMs })
     else {
-      // Of what has just been done the clock of another node tells nothing.
+      // A change that has just happened is timed locally, so clock skew between nodes does not matter.
       const sinceMs = nowMs - (isNews ? 0 : Math.max(0, this.#clock.realtime() - session.disconnectedAtMs))
       this.#away.set(name, { session, sinceMs })
       this.#pushAll(session, (afterMs) => sinceMs + (afterMs === 0 ? CLOSER_MS : afterMs))
@@ -188,8 +188,8 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   /**
-   * The connection of `session` is gone. Closes the session in meta and settles what is due at once: resolves when that is committed.
-   * `keepWill` is false after a proper goodbye. False when another broker has taken the session over.
+   * Closes a disconnected session in the meta service, and runs what is due immediately. `keepWill` is false after a normal
+   * DISCONNECT. Returns false if another broker has taken the session over.
    */
   async leave(session: Session, keepWill: boolean): Promise<boolean> {
     const leaving: Leaving = { session, keepWill, nowMs: this.#clock.realtime(), sinceMs: this.#clock.monotonic() }
@@ -201,16 +201,19 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     }
   }
 
-  /** The client says goodbye. In a cluster it may be back at another node before its session is closed here, which would publish the will. */
+  /**
+   * Discards the will message on a normal DISCONNECT. The client may reconnect to another node before the session is closed here,
+   * which would publish it.
+   */
   dropWill(session: Session): void {
     if (this.#cluster === undefined || session.will === undefined) return
     this.#meta.takeWill(session, session.uid, session.epoch).catch((error: unknown) => {
-      // It goes with the session when that is closed.
+      // Closing the session discards it too.
       if (!isPlatformError(error)) throw error
     })
   }
 
-  /** Nobody else would find that the client has gone, as long as this node lives. */
+  /** Retries until it succeeds, because no other node closes a live broker's sessions. */
   #closeLater(leaving: Leaving): void {
     this.#clock.after(RETRY_MS, () => {
       if (!this.#stopped) this.#close(leaving).catch(() => this.#closeLater(leaving))
@@ -231,13 +234,14 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   /**
-   * The client is about to be given a session, and a clean start ends the earlier one. Publishes the will that is due by that, or by now. Were it left to
-   * whoever finds it replaced in meta, a crash in between would lose it. Rejects when the will cannot be stored. Resolves with the time by which meta is to judge
-   * whether the session has ended: as long after the client left as it was away, also when the time of day was set meanwhile.
+   * Before a session is opened, publishes the will message that is due by now or by a clean start. Doing so afterwards could lose it
+   * in a crash. Rejects if it cannot be stored.
+   *
+   * Returns the time by which the meta service judges expiry: the disconnect time plus the monotonic time since.
    */
   async settleBefore(key: SessionKey, cleanStart: boolean): Promise<number> {
     const away = this.#away.get(nameOf(key))
-    // In a cluster a session that this node does not know to be away was left just now, if at all: its time is not over, whatever the clocks of the nodes say.
+    // In a cluster, a session not known to be offline was closed just now at the earliest, so it has not expired.
     if (away === undefined) return this.#cluster === undefined ? this.#clock.realtime() : 0
     const { session, sinceMs } = away
     const awayMs = this.#clock.monotonic() - sinceMs
@@ -248,7 +252,10 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     return session.disconnectedAtMs + Math.floor(awayMs)
   }
 
-  /** Whether meta still holds the will of that connection. What this node knows of a cluster may be older than the minute for which the log remembers a will. */
+  /**
+   * Whether the meta service still has that connection's will message. The local view may be older than the log's one-minute
+   * deduplication window.
+   */
   async #isUnpublished(key: SessionKey, { uid, epoch }: Pick<Session, 'uid' | 'epoch'>): Promise<boolean> {
     if (this.#cluster === undefined) return true
     const session = (await this.#meta.findSession(key))?.session
@@ -256,23 +263,23 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     return session?.uid === uid && session.epoch === epoch && session.will !== undefined
   }
 
-  /** Publishes the will that the session owes, if there is one. Rejects when it cannot be stored: it is tried again then, whatever becomes of the session. */
+  /** Publishes the previous connection's will message, if it is pending. After a rejection it is retried, even if the session ends. */
   async settleOwed(session: Session): Promise<void> {
     const { owed } = session
     if (owed !== undefined) await this.#publishWill({ ...session, uid: owed.uid, epoch: owed.epoch }, owed.will)
   }
 
-  /** Whose session waits for its client; undefined for nobody's, and for none. */
+  /** The user that an offline session is bound to, if any. */
   userOf(key: SessionKey): Session['user'] {
     return this.#away.get(nameOf(key))?.session.user
   }
 
-  /** The client is back: what was not yet due for the earlier connection will not be. */
+  /** Cancels the timers of a session whose client has reconnected. */
   returned(key: SessionKey): void {
     this.#away.delete(nameOf(key))
   }
 
-  /** Ends the session now, as if its time were over. False when there is none, or its client is not away. */
+  /** Expires an offline session now. Returns false if there is none. */
   async expire(key: SessionKey): Promise<boolean> {
     const away = this.#away.get(nameOf(key))
     if (away === undefined) return false
@@ -285,10 +292,10 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
 
   async #adopt(session: Session, identity: BrokerIdentity): Promise<void> {
     if (session.tenant === SHARE_TENANT) return
-    // A time of day that was set back does not make the wait longer than it was to be.
+    // A wall clock that was set back must not lengthen the wait.
     const awayMs = Math.max(0, this.#clock.realtime() - session.disconnectedAtMs)
     if (session.owner === undefined) return this.#wait({ session, sinceMs: this.#clock.monotonic() - awayMs })
-    // A node that is alone may have been restored from the backup of a cluster: the others are no more.
+    // Another node's session can only come from a restored cluster backup.
     if (session.owner.node !== identity.node || session.owner.bootEpoch < identity.bootEpoch) await this.leave(session, true)
   }
 
@@ -303,8 +310,8 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   /**
-   * This broker of a cluster has closed the session, and `changed` was told before that was answered. The will may be published already: others close the sessions of a broker that they
-   * take for dead.
+   * Runs what is due after this broker closed a cluster session; `changed` has already seen the close. Another node may have published
+   * the will message, if it considered this broker dead.
    */
   async #settleClosed(session: Session, sinceMs: number): Promise<void> {
     const known = this.#away.get(nameOf(session))
@@ -314,7 +321,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     else if (known !== undefined && willAfterMs(known.session) <= 0) await this.#settle('will', known)
   }
 
-  /** `when` says at what time something is to be settled that is due so long after the client left; undefined for not at all. */
+  /** Schedules a session's deadlines. `when` maps a delay after the disconnect to a time, or to undefined to skip it. */
   #pushAll(session: Session, when: (afterMs: number) => number | undefined): void {
     const name = nameOf(session)
     const owedAfterMs = session.owed === undefined ? Number.POSITIVE_INFINITY : 0
@@ -374,13 +381,13 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     return this.#concernedBy(due) !== undefined
   }
 
-  /** Undefined when the due is void. */
+  /** Undefined if the deadline is stale. */
   #concernedBy({ kind, name, epoch }: Due): Away | undefined {
     const found = this.#away.get(name) ?? (kind === 'owed' ? this.#owing.get(name) : undefined)
     return found?.session.epoch === epoch ? found : undefined
   }
 
-  /** Lets go of dues that are void. */
+  /** Removes stale deadlines. */
   #sweep(): void {
     const live: Due[] = []
     for (let due = this.#due.pop(); due !== undefined; due = this.#due.pop()) {
@@ -409,7 +416,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     }
   }
 
-  /** `session`: the one whose will it is, with its epoch. */
+  /** `session` carries the uid and epoch of the connection that set the will message. */
   #publishWill(session: Session, will: Will): Promise<void> {
     const name = nameOf(session)
     const turn = `${name}\0${session.epoch}`
@@ -430,7 +437,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   async #end(session: Session): Promise<void> {
-    // A session that lives no longer than its connection was ended in meta when it was closed, or when its will was taken.
+    // With an expiry of 0, the meta service ended the session when it was closed or its will message was taken.
     const lives = session.expirySeconds > 0
     await this.#shares.ending(session.clientId)
     const ended = lives ? await this.#meta.endSession(session, session.uid, session.epoch) : DONE
@@ -446,7 +453,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
 /** Neither a tenant nor a client id has a NUL in it. */
 const nameOf = ({ tenant, clientId }: SessionKey): string => `${tenant}\0${clientId}`
 
-/** How long the session lives without its client; Infinity for ever. */
+/** The Session Expiry Interval; Infinity if the session never expires. */
 const endsAfterMs = ({ expirySeconds }: Session): number =>
   expirySeconds === EXPIRY_NEVER ? Number.POSITIVE_INFINITY : expirySeconds * 1000
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The sessions whose client is connected here, by client id, and the order of those who want to open the same one.
+// The sessions connected to this node, by client id. Serializes concurrent connections with the same id.
 
 import type { DeliverySample } from '#broker'
 import type { ClaimSink } from '#contract/client/claims'
@@ -9,25 +9,25 @@ import type { SessionUser } from '#contract/record/session'
 export interface RegisteredSession {
   /** Ends the connection in favour of a new one of the same client; resolves when the session is closed in meta. */
   takenOver(): Promise<void>
-  /** The same in favour of another node: what the client has sent is stored before. */
+  /** Yields the session to another node, after briefly waiting for the client's messages to be stored. */
   giveUp(): Promise<void>
-  /** Of the session; a higher one has taken it over. */
+  /** A higher epoch means a takeover. */
   readonly epoch: number
-  /** What it has still to get of the logs. False when it is not served any more, and the stored session tells. */
+  /** Reports the log positions that the session still needs. Returns false if it is closed, so that the stored session applies. */
   tellClaims(sink: ClaimSink): boolean
-  /** Whose it is; undefined for nobody's. */
+  /** The user that the session is bound to, if any. */
   readonly user?: SessionUser | undefined
-  /** Of the messages to the client. */
+  /** The delivery latency sample. */
   readonly sample?: Pick<DeliverySample, 'open'>
 }
 
-/** Connections that may wait for the same client id, besides the one that opens it: more is a reconnect storm. */
+/** Connections that may queue for one client id. More indicate a reconnect storm. */
 const WAITING_MAX = 15
 
 /** A connection that waits for its turn. */
 interface Waiter {
   readonly claimant: object
-  /** False: it does not wait any more. */
+  /** Called with false if the connection closed while queued. */
   readonly proceed: (isTurn: boolean) => void
 }
 
@@ -54,9 +54,9 @@ export class SessionRegistry {
   }
 
   /**
-   * Runs `open` when no other connection of the client is in the middle of opening or closing, and after the one that had the session is out of it.
-   * 'busy' when too many wait: another takeover is in progress (Q10). 'left' when `claimant`, the connection, left while it waited. 'refused' when
-   * `admits` says that it may not have the session: asked before it waits, so that it is in nobody's way, and again when its turn has come.
+   * Runs `open` after earlier connections with this id have finished opening, and the current one has been taken over. Returns 'busy'
+   * if too many are queued, 'left' if `claimant` closed while queued, and 'refused' if `admits` fails. `admits` is checked before
+   * queueing, so that a refused client blocks nobody, and again afterwards.
    */
   async enter(
     clientId: string,
@@ -80,7 +80,7 @@ export class SessionRegistry {
       return 'done'
     } finally {
       const next = slot.waiting.shift()
-      // The place is handed on: nobody gets in between.
+      // `isOpening` stays set, so no new connection can jump the queue.
       if (next !== undefined) next.proceed(true)
       else {
         slot.isOpening = false
@@ -89,7 +89,7 @@ export class SessionRegistry {
     }
   }
 
-  /** Another node has opened the session with this epoch. Resolves when nothing of it goes on here that had it before. */
+  /** Another node has opened the session with this epoch. Resolves when any older local connection is closed. */
   async displace(clientId: string, epoch: number): Promise<void> {
     const slot = this.#slots.get(clientId)
     if (slot === undefined) return
@@ -102,14 +102,14 @@ export class SessionRegistry {
     return epoch < (this.#slots.get(clientId)?.displacedBy ?? 0)
   }
 
-  /** The connection is gone: it does not wait any more, and holds no place that another could have. */
+  /** Removes a closed connection from the queue. */
   leave(clientId: string, claimant: object): void {
     const waiting = this.#slots.get(clientId)?.waiting ?? []
     const at = waiting.findIndex((waiter) => waiter.claimant === claimant)
     if (at >= 0) waiting.splice(at, 1)[0]?.proceed(false)
   }
 
-  /** The session is closed: its place is free, unless it was taken over already. */
+  /** Unregisters a closed session, unless it has been replaced. */
   remove(clientId: string, session: RegisteredSession): void {
     const slot = this.#slots.get(clientId)
     if (slot?.session !== session) return

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishes wills, each once (Q13). In a durable log: it is appended under a sequence that the log remembers, then taken out of the session, and who has
-// taken it releases the sequence. After a crash in between, the will is found in the session again and its second append is not stored. A log in memory
-// forgets its sequences with the process: there the will is taken first, and a crash in between loses it, as it loses all that passes there.
+// Publishes each will message once. For a durable log it is appended with a sequence number, then removed from the session, and then
+// the sequence is released; after a crash in between, the repeated append is deduplicated. An in-memory log cannot deduplicate across
+// a crash, so there the message is removed first, and is delivered at most once.
 import type { Clock } from '#base/port/clock'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type Session, type SessionKey, type Will, willSequenceOf } from '#contract/record/session'
 import type { LogSet, Publisher, Shard, ShardRouter, ShardStore } from '#messaging'
 
-/** Whether the author of a will may publish it now, which it could when it gave it (Q22). */
+/** Checks the ACL again when a will message is published. */
 export type WillPermission = (session: SessionKey, will: Will) => boolean
 
 export class WillPublisher {
@@ -38,7 +38,7 @@ export class WillPublisher {
     this.#mayFire = mayFire
   }
 
-  /** Publishes the will that `session` still holds, and takes it out. Resolves when both are committed. */
+  /** Publishes and removes the will message stored in `session`. Resolves when both are committed. */
   async publishHeld(session: Session, will: Will): Promise<void> {
     const shard = this.#router.shard(will.topic)
     if (!this.#mayFire(session, will)) await this.#take(session)
@@ -50,13 +50,16 @@ export class WillPublisher {
     }
   }
 
-  /** Publishes a will that the opening of another session has taken: under its sequence, for an append of the earlier owner may be on its way. */
+  /**
+   * Publishes a will message that a session open has removed. It uses the same sequence, since the previous owner may be appending it
+   * too.
+   */
   async publishTaken(session: Session, will: Will): Promise<void> {
     if (!this.#mayFire(session, will)) return
     await this.#release(session, await this.#append(this.#router.shard(will.topic), session, will))
   }
 
-  /** False when somebody else has taken it. */
+  /** Returns false if it was already removed. */
   async #take(session: Session): Promise<boolean> {
     return (await this.#meta.takeWill(session, session.uid, session.epoch)) !== undefined
   }
@@ -67,11 +70,11 @@ export class WillPublisher {
 
   #isDurable(shard: Shard, { qos, retain }: Will): boolean {
     const log = retain ? shard.retained : shard.logFor(qos)
-    // One that all nodes are still to agree on has no description yet; those in memory need no agreement.
+    // A log that is still being created has no description yet, but is always durable.
     return log >= PROVISIONAL_LOGS || this.#durableLogs.has(log)
   }
 
-  /** Resolves with the log that it is in. */
+  /** Resolves with the log that stores the message. */
   #append(shard: Shard, session: Session, will: Will): Promise<LogId> {
     const { topic, qos, retain, headers, payload, messageExpirySeconds } = will
     const expiryMs = messageExpirySeconds === undefined ? 0 : this.#clock.realtime() + messageExpirySeconds * 1000

@@ -5,8 +5,8 @@ import { settleRelease } from '../session/publish-answers.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /**
- * The reason code to end the connection with; REASON.success to go on. An acknowledgement that belongs to another QoS, or to a later step, is none of the
- * message: the client has lost count, and waiting for the right one would hold the message's place for ever. One for an id that is not in use may be late.
+ * Returns REASON.success, or the reason code to disconnect with. An acknowledgement of the wrong type or out of step is a protocol
+ * error, since waiting for the right one would occupy the window for ever. An unknown packet id is tolerated as a late duplicate.
  */
 export function handleAcknowledgement(session: SessionCore, type: AckType, packetId: number, reasonCode: number): number {
   if (type === PACKET.pubrel) {
@@ -25,7 +25,7 @@ export function handleAcknowledgement(session: SessionCore, type: AckType, packe
   return REASON.success
 }
 
-/** The client has the message. That is committed before PUBREL leaves: a message sent again after PUBREL would be a new one to the client. */
+/** The PUBREC is committed before PUBREL is sent, because the client would treat a resend after PUBREL as a new message. */
 function release(session: SessionCore, packetId: number): void {
   session.outbound.markReleased(packetId)
   session.sendCommitted(session.link.encodeAck(PACKET.pubrel, packetId, REASON.success))
@@ -38,7 +38,7 @@ function finish(session: SessionCore, packetId: number): void {
   session.resume()
 }
 
-/** The client lets go of the packet id. PUBCOMP leaves when the log has forgotten it, or the next message under it would be taken for a repetition (Q5). */
+/** PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a duplicate. */
 function handlePubrel(session: SessionCore, packetId: number): void {
   const release = session.releases.get(packetId)
   if (release === undefined) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// PUBLISH of what is not stored in a log now: a message that is to be published later, and one whose topic is none.
+// Publishes that are not appended to a log now: delayed and refused ones.
 import type { LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
@@ -8,7 +8,7 @@ import { drainInbound } from '../session/publish-answers.ts'
 import { tellRefused } from '../session/refused-message.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
-/** Hands the message over until its time; its answer follows `tag`, negative for none. */
+/** Stores a delayed message. `tag` is its slot in the inbound window; negative for QoS 0. */
 export function takeLater(session: SessionCore, publish: PublishView, { shard, delaySeconds }: Destination, tag: number): LogId {
   const { principal, account } = session.access
   const { qos, retain, headers, messageExpirySeconds, packetId, bytes, payloadStart, payloadEnd } = publish
@@ -32,7 +32,7 @@ export function takeLater(session: SessionCore, publish: PublishView, { shard, d
   return DELAYED_LOG
 }
 
-/** Answers that nothing was stored. At QoS 0 there is no answer. */
+/** Acknowledges a PUBLISH without storing it. QoS 0 gets no reply. */
 export function refusePublish(session: SessionCore, { qos, packetId }: PublishView, reasonCode: number): number {
   if (qos === 0) return REASON.success
   session.inbound.settle(session.inbound.push(packetId, qos === 1 ? PACKET.puback : PACKET.pubrec), reasonCode)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// PUBLISH to a topic that the client may not publish to: dropped, and the client is told as well as its dialect can.
+// Handles a PUBLISH that the ACL denies: the message is dropped, and an MQTT 5 client gets a reason code.
 import { type PublishView, REASON } from '../codec/index.ts'
 import { tellRefused } from '../session/refused-message.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { refusePublish } from './delayed-publish.ts'
 
-/** The reason code to end the connection with; REASON.success when it goes on. */
+/** Returns REASON.success, or the reason code to disconnect with. */
 export function denyPublish(session: SessionCore, publish: PublishView, topic: string): number {
   const { security } = session.context
   security.metrics.denied.publish.add(1)

@@ -1,19 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// PUBLISH to a topic whose payloads have to fit a schema.
+// Validates a PUBLISH against its topic's schema.
 import { deadLetterOf, type MessageAuthor, type PayloadGuard } from '#messaging'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
 import type { Destination } from '../session/destination.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { refusePublish } from './delayed-publish.ts'
 
-/** Undefined when the message is published. Else it is answered, and this is the reason code to end the connection with, or REASON.success. */
+/**
+ * Returns undefined if the message may be published. Otherwise it has been handled, and the result is REASON.success or the reason
+ * code to disconnect with.
+ */
 export function guardPublish(
   session: SessionCore,
   publish: PublishView,
   { shard, delaySeconds }: Destination,
   guard: PayloadGuard,
 ): number | undefined {
-  // One that is published later is counted then.
+  // A delayed message is counted when it is published.
   if (delaySeconds > 0 && guard.onInvalid === 'count') return undefined
   const { principal } = session.access
   const { clock } = session.context

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// PUBLISH from the client (MQTT 5 section 3.3): the hot path. Nothing is allocated for a message that keeps to the topic of the one before.
+// Handles a client's PUBLISH (MQTT 5 section 3.3). This is the hot path: a message on the same topic as the previous one allocates
+// nothing.
 import type { LogId } from '#contract/client/engine-client'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
@@ -12,7 +13,7 @@ import { denyPublish } from './denied-publish.ts'
 import { guardPublish } from './guarded-publish.ts'
 import { tracePublish } from './traced-publish.ts'
 
-/** The reason code to end the connection with; REASON.success when the message was taken. */
+/** Returns REASON.success, or the reason code to disconnect with. */
 export function handlePublish(session: SessionCore, publish: PublishView): number {
   const { context } = session
   const { config } = context
@@ -21,10 +22,10 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   if (publish.topicAlias > config.topicAliasMaximum) return REASON.topicAliasInvalid
   const destination = destinationOf(session, publish)
   if (destination === undefined) return REASON.protocolError
-  // A message that is here already, under an id not yet released, is answered whatever holds by now.
+  // A QoS 2 duplicate skips the checks, because the original was already accepted.
   if (qos < 2 || session.releases.get(publish.packetId) === undefined) {
     if (destination.refusal !== REASON.success) {
-      tellRefused(session, 'a message is refused: its topic is none that can be published to', destination.name)
+      tellRefused(session, 'a message is refused: its topic name is invalid', destination.name)
       return refusePublish(session, publish, destination.refusal)
     }
     const laterName = destination.delaySeconds > 0 ? destination.name : undefined
@@ -42,7 +43,7 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
       'a message is not retained: a limit on retained messages (mqtt.retained_max_…) is reached',
       destination.shard.topic,
     )
-    // Version 5 can be told; for the others, and at QoS 0, the message is delivered and not kept.
+    // Without a way to report the error (MQTT 3.x or QoS 0), the message is delivered but not retained.
     if (qos > 0 && session.link.explains) return refusePublish(session, publish, REASON.quotaExceeded)
   }
   context.metrics.messagesReceived.add(qos, publish.payloadEnd - publish.payloadStart)
@@ -61,7 +62,7 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   return REASON.success
 }
 
-/** What the configuration has turned off ends the connection [MQTT-3.2.2-11, 3.2.2-14]. */
+/** Using a disabled feature closes the connection [MQTT-3.2.2-11, 3.2.2-14]. */
 function refuseFeature(session: SessionCore, { qos }: PublishView): number {
   const isLevel = qos > session.context.config.maxQos
   const setting = isLevel ? 'its QoS is above mqtt.max_qos' : 'mqtt.retain_available is off'
@@ -69,7 +70,7 @@ function refuseFeature(session: SessionCore, { qos }: PublishView): number {
   return isLevel ? REASON.qosNotSupported : REASON.retainNotSupported
 }
 
-/** A message that is published later is asked about then; one that is here already was. */
+/** Checks the retained quota. Delayed messages are checked when published, and duplicates were checked before. */
 function mayRetain(
   { context, releases }: SessionCore,
   { qos, packetId, payloadStart, payloadEnd }: PublishView,
@@ -79,7 +80,7 @@ function mayRetain(
   return context.retainedQuota.admits(destination.shard, payloadEnd - payloadStart)
 }
 
-/** QoS 2: a packet id that is not released yet names a message that is already here; it is answered, not published again [MQTT-4.3.3-10]. */
+/** An unreleased packet id marks a duplicate, which is acknowledged but not published again [MQTT-4.3.3-10]. */
 function takeOnce(session: SessionCore, publish: PublishView, destination: Destination, retain: boolean): void {
   const { packetId } = publish
   const release = session.releases.get(packetId)
@@ -117,11 +118,13 @@ function take(session: SessionCore, publish: PublishView, destination: Destinati
   )
 }
 
-/** In a cluster another node may publish the will while this one still has the message. Order is promised within a topic, so only the topic of the will needs the guard. */
+/**
+ * In a cluster, another node may publish the will message while this one is still in flight. Order is guaranteed per topic, so only
+ * the will topic needs the guard.
+ */
 const willEpochOf = ({ context, record }: SessionCore, { shard }: Destination): number =>
   context.membership !== undefined && record.will?.topic === shard.topic ? record.epoch : 0
 
-/** Attributes of a client's message. */
 const recordAttributes = (qos: number, retain: boolean, expires: boolean, headers: boolean): number =>
   qos |
   (retain ? ATTRIBUTE.retain : 0) |

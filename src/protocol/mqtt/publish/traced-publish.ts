@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// A message that arrives and may be traced. Only called while traces are on.
+// Starts the tracing span of an incoming message. Called only while tracing is enabled.
 import type { MessageSpans } from '#broker'
 import type { PublishOwner } from '#messaging'
 import { type PublishView, traceparentIn, withTraceparent } from '../codec/index.ts'
 
-/** What of a message is other because it is traced. */
+/** The replacements for a traced message's headers and owner. */
 interface TracedPublish {
   readonly headers: Buffer
   readonly owner: PublishOwner
 }
 
-/** Undefined when the message is not traced. `owner`: who waits for it to be stored, if anybody does. */
+/** Returns undefined if the message is not sampled. `owner` awaits the append's outcome. */
 export function tracePublish(
   spans: MessageSpans,
   clientId: string,

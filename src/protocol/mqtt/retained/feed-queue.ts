@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which feeds of one session read. A client may have thousands of filters and room for twenty messages: if all of them went on whenever there is room, each would read its
-// message hundreds of times.
+// Limits how many retained feeds of one session read at once. A client may have thousands of filters and a window of twenty messages;
+// if all feeds resumed together, each would read its message hundreds of times.
 
 /** Feeds of a session that read at the same time. */
 const READING_MAX = 64
 
 export class FeedQueue<Feed extends { resume(): void }> {
-  /** In the order in which they are to go on. */
+  /** In resume order. */
   readonly #waiting = new Set<Feed>()
-  /** Stands before the first that waits. A new iterator would have to step over the places of all that were taken out. */
+  /** A persistent iterator over `#waiting`. A new one would have to skip all deleted slots. */
   readonly #next = this.#waiting.values()
   readonly #reading = new Set<Feed>()
   #hasRoom = false
@@ -17,18 +17,18 @@ export class FeedQueue<Feed extends { resume(): void }> {
     return this.#waiting.size + this.#reading.size === 0
   }
 
-  /** Call `resume` when it may begin. */
+  /** The feed starts after the next `resume`. */
   add(feed: Feed): void {
     this.#waiting.add(feed)
   }
 
-  /** The client has room, or may have. */
+  /** Reports that the client may have capacity again. */
   resume(): void {
     this.#hasRoom = true
     this.proceed()
   }
 
-  /** The client had no room for a message of the feed. No further feed begins until `resume`. */
+  /** The client had no capacity for the feed's message. No feed starts until `resume`. */
   paused(feed: Feed): void {
     this.#reading.delete(feed)
     this.#waiting.add(feed)
@@ -41,7 +41,7 @@ export class FeedQueue<Feed extends { resume(): void }> {
     this.#reading.delete(feed)
   }
 
-  /** Lets as many begin as may, unless the client has no room. */
+  /** Starts waiting feeds up to the limit, if the client has capacity. */
   proceed(): void {
     while (this.#hasRoom && this.#waiting.size > 0 && this.#reading.size < READING_MAX) {
       const feed = this.#next.next().value as Feed

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whose turn it is to read retained messages. However many subscribers ask for all of them at once, a few pages are in memory and in one turn of the loop. Each client has its
-// turn: one with thousands of filters does not hold up others.
+// Schedules the reads of retained messages on a node. Only a few pages are in memory at once, and clients take turns, so one with
+// thousands of filters cannot starve the others.
 
 /** While the messages of one page are sent, the next one is read. */
 const PAGES_MAX = 2
 
 export class FeedTurns {
   #reading = 0
-  /** At most one for each feed, in the order in which they asked, by owner. The owner that has waited for longest since its last turn comes first. */
+  /** Waiting reads in FIFO order per client. Clients are served round-robin. */
   readonly #waiting = new Map<object, (() => void)[]>()
 
   /** Resolves when the caller may read a page for `owner`. It must call `leave` when the page is sent. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends a new subscription the retained messages that match it, page by page, as fast as the client takes them (D10).
 //
-// Gap-free and never out of order: the subscription is live before the first page is read. A value whose record comes along live is left
-// out (its position is at or past `since`, or its log came later), and so is a topic of which a live message was delivered while the feed ran.
+// There are no gaps or reorderings, because the subscription is live before the first page is read. A value is skipped if its record
+// is delivered live (it is at or past `since`, or in a newer log), or if its topic had a live message while the feed ran.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -16,11 +16,11 @@ import type { FeedTurns } from './feed-turns.ts'
 import type { TouchedTopics } from './touched-topics.ts'
 
 export interface RetainedOutlet {
-  /** Sends a retained message, or refuses it for want of room: then `resume` is called when there is some. */
+  /** Sends a retained message. Returns false if the client has no capacity; `resume` follows when it has. */
   offerRetained(subscription: Subscription, value: RetainedValue): boolean
-  /** Messages of QoS 0 are stored for clients that are away. */
+  /** QoS 0 messages are stored for offline sessions. */
   readonly storesQos0: boolean
-  /** Messages it could take now, about. */
+  /** About how many messages the client can accept now. */
   readonly appetite: number
   /** The feed was refused a message, and waits to be resumed. */
   feedPaused(feed: RetainedFeed): void
@@ -40,7 +40,7 @@ export interface RetainedSource {
   readonly durableLogs: LogSet
 }
 
-/** The subscription without the note of how far its retained messages were sent. */
+/** The subscription without its retained feed's progress. */
 export function withoutFeed(subscription: Subscription): Subscription {
   if (subscription.retainedAfter === undefined) return subscription
   const { retainedAfter: _, ...plain } = subscription
@@ -51,7 +51,7 @@ export class RetainedFeed {
   readonly #source: RetainedSource
   readonly #outlet: RetainedOutlet
   readonly subscription: Subscription
-  /** It goes on where an earlier connection stopped. */
+  /** The feed continues one from an earlier connection. */
   readonly continued: boolean
   readonly #since: readonly LogPosition[]
   /** The filter has no wildcard. */
@@ -65,7 +65,10 @@ export class RetainedFeed {
   #running = false
   #closed = false
 
-  /** A subscription that says `retainedAfter` goes on there. `since`: the end of each durable log concerned at the moment when the subscription became live, ascending. */
+  /**
+   * The feed starts after the subscription's `retainedAfter`, if set. `since` is the end of each matching durable log when the
+   * subscription went live, ordered by log.
+   */
   constructor(source: RetainedSource, outlet: RetainedOutlet, subscription: Subscription, since: readonly LogPosition[]) {
     this.#source = source
     this.#outlet = outlet
@@ -81,7 +84,7 @@ export class RetainedFeed {
     return this.subscription.filter
   }
 
-  /** The subscription, with what it is still owed. */
+  /** The subscription with this feed's progress, for storing. */
   get unfinished(): Subscription {
     return { ...this.subscription, retainedAfter: this.#after }
   }
@@ -96,7 +99,7 @@ export class RetainedFeed {
     this.#touchedBefore = touched.count
   }
 
-  /** Begins, or goes on when there is room again. */
+  /** Starts the feed, or continues it after a pause. */
   resume(): void {
     if (!this.#running && !this.#closed) void this.#run()
   }
@@ -116,11 +119,11 @@ export class RetainedFeed {
       const read = await this.#source.meta.retainedReader(this.filter)
       // A single topic needs no turn: the reader bounds how many of those are in memory.
       while (await (this.#isOneTopic ? this.#sendPage(read) : this.#sendPageInTurn(read))) {
-        // The next page is asked for when this one has found room.
+        // Each page is read after the previous one was accepted.
       }
     } catch (error) {
       this.#running = false
-      // Without a majority of the nodes nothing can be read, and what is live goes on.
+      // Without a quorum the read is retried, while live delivery continues.
       if (isPlatformError(error) && error.retry !== 'never' && error.code !== ERROR_CODES.stopping)
         this.#source.clock.after(RETRY_MS, () => this.resume())
       else this.#outlet.failed(error)
@@ -137,7 +140,7 @@ export class RetainedFeed {
     }
   }
 
-  /** False when there is nothing more to send, or no room. */
+  /** Returns false when the feed is finished or paused. */
   async #sendPage(read: RetainedReader): Promise<boolean> {
     if (this.#closed) return false
     const count = Math.min(PAGE_MAX, Math.max(1, this.#outlet.appetite))
@@ -145,7 +148,7 @@ export class RetainedFeed {
     if (this.#closed) return false
     for (const value of values) {
       if (!this.#isLive(value) && !this.#outlet.offerRetained(this.subscription, value)) {
-        // At once: room may come before this call has returned.
+        // Cleared first, because `feedPaused` may resume the feed synchronously.
         this.#running = false
         this.#outlet.feedPaused(this)
         return false
@@ -166,7 +169,7 @@ export class RetainedFeed {
     return isLater || isTouched || (this.continued && this.#isOwed(value))
   }
 
-  /** What was published since the subscription began, while the client was away too, waits for it in the log, or has been sent from there. */
+  /** Whether the value was published after the subscription started, and so is delivered from the session's backlog. */
   #isOwed({ log, position, qos }: RetainedValue): boolean {
     const { subscription } = this
     const isKept = Math.min(subscription.qos, qos) > 0 || this.#outlet.storesQos0

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics of which a session was sent a retained message live while its feeds ran. All feeds of the session share one list, so that a message costs the same
-// however many there are.
+// The topics on which a session received a retained message live while its feeds ran. All its feeds share one table, so the cost per
+// message is constant.
 
-/** At least so many of the newest topics are remembered. The stored value of an older one is the message that was sent: at worst the client gets it twice. */
+/** At least this many recent topics are remembered. For an older one, the client may at worst get the same message twice. */
 const TOPICS_MIN = 65_536
 
 export class TouchedTopics {
@@ -11,7 +11,7 @@ export class TouchedTopics {
   #older: ReadonlyMap<string, number> | undefined
   #count = 0
 
-  /** Of messages so far. */
+  /** The number of messages recorded so far. */
   get count(): number {
     return this.#count
   }

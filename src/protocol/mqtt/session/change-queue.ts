@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Changes of a session's subscriptions, in the order in which the client asked for them. Each waits for the disk or for other nodes, and many clients send a packet
-// for every filter: so packets of one kind that wait behind each other are handled together, like one with all their filters (D-519).
+// Runs a session's SUBSCRIBE and UNSUBSCRIBE packets in order. Each waits for the disk or other nodes, and many clients send one
+// packet per filter, so consecutive packets of one kind are batched (D-519).
 import type { LoopShare } from '#base/pace/loop-share'
 
-/** Packets join until they have so many filters: they are handled in one turn of the loop. */
+/** Maximum filters in a batch of several packets, which is handled in one event-loop turn. */
 const JOINT_FILTERS_MAX = 128
-/** With more waiting, the client is read no further. */
+/** Above this, the connection is paused. */
 const WAITING_FILTERS_MAX = 1_000
-/** Far more than the last reads can bring: for a transport that does not pause. */
+/** A hard limit for transports that cannot pause. */
 const WAITING_PACKETS_MAX = 50_000
 const NO_CHANGE = Promise.resolve()
 
@@ -17,7 +17,7 @@ interface ChangedSession {
 }
 
 export interface Change<Session, Packet> {
-  /** Only packets with the same function join. */
+  /** Only packets with the same handler are batched. */
   readonly handle: (session: Session, packets: readonly Packet[]) => Promise<void>
   readonly packet: Packet
   readonly filterCount: number
@@ -32,9 +32,9 @@ interface Step<Session> {
 
 export class ChangeQueue<Session extends ChangedSession> {
   readonly #session: Session
-  /** That have not ended. */
+  /** Unfinished steps. */
   #stepCount = 0
-  /** Of steps that have not begun. */
+  /** In steps that have not started. */
   #waitingFilters = 0
   #waitingPackets = 0
   #last: Promise<void> = NO_CHANGE
@@ -46,7 +46,7 @@ export class ChangeQueue<Session extends ChangedSession> {
     this.#session = session
   }
 
-  /** False when too many wait. */
+  /** Returns false if the queue is full. */
   add<Packet>({ handle, packet, filterCount, mayJoin }: Change<Session, Packet>): boolean {
     if (this.#waitingPackets >= WAITING_PACKETS_MAX) return false
     this.#waitingPackets++
@@ -72,7 +72,7 @@ export class ChangeQueue<Session extends ChangedSession> {
     return this.#waitingFilters <= WAITING_FILTERS_MAX
   }
 
-  /** Resolves when none waits. */
+  /** Resolves when the queue is empty. */
   async settled(): Promise<void> {
     while (this.#stepCount > 0) await this.#last
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the messages of a topic go, by the name under which a client publishes: a topic, or '$delayed/' with seconds and a topic. Found once for each
-// change of the name; clients repeat themselves.
+// Resolves the topic name of a PUBLISH to its destination, applying aliases, the '$delayed/' prefix and rewrite rules. The last result
+// is cached per connection.
 import type { LazyMap } from '#base/collection/lazy-map'
 import type { PayloadGuard, Shard } from '#messaging'
 import { type PublishView, REASON } from '../codec/index.ts'
@@ -10,35 +10,34 @@ import type { RewriteRules } from '../topic/rewrite.ts'
 import type { ClientNames } from '../topic/template.ts'
 
 export interface Destination {
-  /** As the client gave it. */
+  /** The topic name as the client sent it. */
   readonly name: string
-  /** Of the topic that is meant: what is authorized, stored and delivered. */
+  /** The effective topic, which is authorized, stored and delivered. */
   readonly shard: Shard
-  /** Looks at the payloads of the topic. Most topics have none. */
+  /** The topic's schema validator, if any. */
   readonly guard: PayloadGuard | undefined
   /** 0: published at once. */
   readonly delaySeconds: number
   /** Why nothing can be published; REASON.success when it can. */
   readonly refusal: number
-  /** By which it was found; others may find another. */
+  /** The rules that produced this result. It is stale once they are replaced. */
   readonly rules: RewriteRules
 }
 
-/** What is remembered from one PUBLISH of a connection to the next. */
+/** A connection's resolved destinations. */
 export interface Intake {
   last: Destination | undefined
   /** Topic aliases that the client has set [MQTT-3.3.2-7]. */
   readonly aliases: LazyMap<number, Destination>
 }
 
-/** Who publishes. */
 interface Sender {
   readonly context: BrokerContext
   readonly intake: Intake
   readonly access: { readonly principal: ClientNames }
 }
 
-/** By the topic or its alias (MQTT 5 section 3.3.2.3.4), which is in range. Undefined for an alias that was not set. */
+/** The alias, if any, must be in range (MQTT 5 section 3.3.2.3.4). Returns undefined for an alias that was never set. */
 export function destinationOf(sender: Sender, publish: PublishView): Destination | undefined {
   const { intake, context } = sender
   const { rules } = context.rewriter
@@ -71,7 +70,7 @@ function findDestination({ rewriter, router }: BrokerContext, name: string, name
   return { name, shard, guard: shard.guard, delaySeconds: delayed.delaySeconds, refusal: REASON.success, rules }
 }
 
-/** The topic of a will; undefined when it can have none. A will has a delay of its own, so it is given no other. */
+/** The effective topic of a will message; undefined if it is invalid. '$delayed/' is refused, since a will message has its own delay. */
 export function willTopicOf({ rewriter }: BrokerContext, topic: string, names: ClientNames): string | undefined {
   return isDelayedName(topic) ? undefined : rewriter.topic(topic, names)
 }

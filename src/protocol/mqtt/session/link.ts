@@ -4,15 +4,18 @@ import type { RetainedMessage } from '#contract/client/meta-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 export interface Link {
-  /** The client was told a Receive Maximum, and must keep to it. */
+  /** The client was sent a Receive Maximum and must obey it. */
   readonly countsInbound: boolean
-  /** The client's dialect has reason codes: it can be told why. */
+  /** The client speaks MQTT 5. */
   readonly explains: boolean
-  /** There is room for messages that may be dropped. */
+  /** The output queue has space for QoS 0 messages, which are dropped otherwise. */
   readonly writable: boolean
-  /** There is room for messages that can wait in the log. */
+  /** The output queue has space for stored messages, which wait in the log otherwise. */
   readonly roomy: boolean
-  /** Queues the current record of `cursor`. `offset` is told to the client; -1 or absent for none. False when it is larger than the client accepts: it is dropped, and counted. */
+  /**
+   * Queues the current record of `cursor`. `offset`, unless -1, is sent as a user property. Returns false if the message exceeds the
+   * client's maximum size; it is then dropped and counted.
+   */
   sendRecord(
     batch: RecordBatch,
     cursor: RecordCursor,
@@ -23,7 +26,7 @@ export interface Link {
     identifiers: readonly number[],
     offset?: number,
   ): boolean
-  /** The same as bytes to be sent later; undefined when too large. */
+  /** Encodes a record for sending later. Undefined if it is too large. */
   encodeRecord(
     batch: RecordBatch,
     cursor: RecordCursor,
@@ -41,15 +44,15 @@ export interface Link {
   encodeAck(type: number, packetId: number, reasonCode: number): Buffer
   /** Queues bytes that one of the encoders made. */
   sendBytes(bytes: Buffer): void
-  /** Queues PUBACK, PUBREC, PUBREL or PUBCOMP. False when a dialect without reason codes cannot say what went wrong: the connection is closed instead. */
+  /** Queues PUBACK, PUBREC, PUBREL or PUBCOMP. MQTT 3.x cannot express a failure, so then the connection is closed and false returned. */
   sendAck(type: number, packetId: number, reasonCode: number): boolean
-  /** Nothing more is read: the connection is about to end. */
+  /** Stops reading, because the connection is about to close. */
   hush(): void
-  /** The client has connected again elsewhere: says so and closes. */
+  /** Disconnects with Session Taken Over. */
   takenOver(): void
-  /** The client did what it may not, or may no longer be here: says so and closes. */
+  /** Disconnects with a reason code. */
   refuse(reasonCode: number): void
-  /** Something the session depends on has failed: says so and closes, without acknowledging anything more. */
+  /** Disconnects after an internal failure, without acknowledging anything more. */
   fail(error: unknown): void
   /** Reports time spent on schema validation. The connection may yield before its next packet. */
   chargeValidation(elapsedMs: number): void

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the client is told of its messages, once their logs have said what became of them.
+// Acknowledges a client's publishes once their appends have an outcome.
 import type { Access } from '#broker'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
@@ -10,7 +10,6 @@ import type { InboundWindow } from '../window/inbound-window.ts'
 import type { Link } from './link.ts'
 import { tellRefused } from './refused-message.ts'
 
-/** The session of the client. */
 interface Publishing {
   readonly context: Pick<BrokerContext, 'store' | 'delayed' | 'refusals'>
   readonly access: Access
@@ -29,13 +28,14 @@ export function answerPublish(session: Publishing, tag: number, outcome: AppendO
     return
   }
   if (outcome.kind === 'rejected') tellRefused(session, `a message is refused: it could not be stored (${outcome.reason})`)
-  // The client learns of it by the end of the connection, once all before it are answered, and sends the message again. Nothing that it sends meanwhile must be stored before it.
+  // An MQTT 3.x client is disconnected after the earlier acknowledgements, and then resends the message. Later messages must not be
+  // stored before it.
   if (outcome.kind === 'rejected' && !link.explains) link.hush()
   inbound.settle(tag, outcome.kind === 'appended' ? REASON.success : REASON.quotaExceeded)
   drainInbound(session)
 }
 
-/** Answers, in order, all messages that can be answered. */
+/** Sends all acknowledgements that are ready, in publish order. */
 export function drainInbound(session: Publishing): void {
   const { inbound, releases, link } = session
   while (inbound.ready) {
@@ -54,7 +54,10 @@ export function drainInbound(session: Publishing): void {
   }
 }
 
-/** The client has let go of a packet id. PUBCOMP leaves when the log has forgotten it, or the next message under it would be taken for a repetition (Q5). */
+/**
+ * Completes a PUBREL. PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a
+ * duplicate.
+ */
 export async function settleRelease(session: Publishing, packetId: number, log: LogId): Promise<void> {
   const { context, uid } = session
   try {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What sessions have still to get of the logs: those that are connected say so themselves, of the others meta knows how far they got.
+// Reports the log positions that sessions still need, for retention. Connected sessions report their live state, and offline ones
+// their stored cursors.
 import type { ClaimSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
@@ -9,11 +10,11 @@ import type { BrokerContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 import type { SessionReplays } from './session-replays.ts'
 
-/** Sessions whose records are read together: other work has its turn between two pages. */
+/** Stored sessions per read. Other work runs between pages. */
 const PAGE = 100
 const SHARED = '$share/'
 
-/** A session that is being opened or closed meanwhile is one that is away: meta knows less of it than there is to know, never more. */
+/** A session that is being opened or closed counts as offline. That is safe, because stored cursors are never ahead. */
 export async function tellClaims({ sessions, meta, config }: BrokerContext, sink: ClaimSink): Promise<void> {
   const connected = new Set<string>()
   for (const [clientId, session] of sessions.entries()) if (session.tellClaims(sink)) connected.add(clientId)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The state of one session while its client is connected, and the rules by which messages reach the client. What each packet of the
-// client does to it is in the file named after the packet.
+// The state of a connected session, and the delivery of messages to its client. Incoming packets are handled in the files named after
+// them.
 
 import { LazyMap } from '#base/collection/lazy-map'
 import { sleep } from '#base/pace/sleep'
@@ -48,11 +48,11 @@ import { traceDelivery } from './traced-delivery.ts'
 
 const READ_BYTES_MIN = 4 * 1024
 const READ_BYTES_MAX = 256 * 1024
-/** What waits for the state of the session to be committed, beyond which messages of QoS 0 are dropped. */
+/** Bytes waiting for a commit above which QoS 0 messages are dropped. */
 const HELD_BYTES_MAX = 1024 * 1024
-/** What the client has sent has so long to be stored before another node goes on with the session. */
+/** How long a takeover by another node waits for the client's messages to be stored. */
 const SETTLE_MS = 400
-/** Bytes of log to read for each message that there is room for. */
+/** Log bytes to read per free slot in the window. */
 const READ_BYTES_EACH = 512
 
 export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishOwner, CursorSource, RegisteredSession {
@@ -70,17 +70,17 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   readonly replays = new SessionReplays(this)
   readonly consumer: Consumer
   readonly cursors: SessionCursors = new SessionCursors(this)
-  /** Of the messages to the client. */
+  /** The delivery latency sample. */
   readonly sample: DeliverySample
   #record: Session
   readonly feeds: SessionFeeds
-  /** Of a session that was there before this connection. */
+  /** Set for a resumed session. */
   #resends: SessionResends | undefined
   readonly held: HeldPackets
   readonly changes: ChangeQueue<SessionCore> = new ChangeQueue<SessionCore>(this)
   #closing: Promise<void> | undefined
   #isClosed = false
-  /** From `goLive` until it is closed. Before and after that, it may be in the table of subscriptions, and takes no message. */
+  /** True from `goLive` until close. Outside that time the session may be in the subscription table, but receives nothing. */
   #isLive = false
 
   constructor(context: BrokerContext, link: Link, record: Session, access: Access, windowLimit: number) {
@@ -110,7 +110,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.#record.clientId
   }
 
-  /** Nobody's once it ends with its connection, though meta may still have to be told. */
+  /** A closed non-persistent session has no user, even before the meta service knows. */
   get user(): Session['user'] {
     return this.closed && !this.persistent ? undefined : this.#record.user
   }
@@ -119,7 +119,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.#record
   }
 
-  /** The session outlives the connection: what is in flight must be kept. */
+  /** A persistent session outlives its connection, so its in-flight messages are stored. */
   get persistent(): boolean {
     return this.#record.expirySeconds > 0
   }
@@ -128,7 +128,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.persistent && this.context.membership !== undefined ? this.epoch : 0
   }
 
-  /** The client's farewell may change how long the session lives [MQTT-3.14.2-2]. */
+  /** DISCONNECT may change the Session Expiry Interval [MQTT-3.14.2-2]. */
   setExpiry(expirySeconds: number): void {
     this.#record = { ...this.#record, expirySeconds: Math.min(expirySeconds, this.context.config.sessionExpiryMaxSeconds) }
   }
@@ -157,7 +157,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (this.#isLive) this.consumer.skipped(log, from)
   }
 
-  /** `group`: number of the shared group that hands it out; 0 when it is for a subscription of this session. */
+  /** Returns false if the client has no capacity. `group` is the number of the dispatching shared subscription, or 0. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group = 0): boolean {
     if (!this.#isLive) return false
     const claim = cursor.publisher === this.uid ? target.own : target
@@ -176,7 +176,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return true
   }
 
-  /** Its time ran out while it waited [MQTT-3.3.2-5]. */
+  /** Reports and returns whether the message has expired [MQTT-3.3.2-5]. */
   #isExpired(batch: RecordBatch, { expiryMs, topic }: RecordCursor): boolean {
     if (expiryMs === 0 || expiryMs > this.context.clock.realtime()) return false
     tellExpired(this, batch.topics[topic] as string)
@@ -229,8 +229,8 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   /**
-   * The packet id of a QoS 2 message is committed before it is used, so that any broker can go on with it (D5). Others do not overtake
-   * those that wait: messages of a topic keep their order, and what is in flight is sent again in the order of sending [MQTT-4.6.0-1].
+   * A QoS 2 packet id is committed before it is used, so that any broker can continue the exchange (D5). Later messages queue behind
+   * it to preserve order [MQTT-4.6.0-1].
    */
   #mustWait(qos: number): boolean {
     return (qos === 2 || this.held.waiting) && this.#commits()
@@ -242,18 +242,18 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     else this.held.addBehind(bytes, packetId)
   }
 
-  /** There is state that must be committed before packets that rest on it leave: the session's own, or that of groups it has a seat in. */
+  /** Whether the session, or one of its shared subscriptions, has stored state. */
   #commits(): boolean {
     return this.persistent || this.shared.anyRecorded
   }
 
-  /** Sends a packet once the state of the session as it is now is committed. Of a session that ends with its connection, at once. */
+  /** Sends a packet once the current state is committed, or at once if nothing is stored. */
   sendCommitted(bytes: Buffer): void {
     if (this.#commits()) this.held.add(bytes)
     else this.link.sendBytes(bytes)
   }
 
-  /** A message is done with: acknowledged, refused by the client, or never to be sent. */
+  /** Removes a message from the window: it was acknowledged, refused or dropped. */
   finish(packetId: number): void {
     const group = this.outbound.group(packetId)
     const position = group === 0 ? 0 : this.outbound.position(packetId)
@@ -263,7 +263,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.sample.forget(packetId)
   }
 
-  /** A message is finished, or the socket has drained: goes on with whatever waited for room. */
+  /** Resumes delivery after an acknowledgement or a socket drain, once the window is half empty. */
   resume(): void {
     if (this.#closing !== undefined) return
     if (this.#resends?.pending === true) {
@@ -277,7 +277,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.replays.resume()
   }
 
-  /** Resolves when all that the client has asked for is answered. */
+  /** Resolves when all of the client's packets are acknowledged. */
   async answered(): Promise<void> {
     await this.changes.settled()
     await this.inbound.emptied()
@@ -287,7 +287,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.#isClosed
   }
 
-  // ---- the consumer's questions
+  // ---- callbacks of the consumer
 
   filters(): readonly string[] {
     return this.subscriptions.filters(this.storesQos0)
@@ -369,7 +369,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.#isLive = true
   }
 
-  /** Takes up the cursors of an earlier connection. What is in flight is sent again by `resume`, before anything else. */
+  /** Restores the stored cursors. `resume` resends in-flight messages before any others. */
   restore(cursors: readonly Cursor[], concerned: ConcernedLogs): void {
     this.#resends = new SessionResends(this)
     this.#resends.restore(cursors)
@@ -410,7 +410,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   takenOver(): Promise<void> {
-    // The new owner asks for it, and the metadata tells of it.
+    // May be called twice: by the new owner's request, and by the metadata change.
     if (this.#closing === undefined) this.link.takenOver()
     return this.close(true)
   }
@@ -427,7 +427,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     void this.takenOver()
   }
 
-  /** Ends the connection's part in the session: nothing is delivered any more, and meta knows how far it got. Resolves when that is committed. */
+  /** Stops delivery, saves the cursors and marks the session offline. Resolves when that is committed. */
   close(keepWill: boolean): Promise<void> {
     this.#closing ??= this.#close(keepWill)
     return this.#closing
@@ -438,7 +438,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (!keepWill) context.away.dropWill(this.#record)
     const turn = context.changes.enter()
     if (turn !== undefined) await turn
-    // Subscriptions that the client asked for before it left are there when it comes back.
+    // Subscriptions requested just before the disconnect must be in the resumed session.
     if (this.persistent && !this.changes.isEmpty) await this.changes.settled()
     this.#isClosed = true
     this.#isLive = false
@@ -471,7 +471,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     }
   }
 
-  /** For a session that is not live: takes its subscriptions out of this node, many of them over several turns of the loop. Those in meta stay. */
+  /** Unregisters the subscriptions of a session that is not live, in time slices. The stored ones remain. */
   endSubscriptions(): Promise<void> {
     const { table, store, changes } = this.context
     const ended = changes.each(this.subscriptions.keys(), (filter) => {

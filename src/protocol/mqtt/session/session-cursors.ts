@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is saved of a session's places in the logs (D5): those that have moved, and all that have a message in flight, so that the order of sending over all logs is always
-// saved as a whole. A log without a saved cursor begins where the subscriptions did.
+// Decides which of a session's cursors to save (D5): those that moved, and all with messages in flight, so that the send order across
+// logs is saved as a whole. A log without a saved cursor starts where the subscriptions did.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Cursor, InFlight, Subscription } from '#contract/record/session'
 import { beginIn, type ConcernedLogs, type Consumer, MovedLogs, type UnsavedCursors } from '#messaging'
@@ -28,7 +28,7 @@ export class SessionCursors {
     this.#owner = owner
   }
 
-  /** Something that was owed of this log is done with. What is in flight is saved without it. */
+  /** Marks a log's cursor as changed. */
   mark(log: LogId): void {
     if (this.#owner.persistent) this.#moved.mark(log)
   }
@@ -38,9 +38,8 @@ export class SessionCursors {
   }
 
   /**
-   * The client goes. Call it just before the consumer is closed, which fixes its places in the logs that it follows. The last save may be made much later, and must not
-   * take what has come since for delivered. It has the places in all shared logs: others write there all the time, and a place that is left behind is one day in front
-   * of what retention has kept.
+   * Call just before closing the consumer, which freezes its positions: the final save may come much later and must not skip newer
+   * messages. That save includes all shared logs, because an untouched cursor there would eventually fall behind retention.
    */
   close(): void {
     const { context, consumer, outbound } = this.#owner
@@ -76,8 +75,8 @@ export class SessionCursors {
   }
 
   /**
-   * Takes up the places of an earlier connection, in the turn in which the subscriptions become live. A log that came while the client was away is read from its beginning. One
-   * of a single topic that has nothing new is not followed: what comes is live. One that is gone is read once more, for the session to be told what it lacks.
+   * Restores stored cursors, in the turn in which the subscriptions go live. A log created while the session was offline is read from
+   * its start. A single-topic log with no backlog needs no cursor. A deleted log is read once more, so that the loss is reported.
    */
   restore(cursors: readonly Cursor[], subscriptions: Iterable<Subscription>, concerned: ConcernedLogs): void {
     const { context, consumer } = this.#owner
@@ -87,7 +86,8 @@ export class SessionCursors {
       if (!durableLogs.has(log)) continue
       const cursor = saved.get(log)
       const next = Math.max(cursor?.next ?? begin, begin)
-      // What is in flight is sent again before anything that comes now. In a cluster this node may know less of the log than the one that the client had before, and that must not come again.
+      // In-flight messages must precede new ones. The cursor may also be ahead of this node's replica, and those records must not be
+      // delivered again.
       const isElsewhere = next !== store.extent(log).end || (cursor?.inFlight.length ?? 0) > 0
       if (isElsewhere || store.describe(log)?.model === 'shared') consumer.restore(log, next, Math.max(cursor?.seen ?? next, next))
     }
@@ -98,7 +98,7 @@ export class SessionCursors {
 
 const isGone = (store: Pick<BrokerContext['store'], 'describe'>, log: LogId): boolean => store.describe(log) === undefined
 
-/** The earliest beginning in each log of the subscriptions that it concerns. */
+/** The earliest start position of the matching subscriptions in each log. */
 function beginnings(subscriptions: Iterable<Subscription>, concerned: ConcernedLogs): ReadonlyMap<LogId, Position> {
   const begins = new Map<LogId, Position>()
   let last: { readonly logs: readonly LogId[]; readonly since: Subscription['since'] } | undefined

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retained messages that a session's new subscriptions are still owed. What does not fit into the connection that subscribed goes on in
-// the next one: they are QoS 1 and 2 messages like others.
+// The retained feeds of a session's new subscriptions. In a persistent session, an unfinished feed continues on the next connection.
 import { LazyMap } from '#base/collection/lazy-map'
 import { slicesOf } from '#base/collection/slices'
 import type { Subscription } from '#contract/record/session'
@@ -51,7 +50,7 @@ export class SessionFeeds {
     }
   }
 
-  /** The subscription is gone, or replaced. No other feed begins instead until `resume`: the next one may be about to be stopped too. */
+  /** Stops the feed of a removed or replaced subscription. No other feed starts until `resume`, since it may be stopped next. */
   stop(filter: string): void {
     const feed = this.#feeds.get(filter)
     if (feed === undefined) return
@@ -78,7 +77,7 @@ export class SessionFeeds {
     if (feed.continued && this.#owner.persistent) void this.#save([feed.subscription])
   }
 
-  /** Stops all; resolves when the session remembers what it is still owed. */
+  /** Stops all feeds, and saves their progress if the session is persistent. */
   async close(): Promise<void> {
     const feeds = [...this.#feeds.values()]
     this.#feeds.clear()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The subscriptions of a session that replay history (D8). They are kept apart from the others: each has its own place in the logs, which is saved with the
+// A session's subscriptions that replay history (D8). Unlike others, each has its own log positions, which are saved with the
 // session's cursors.
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, LogPosition, Position } from '#contract/client/engine-client'
@@ -17,7 +17,7 @@ const NO_PLACES: ReadonlyMap<LogId, Position> = new Map()
 export class SessionReplays {
   readonly #session: ReplayOwner
   readonly #byFilter = new LazyMap<string, Replay>()
-  /** There was room since the replays were last gone through. */
+  /** `resume` was called since the current pass started. */
   #hasRoom = false
   #isResuming = false
 
@@ -41,15 +41,18 @@ export class SessionReplays {
     return this.#byFilter.has(filter)
   }
 
-  /** Begins a replay from where the subscription begins; the interest in its filter is registered already. `logs`: all that it concerns now. One of the same filter ends. */
+  /**
+   * Starts a replay, replacing any with the same filter. Its interest must already be registered. `logs` are the logs that it matches
+   * now.
+   */
   start(subscription: Subscription, logs: readonly LogId[]): void {
     this.stop(subscription.filter)
     this.#add(subscription, logs, NO_PLACES)
-    // The places of an earlier replay must not be found again.
+    // Overwrite the stored positions of an earlier replay.
     for (const log of logs) this.#session.advanced(log)
   }
 
-  /** The replay of the same filter goes on with other options. The interest was registered once more for it. */
+  /** Changes the options of a running replay, and drops the duplicate interest registration. */
   update(subscription: Subscription): void {
     const { context } = this.#session
     const replay = this.#byFilter.get(subscription.filter)
@@ -59,7 +62,7 @@ export class SessionReplays {
     context.table.add(replay, subscription)
   }
 
-  /** Takes up what an earlier connection left. `logs`: all that the subscription concerns now. */
+  /** Resumes a replay from stored cursors. `logs` are the logs that it matches now. */
   restore(subscription: Subscription, cursors: readonly Cursor[], logs: readonly LogId[]): void {
     const reached = new Map<LogId, Position>()
     for (const { log, replays = [] } of cursors)
@@ -80,7 +83,7 @@ export class SessionReplays {
     return true
   }
 
-  /** There is room. Each replay begins to read at once, so thousands of them are gone through over several turns of the loop. */
+  /** Resumes all replays, in time slices since each starts reading at once. */
   resume(): void {
     if (this.#byFilter.size === 0) return
     this.#hasRoom = true
@@ -96,7 +99,7 @@ export class SessionReplays {
     this.#isResuming = false
   }
 
-  /** Nothing is delivered any more; places stay readable. */
+  /** Stops delivery. Positions stay readable for the final save. */
   close(): void {
     const { context } = this.#session
     for (const [filter, replay] of this.#byFilter) {
@@ -116,7 +119,7 @@ export class SessionReplays {
     return undefined
   }
 
-  /** Where they stand in a durable log. */
+  /** The position of each replay in a durable log. */
   placesIn(log: LogId): readonly ReplayPlace[] {
     const places: ReplayPlace[] = []
     for (const [filter, replay] of this.#byFilter) {
@@ -126,7 +129,7 @@ export class SessionReplays {
     return places
   }
 
-  /** A replay begins at the places that were reached, elsewhere where its subscription does; a log that came later, at its beginning. */
+  /** In each log, a replay starts at its stored position, or else where its subscription starts. */
   #add(subscription: Subscription, logs: readonly LogId[], reached: ReadonlyMap<LogId, Position>): void {
     const { context } = this.#session
     const starts = logs

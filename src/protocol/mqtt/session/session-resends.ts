@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an earlier connection of the session left in flight: under which claim each message is sent again, or why it is given up.
+// Decides, for each message that an earlier connection left in flight, whether and with which subscription options it is resent.
 
 import type { Access } from '#broker'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -42,12 +42,12 @@ export class SessionResends implements ResendOutlet {
     this.#resender = new Resender(session.context.reads, this)
   }
 
-  /** Something is still to be sent again: nothing new may be sent. */
+  /** While true, no new message may be sent. */
   get pending(): boolean {
     return this.#resender.pending
   }
 
-  /** Takes up what is in flight. It is sent by `run`. */
+  /** Loads the in-flight messages for `run`. */
   restore(cursors: readonly Cursor[]): void {
     const { outbound, shared, cursors: ours } = this.#session
     const unsent: Unsent[] = []
@@ -56,14 +56,14 @@ export class SessionResends implements ResendOutlet {
     const owed = unsent.filter((entry) => {
       const group = shared.restore(entry)
       if (group !== undefined) outbound.restore(entry, entry.log, group)
-      // It is saved no more.
+      // Another member has the message now, so drop it from the stored cursor.
       else ours.mark(entry.log)
       return group !== undefined
     })
     this.#resender.load(owed)
   }
 
-  /** Sends as much as there is room for. */
+  /** Resends as many messages as the window allows. */
   run(): Promise<void> {
     return this.#resender.run()
   }
@@ -86,7 +86,7 @@ export class SessionResends implements ResendOutlet {
     const { access, link } = session
     const { log, position, packetId, qos, retained, share } = entry
     const topic = batch.topics[cursor.topic] as string
-    // What a subscription of now claims may be had. Else the client may have lost the right since it was first sent, or be another one (Q22).
+    // Without a matching subscription the ACL is checked again, because the permissions or the user may have changed.
     if (share !== undefined) {
       const claim = session.shared.claimOf(share)
       if (claim === undefined && !access.maySubscribe(topic, qos)) {

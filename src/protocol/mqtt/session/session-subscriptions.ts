@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The subscriptions of one session by filter, without shared ones and replays, and its claim on each record by them. A session that catches up asks for
-// the claim of every record, so what follows from the topic alone is remembered.
+// A session's plain subscriptions, by filter. A session that catches up matches every record against them, so results are cached per
+// topic.
 import { FilterShapes } from '#base/collection/filter-shapes'
 import { LazyMap } from '#base/collection/lazy-map'
 import { matches } from '#base/topic-filter'
@@ -8,24 +8,24 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { Subscription } from '#contract/record/session'
 import { beginIn, mergeClaims, type Subscriber, type Target } from '#messaging'
 
-/** What is known of a topic. */
+/** The subscriptions that match a topic. */
 interface Matching {
   readonly subscriptions: readonly Subscription[]
-  /** The claim on records that come after all of them began; undefined when none matches. */
+  /** Their merged options, for records after all of them started. Undefined if none matches. */
   readonly target: Target | undefined
 }
 
-/** Topics of which that is remembered: those of a page of records and some more. */
+/** Cached topics: somewhat more than one page of records has. */
 const TOPICS_MAX = 1024
-/** So many subscriptions are gone through for each question. More are looked up. */
+/** Up to this many subscriptions are scanned linearly; more are indexed. */
 const UNINDEXED_MAX = 32
 
 export class SessionSubscriptions extends LazyMap<string, Subscription> {
   readonly #subscriber: Subscriber
   readonly #matching = new LazyMap<string, Matching>()
-  /** From the time when there were more than UNINDEXED_MAX. */
+  /** Created once there are more than UNINDEXED_MAX subscriptions. */
   #shapes: FilterShapes | undefined
-  /** The long answers of `filters`, by its argument, until a subscription changes. */
+  /** Cached results of `filters`, until a subscription changes. */
   #listed: Map<boolean, readonly string[]> | undefined
 
   constructor(subscriber: Subscriber) {
@@ -52,7 +52,7 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
     super.clear()
   }
 
-  /** Of the subscriptions of QoS 1 and 2, or of all. A long array stays the same one until a subscription changes. */
+  /** The filters with QoS 1 or 2, or all of them. A large result keeps its identity until a subscription changes. */
   filters(withQos0: boolean): readonly string[] {
     const listed = this.#listed?.get(withQos0)
     if (listed !== undefined) return listed
@@ -62,7 +62,7 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
     return filters
   }
 
-  /** The claim on a record by the subscriptions that had begun at its position; undefined when there is none. */
+  /** The merged options of the matching subscriptions that had started at `position`, if any. */
   claim(topic: string, log: LogId, position: Position): Target | undefined {
     const { subscriptions, target } = this.#matching.get(topic) ?? this.#match(topic)
     for (const { since } of subscriptions) if (beginIn(since, log) > position) return this.#claimOfBegun(subscriptions, log, position)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The shared subscriptions of one session (MQTT 5 section 4.8.2): its seats in groups, and what becomes of the groups' messages when it goes.
+// A session's memberships in shared subscriptions (MQTT 5 section 4.8.2), and what happens to their in-flight messages:
 //
 // when                                                       QoS 1 in flight                                      QoS 2 in flight
 // the session ends, or its client asks for a clean start     to another member, in order, before anything new     dropped [MQTT-4.8.2-5]
-// the client of a lasting session is away                    waits mqtt.shared_redelivery_after, then to another  stays with the session [MQTT-4.8.2-4]
+// a persistent session goes offline                           waits mqtt.shared_redelivery_after, then to another  stays with the session [MQTT-4.8.2-4]
 // UNSUBSCRIBE                                                completed with this client [MQTT-3.10.4-3]           the same, or dropped with its session
 // the client answers with an error                           discarded [MQTT-4.8.2-6]                             discarded
 import { LazySet } from '#base/collection/lazy-map'
@@ -26,20 +26,20 @@ import type { BrokerContext } from '../context.ts'
 import type { HeldPackets } from '../window/held-packets.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 
-/** A subscription that is being made: the group is there, the session has no seat in it yet. */
+/** A reference to an open group that the session has not joined yet. */
 export interface SharedGrant {
   readonly group: JoinedGroup
-  /** As it was when the group was claimed. */
+  /** Whether the session was persistent when it claimed the group. */
   readonly persistent: boolean
 }
 
-/** A seat of an earlier connection. */
+/** A stored membership that is being resumed. */
 export interface SharedSeat {
   readonly grant: SharedGrant
   readonly subscription: Subscription
 }
 
-/** What the seats need of their session. */
+/** What shared subscriptions need of their session. */
 export interface SharingSession extends Subscriber {
   readonly context: BrokerContext
   readonly clientId: string
@@ -51,7 +51,7 @@ export interface SharingSession extends Subscriber {
   readonly sample: { forget(packetId: number): void }
   readonly held: Pick<HeldPackets, 'withdraw' | 'keep'>
   appetiteBytes(): number
-  /** Sends a record that `group` hands out; false for want of room. */
+  /** Sends a record dispatched by `group`. Returns false if the client has no capacity. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
 }
 
@@ -67,17 +67,17 @@ export class SharedSubscriptions implements SharingMember {
   readonly #session: SharingSession
   // Nothing is allocated for a session that shares nothing.
   #seats: Map<string, Seat> | undefined
-  /** Every group that the session has had a seat in or messages of, on this connection. */
+  /** Every group that this connection has joined or has messages from. */
   #groups: Set<JoinedGroup> | undefined
-  /** The client has its CONNACK, and what was to be sent again. */
+  /** CONNACK and all resends have been sent. */
   #started = false
-  /** What was in flight is with the groups again. */
+  /** In-flight messages have been returned to their groups. */
   #hasLeft = false
-  /** Since `beginWrite` was last asked. */
+  /** A message was withdrawn since the last `beginWrite`. */
   #hasWithdrawn = false
-  /** Of the groups of which the session had messages of QoS 2 when its connection ended. */
+  /** Watches the dispatchers of groups that had QoS 2 messages in flight when the connection closed. */
   #watches: readonly DeskWatch[] | undefined
-  /** Grants that have not come to a seat, nor been given up. */
+  /** Grants that are neither activated nor abandoned. */
   readonly #grants = new LazySet<SharedGrant>()
 
   constructor(session: SharingSession) {
@@ -100,20 +100,21 @@ export class SharedSubscriptions implements SharingMember {
     return [...(this.#seats?.values() ?? [])].map(({ subscription }) => subscription)
   }
 
-  /** Whether meta remembers any of the groups. */
+  /** Whether any of the groups is stored in the meta service. */
   get anyRecorded(): boolean {
     if (this.#groups !== undefined) for (const { stored } of this.#groups) if (stored) return true
     return false
   }
 
-  /** Groups that meta remembers. They must know of all that the session has finished before the session itself is saved. */
+  /** The stored groups. They must be saved before the session, so that they know of all its acknowledgements. */
   get recorded(): readonly JoinedGroup[] {
     return this.#groups === undefined ? NO_GROUPS : [...this.#groups].filter(({ stored }) => stored)
   }
 
   /**
-   * The connection has ended, and the broker that was told which messages of QoS 2 stay with the session is out of sight. The next one gives those that are not saved to other
-   * members, so the session must not be saved any more. They were not sent, and it goes on from its last save, as after a crash.
+   * After a disconnect, the dispatcher that knew this session's QoS 2 messages was lost. Its successor gives the unsaved ones to other
+   * members, so the session must not be saved again. Those messages were never sent, and the session resumes from its last save, as
+   * after a crash.
    */
   get isOutdated(): boolean {
     return this.#watches?.some(({ isOver }) => isOver) ?? false
@@ -133,27 +134,26 @@ export class SharedSubscriptions implements SharingMember {
     if (group === undefined) return undefined
     const grant = { group, persistent }
     this.#grants.add(grant)
-    // Nobody will come back to it.
     if (this.#session.closed) this.abandon(grant)
-    // All that have waited for the group go on now.
+    // Time-slices the many sessions that may have waited for this group.
     await context.changes.enter()
     return grant
   }
 
-  /** Takes the seat, or changes what is granted to it. */
+  /** Joins the group, or updates the subscription's options. */
   activate(grant: SharedGrant, subscription: Subscription): void {
     this.#take(grant.group, subscription)
     this.abandon(grant)
   }
 
-  /** The grant is not needed, or not any more. */
+  /** Releases a grant. */
   abandon(grant: SharedGrant): void {
     if (this.#grants.delete(grant)) this.#session.context.shares.settle(grant.group, grant.persistent, this.#session)
   }
 
   /**
-   * Before a subscription is given up: nothing more is sent for it. What was sent is completed with this client [MQTT-3.10.4-3], and at QoS 2 with it
-   * alone. Resolves when the group will know that after a crash, too.
+   * Stops dispatching before an unsubscribe. In-flight messages are completed with this client [MQTT-3.10.4-3], and QoS 2 ones go to
+   * no other. Resolves when the group has stored that.
    */
   async leaving(name: string): Promise<void> {
     const seat = this.#seats?.get(name)
@@ -231,8 +231,8 @@ export class SharedSubscriptions implements SharingMember {
   }
 
   /**
-   * The groups are saved, and these cursors of the session are to be written. Their messages of QoS 2 are the session's for good, since a later connection would send them:
-   * they are not withdrawn any more (D-527). False when the cursors may list a message that has been withdrawn already.
+   * Called after the groups are saved and before these cursors are written. Their QoS 2 messages can no longer be withdrawn, since a
+   * later connection would send them (D-527). Returns false if the cursors may list an already withdrawn message.
    */
   beginWrite(cursors: readonly Cursor[]): boolean {
     const { held, outbound, persistent } = this.#session
@@ -246,26 +246,26 @@ export class SharedSubscriptions implements SharingMember {
     return true
   }
 
-  /** This node was held up for long. What groups have handed out here leaves only if they are still handed out by whom the session knows. */
+  /** After a long stall, confirms that the groups' dispatchers are unchanged before held messages are sent. */
   async confirm(): Promise<void> {
     await Promise.all(this.recorded.map((group) => group.confirm?.()))
   }
 
-  /** There is room again. */
+  /** Resumes dispatching when the client has capacity. */
   resume(): void {
     this.#started = true
     if (this.#seats !== undefined) for (const { group } of this.#seats.values()) group.resume()
   }
 
-  /** By what subscription a message of a group was sent; undefined when it was given up since. */
+  /** The subscription options for a group's message. Undefined after an unsubscribe. */
   claimOf(share: number): Claim | undefined {
     if (this.#seats !== undefined) for (const { group, target } of this.#seats.values()) if (group.recordUid === share) return target
     return undefined
   }
 
-  /** The stored form of a message in flight that a group handed out. */
+  /** The stored form of an in-flight message from a group. */
   stored(entry: InFlight, number: number): InFlight {
-    // The node may have nothing more to do with a group by the time when the session is saved for the last time.
+    // Searches the session's own set, because the node may have closed the group before the final save.
     if (this.#groups !== undefined)
       for (const group of this.#groups)
         if (group.number === number) return group.recordUid === undefined ? entry : { ...entry, share: group.recordUid }
@@ -287,7 +287,7 @@ export class SharedSubscriptions implements SharingMember {
     return seats
   }
 
-  /** Number of the group that a message in flight is from, 0 when that is gone. Undefined when the message was given to another member. */
+  /** The number of an in-flight message's group, or 0 if there is none. Undefined if the message went to another member. */
   restore(entry: InFlight & { readonly log: LogId }): number | undefined {
     const group = entry.share === undefined ? undefined : this.#session.context.shares.groupOf(entry.share)
     if (group === undefined) return 0
@@ -298,8 +298,8 @@ export class SharedSubscriptions implements SharingMember {
   }
 
   /**
-   * Gives a message back that is not to be sent again, since its client may not have it any more. Another member gets it; one of QoS 2, which may have
-   * arrived, nobody [MQTT-4.8.2-5]. True: it is dealt with.
+   * Returns a message that the client may no longer receive. It is requeued, unless it is QoS 2 and so may have arrived
+   * [MQTT-4.8.2-5].
    */
   returnToGroup({ packetId, log, position, qos }: InFlight & { readonly log: LogId }): true {
     const { context, outbound, cursors } = this.#session
@@ -310,20 +310,20 @@ export class SharedSubscriptions implements SharingMember {
     return true
   }
 
-  /** Takes the seats of an earlier connection. After `restore`: what the session had is its own again, or somebody else's. */
+  /** Resumes the stored memberships. Call after `restore`, which has decided who owns each in-flight message. */
   takeUp(seats: readonly SharedSeat[]): void {
     const { shares } = this.#session.context
     for (const { grant, subscription } of seats) this.activate(grant, subscription)
     for (const group of shares.returned(this.uid)) {
       group.takeHeld(this.uid)
-      // A seat that the session was not given again.
+      // The subscription was not resumed.
       if (!seats.some(({ grant }) => grant.group === group)) shares.leave(group, this.uid)
     }
   }
 
   /**
-   * The connection is gone. What was sent at QoS 1 goes to others when the session ends with it, or when there is to be no waiting; else it stays with
-   * the session for a while.
+   * Handles a disconnect. QoS 1 messages are requeued at once if the session ends or no redelivery delay is set, and otherwise stay
+   * with the session for that delay.
    */
   close(): void {
     for (const grant of this.#grants) this.abandon(grant)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A subscription as meta keeps it.
+// The stored form of a subscription.
 import type { Subscription } from '#contract/record/session'
 import type { LogSet } from '#messaging'
 
-/** Subscriptions that are committed together, and begin or end in one turn of the loop. A packet may have a hundred thousand (D-577). */
+/** Subscriptions per commit and event-loop turn. One packet may have 100,000 (D-577). */
 export const COMMIT_FILTERS_MAX = 2_048
 
-/** Without the logs that will not be there when the session is taken up again. */
+/** Omits the positions of in-memory logs, which do not survive until the session resumes. */
 export const storedForm = (durableLogs: LogSet, subscription: Subscription): Subscription => ({
   ...subscription,
   since: subscription.since.filter(({ log }) => durableLogs.has(log)),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A message that is sent to a client and may be traced. Only called while traces are on.
+// Records the tracing span of a delivery. Called only while tracing is enabled.
 import type { MessageSpans } from '#broker'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { traceparentIn } from '../codec/index.ts'

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a change of users or rules means for those who are connected (Q22). Whoever loses something is disconnected: that stops delivery at once, and
-// tells the client. When it connects again, it takes up its session without what it may no longer have.
+// Applies changes of users and ACL rules to connected clients. A client that loses a permission is disconnected, which stops delivery
+// at once. On reconnect, its session resumes without the denied subscriptions.
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
-/** Ends the connection of a session that is not what users and rules of now allow. */
+/** Disconnects the session unless the current users and ACL rules allow it. */
 export function reviewSession(session: SessionCore): void {
   const { security } = session.context
   const standing = security.review(session.access)
-  // The password was changed, perhaps because somebody else knows it.
+  // The old password may have been compromised.
   if (standing === 'changed')
     end(session, REASON.administrativeAction, 'a client is disconnected: the password of its user was changed, or the source that knows it')
   else if (standing === 'expired') end(session, REASON.maximumConnectTime, 'a client is disconnected: its token has expired')
@@ -35,7 +35,7 @@ function end({ context, access, link }: SessionCore, reasonCode: number, what: s
   link.refuse(reasonCode)
 }
 
-/** Tells the log of a subscription that was asked for and is not granted. */
+/** Logs a subscription that the ACL denied. */
 export function tellDenied({ context, access }: SessionCore, filter: string): void {
   const { clientId, userName, address } = access.principal
   context.refusals.refused({ clientId, address }, 'a subscription is refused: the rules do not allow the filter', {

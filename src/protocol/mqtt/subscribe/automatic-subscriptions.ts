@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscriptions that a client gets with its CONNECT, without asking: as if it had, except that nothing is rewritten and nobody is answered.
+// Adds the configured automatic subscriptions at CONNECT. They behave like a SUBSCRIBE, but without rewrite rules or SUBACK.
 
 import { isFailure, REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { parseFilterName } from '../topic/filter-name.ts'
 import { type Prepared, prepareSubscriptions } from './subscribe.ts'
 
-/** Undefined when the client gets none. Those that are refused, by access rules for example, are left out. */
+/** Returns undefined if there are none. Refused ones, for example by the ACL, are skipped. */
 export async function prepareAutomatic(session: SessionCore): Promise<Prepared | undefined> {
   const { context, access } = session
   const wanted = context.autoSubscriber.subscriptions(access.principal)

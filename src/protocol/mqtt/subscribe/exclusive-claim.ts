@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// '$exclusive/': one session at a time has the filter. One whose user was removed keeps it from nobody.
+// '$exclusive/' subscriptions: one session at a time owns the filter. A session whose user was deleted loses it to the next claimant.
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
@@ -12,7 +12,7 @@ export async function claimExclusive(session: SessionCore, filter: string): Prom
   return claim === 'granted' ? REASON.success : REASON.quotaExceeded
 }
 
-/** Ends the exclusive subscription of a session whose user is no more. False when it has another owner, or is taken up meanwhile. */
+/** Ends the exclusive subscription of a deleted user's session. Returns false if the user exists or the session has changed. */
 async function takeFromRemoved({ context, record }: SessionCore, filter: string): Promise<boolean> {
   const { meta, security } = context
   const holder = await meta.exclusive.holder(record.tenant, filter)

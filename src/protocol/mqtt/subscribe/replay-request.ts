@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a SUBSCRIBE says about history: the user property 'replay-from' (D8).
+// Parses the SUBSCRIBE user property 'replay-from', which requests stored history (D8).
 //
 //   replay-from := 'earliest' | 'latest' | offset | RFC 3339 time        offset := digit+
 import { parseRfc3339 } from '#base/text/rfc3339'
@@ -12,7 +12,7 @@ export type ReplayRequest =
   | { readonly kind: 'read' /** Undefined when no history is asked for. */; readonly start: ReplayStart | undefined }
   | { readonly kind: 'malformed'; readonly reason: string }
 
-/** It counts for all filters of the packet. */
+/** The result applies to all filters of the packet. */
 export function readReplay({ userProperties }: SubscribePacket): ReplayRequest {
   const values = userProperties.flatMap(([name, value]) => (name === REPLAY_FROM ? [value] : []))
   const [value] = values

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// SUBSCRIBE (MQTT 5 section 3.8). SUBACK leaves when every publish that begins from then on is delivered, and the
-// subscriptions of a session that outlives its connection are committed (Q16).
+// Handles SUBSCRIBE (MQTT 5 section 3.8). SUBACK is sent once every later publish will be delivered and, for a persistent session, the
+// subscriptions are committed.
 
 import { must } from '#base/assert'
 import { slicesOf } from '#base/collection/slices'
@@ -22,10 +22,9 @@ import { isNodeFull, requestsOf } from './subscription-limits.ts'
 import type { NamedRequest } from './subscription-name.ts'
 import { removeSubscription } from './unsubscribe.ts'
 
-/** Filters that are registered before others may have a turn. */
+/** Filters registered before yielding to the event loop. */
 const TURN_FILTERS = 256
 
-/** Answers with one reason code for each filter, in their order; `reasonString` says why, for people. */
 interface Answers {
   sendSuback(packetId: number, reasonCodes: readonly number[], reasonString?: string): void
 }
@@ -33,23 +32,22 @@ interface Answers {
 interface Granted {
   readonly request: SubscriptionRequest
   readonly subscription: Subscription
-  /** Of a shared subscription. Its group decides what is delivered: nothing is registered for the session itself. */
+  /** Set for a shared subscription, whose group registers the interest instead of the session. */
   readonly shared?: SharedGrant
-  /** Of a subscription that replays: it stays where it is. */
+  /** An existing replay keeps its position. */
   readonly goesOn?: boolean
 }
 
-/** What a client has asked for, before it is live. */
+/** Subscriptions that are registered and committed, but not yet live. */
 export interface Prepared {
   readonly granted: readonly Granted[]
   readonly concerned: ConcernedLogs
   /** One for each request, in their order. */
   readonly reasonCodes: readonly number[]
-  /** Of the access rules that were asked. */
+  /** The version of the ACL rules that were checked. */
   readonly rulesVersion: number
 }
 
-/** A SUBSCRIBE that waits for its turn. */
 interface Asked {
   readonly packet: SubscribePacket
   readonly answers: Answers
@@ -58,17 +56,17 @@ interface Asked {
   readonly retained: Promise<void> | undefined
 }
 
-/** Of subscriptions that are live, and of which the client has not been told. */
+/** Subscriptions that are live but not yet acknowledged. */
 interface Begun {
   readonly reasonCodes: readonly number[]
   readonly feeds: readonly RetainedFeed[]
 }
 
-/** False when too many packets of the client wait. */
+/** Queues a SUBSCRIBE. Returns false if the queue is full. */
 export function takeSubscribe(session: SessionCore, packet: SubscribePacket, answers: Answers): boolean {
   const replay = readReplay(packet)
   const retained = session.context.publisher.retainedWrites.settled()
-  // Replays, shared and exclusive filters take turns, and would hold up the answers to the packets before them.
+  // Replay, shared and exclusive filters are handled serially, and would delay the SUBACKs of earlier packets in a batch.
   const mayJoin = replay.kind === 'read' && replay.start === undefined && !packet.filters.some(({ filter }) => hasPrefix(filter))
   return session.changes.add({
     handle: subscribe,
@@ -110,10 +108,10 @@ async function begin(session: SessionCore, requests: readonly NamedRequest[], re
     return undefined
   }
   const feeds = activateSubscriptions(session, prepared)
-  // What went by at QoS 0 while they were raised must not be owed when the client comes back.
+  // Messages delivered at QoS 0 during an upgrade must not be in the backlog of the resumed session.
   const begunLater = granted.flatMap(({ subscription }) => begunLaterThan(session, subscription) ?? [])
   if (begunLater.length > 0) await commit(session, begunLater)
-  // The places of an earlier replay of the same filter must not be found again.
+  // Overwrite the stored positions of an earlier replay of the same filter.
   const replays = granted.some(({ subscription }) => subscription.replay === true)
   if (session.persistent && replays) await session.context.saver.saveNow(session)
   if (session.closed) return undefined
@@ -121,7 +119,7 @@ async function begin(session: SessionCore, requests: readonly NamedRequest[], re
   return { reasonCodes, feeds }
 }
 
-/** Registers and commits what may be subscribed to. Nothing is delivered yet: what happens until then is not seen by the subscriptions. */
+/** Registers and commits the allowed subscriptions. They receive nothing until they are activated. */
 export async function prepareSubscriptions(
   session: SessionCore,
   requests: readonly NamedRequest[],
@@ -149,7 +147,8 @@ export async function prepareSubscriptions(
       continue
     }
     const grant = register(session, concerned, named, replay)
-    // In a cluster each registration waits for other nodes, so plain filters wait together. A seat in a group may be refused, and a replay reads the logs: these take turns.
+    // In a cluster each registration waits for other nodes, so plain filters run concurrently. Shared subscriptions may be refused and
+    // replays read the logs, so those run serially.
     if ((isShared(filter) || replay !== undefined) && (await grant) === undefined) {
       reasonCodes.push(REASON.quotaExceeded)
       continue
@@ -167,7 +166,7 @@ export async function prepareSubscriptions(
   return { granted, concerned, reasonCodes, rulesVersion }
 }
 
-/** Into meta, if the session is to be there when the client comes back. */
+/** Stores the subscriptions of a persistent session. */
 async function commit({ context, record, epoch, persistent, link }: SessionCore, subscriptions: readonly Subscription[]): Promise<void> {
   if (!persistent) return
   const { tenant, clientId } = record
@@ -176,19 +175,19 @@ async function commit({ context, record, epoch, persistent, link }: SessionCore,
   if (written.kind === 'fenced') link.takenOver()
 }
 
-/** The live form of a subscription that has begun in some log after what was committed; undefined when it has not, or has gone. */
+/** The live subscription, if it started later in some log than its committed form. */
 function begunLaterThan({ subscriptions }: SessionCore, { filter, since }: Subscription): Subscription | undefined {
   const live = subscriptions.get(filter)
   return live?.since !== since && live?.since.some(({ log, position }) => position > beginIn(since, log)) === true ? live : undefined
 }
 
-/** Makes the subscriptions live. Returns the feeds of retained messages that they are owed, to be queued when the client has been told. */
+/** Makes the subscriptions live. Returns their retained feeds, to be queued after SUBACK. */
 export function activateSubscriptions(session: SessionCore, { granted, concerned, rulesVersion }: Prepared): readonly RetainedFeed[] {
-  // What was committed before is for the subscriptions that there were.
+  // Messages committed earlier go only to the earlier subscriptions.
   session.context.fanOut.settle(session)
   const feeds = granted.flatMap((grant) => activate(session, grant, concerned) ?? [])
   session.feeds.add(feeds)
-  // Rules that changed meanwhile have not seen these subscriptions.
+  // An ACL change in the meantime has not been applied to these subscriptions.
   if (session.context.security.version !== rulesVersion) reviewSession(session)
   return feeds
 }
@@ -228,23 +227,23 @@ async function register(
   const replaying = session.replays.get(filter)
   if (replay !== undefined || replaying !== undefined) {
     const qos = Math.min(request.qos, context.config.maxQos)
-    // Asked for again without a place to begin at, it goes on: clients subscribe anew when they connect.
+    // Without a new start position the replay continues, since clients resubscribe on every connect.
     const begins = replay === undefined ? undefined : await replayStarts(context.store, context.durableLogs, replay, began)
     const since = begins ?? replaying?.since ?? began
     const subscription = { filter, qos, noLocal, retainAsPublished, identifier, since, replay: true }
     const isExclusive = exclusive || replaying?.exclusive === true
     return { request, subscription: isExclusive ? { ...subscription, exclusive: true } : subscription, goesOn: begins === undefined }
   }
-  // A subscription that is replaced goes on: what it was owed it is still owed [MQTT-3.8.4-3]. At QoS 0 it was owed nothing that is not sent.
+  // A replaced subscription keeps its backlog [MQTT-3.8.4-3]. At QoS 0 it has none.
   const replaced = session.subscriptions.get(filter)
   const since = replaced !== undefined && replaced.qos > 0 ? replaced.since : began
   const qos = Math.min(request.qos, context.config.maxQos)
   const subscription = { filter, qos, noLocal, retainAsPublished, identifier, since }
-  // Asked for again without the prefix, it stays the session's own until it is unsubscribed from.
+  // A subscription stays exclusive until it is unsubscribed, even if it is repeated without the prefix.
   return { request, subscription: exclusive || replaced?.exclusive === true ? { ...subscription, exclusive: true } : subscription }
 }
 
-/** Makes the subscription live; returns the feed of retained messages that it is owed. Shared subscriptions get none [MQTT-3.3.1-9]. */
+/** Makes the subscription live and returns its retained feed. Shared subscriptions get none [MQTT-3.3.1-9]. */
 function activate(session: SessionCore, granted: Granted, concerned: ConcernedLogs): RetainedFeed | undefined {
   const { request, subscription, shared, goesOn } = granted
   const { context } = session
@@ -263,11 +262,11 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
   }
   const replaced = session.subscriptions.get(filter)
   const isNew = replaced === undefined
-  // Interests are counted: one is enough for a filter of a session.
+  // Interests are reference-counted, and the replaced subscription already holds one.
   if (!isNew) context.store.deregister(filter)
   session.feeds.stop(filter)
   const logs = concerned.of(filter)
-  // A subscription at QoS 0 goes on being served while it is replaced. What has passed until now is not owed again at a higher QoS.
+  // A QoS 0 subscription was served until now, so its replacement starts here.
   const live = replaced?.qos === 0 ? { ...subscription, since: concerned.endsOf(filter) } : subscription
   session.subscriptions.set(filter, live)
   context.table.add(session, live)
@@ -278,8 +277,8 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
 }
 
 /**
- * What was published while a new subscription was being committed is not sent, though by its stored beginning it is owed. The cursors must be saved beyond it before
- * the client gets anything later: a connection that went on from the stored beginning would send it out of order.
+ * Messages published while the subscription was being committed are skipped, although they follow its stored start. The cursors must
+ * be saved past them before anything later is sent, or a resumed session would deliver them out of order.
  */
 function passOver(
   { context, persistent, storesQos0, cursors, held }: SessionCore,
@@ -298,7 +297,7 @@ function passOver(
 export function feedFor(session: SessionCore, subscription: Subscription, concerned: ConcernedLogs): RetainedFeed {
   const { store, durableLogs, meta, clock, systemTopics, feedTurns } = session.context
   const live = concerned.endsOf(subscription.filter, durableLogs)
-  // What the server says of itself is no retained message, but comes like one.
+  // $SYS values are not stored as retained messages, but are delivered like them.
   const source = isSystemFilter(subscription.filter) ? systemTopics : meta
   return new RetainedFeed({ store, meta: source, clock, turns: feedTurns, durableLogs }, session, subscription, live)
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells of the subscriptions that a client has made and ended.
+// Emits the events for subscribes and unsubscribes.
 import type { Subscription } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much of a SUBSCRIBE is looked at, and how many subscriptions a node can carry.
+// Limits on the filters of one SUBSCRIBE and on the subscriptions of a node.
 import { countLevels } from '#base/topic-filter'
 import { REASON, type SubscribePacket } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
@@ -11,7 +11,7 @@ const ORDINARY_LEVELS = 16
 /** Levels beyond the ordinary ones, summed over the filters of one SUBSCRIBE. */
 const EXTRA_LEVELS_MAX = 65_536
 
-/** What packets ask for, in order. What comes after the filters or levels that one packet may have is refused without a look at it. */
+/** The packets' requests, in order. Those beyond a packet's filter or level limit are refused without further checks. */
 export function* requestsOf(session: SessionCore, packets: readonly SubscribePacket[]): Generator<NamedRequest> {
   const { config, metrics, refusals } = session.context
   for (const { filters, identifier } of packets) {
@@ -39,10 +39,10 @@ function excessOf(hasTooManyFilters: boolean, extraLevels: number): string | und
     : undefined
 }
 
-/** What a subscription costs at most, with a filter of usual length. */
+/** Upper bound on the heap per subscription with an ordinary filter. */
 const SUBSCRIPTION_BYTES = 2_048
 
-/** Whether the node takes no further subscription. */
+/** Whether the node has reached its subscription or heap limit. Otherwise reserves heap for one more. */
 export function isNodeFull({ context, access }: SessionCore, filter: string): boolean {
   const { table, shares, config, metrics, heapRoom, refusals } = context
   const isFull = table.size + shares.memberCount >= config.subscriptionsTotalMax

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the name by which a client subscribes to the subscription that is meant: the filter is rewritten, and '$exclusive/' is taken off it.
+// Resolves a requested filter to the effective one: applies rewrite rules and strips '$exclusive/'.
 
 import { REASON, type SubscriptionRequest } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
@@ -11,11 +11,11 @@ export interface NamedRequest {
   readonly exclusive: boolean
   /** The subscription identifier of its packet; 0 for none. */
   readonly identifier: number
-  /** Why there is no such subscription; REASON.success when there may be. */
+  /** REASON.success, or the reason for refusing the request. */
   readonly refusal: number
 }
 
-/** Undefined when no subscription can be meant. */
+/** Returns undefined if the result is not a valid filter. */
 export function nameFilter(
   { context, access }: SessionCore,
   name: string,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// UNSUBSCRIBE (MQTT 5 section 3.10). UNSUBACK leaves when the end of the subscriptions is committed, for a session that outlives its connection.
+// Handles UNSUBSCRIBE (MQTT 5 section 3.10). For a persistent session, UNSUBACK is sent once the removal is committed.
 
 import { slicesOf } from '#base/collection/slices'
 import type { Session, Subscription } from '#contract/record/session'
@@ -11,18 +11,16 @@ import { hasPrefix } from '../topic/filter-name.ts'
 import { tellUnsubscribed } from './subscription-events.ts'
 import { nameFilter } from './subscription-name.ts'
 
-/** Answers with one reason code for each filter, in their order. */
 interface Answers {
   sendUnsuback(packetId: number, reasonCodes: readonly number[]): void
 }
 
-/** An UNSUBSCRIBE that waits for its turn. */
 interface Asked {
   readonly packet: UnsubscribePacket
   readonly answers: Answers
 }
 
-/** False when too many packets of the client wait. */
+/** Queues an UNSUBSCRIBE. Returns false if the queue is full. */
 export function takeUnsubscribe(session: SessionCore, packet: UnsubscribePacket, answers: Answers): boolean {
   const { filters } = packet
   return session.changes.add({
@@ -84,7 +82,7 @@ export function removeSubscription(session: SessionCore, filter: string): boolea
   return true
 }
 
-/** Subscriptions that have ended leave their filters to others. */
+/** Releases the exclusive filters among the ended subscriptions. */
 export async function releaseExclusive({ meta }: BrokerContext, owner: Session, ended: readonly Subscription[]): Promise<void> {
   const filters = ended.filter(({ exclusive }) => exclusive === true).map(({ filter }) => filter)
   if (filters.length > 0) await meta.exclusive.release(filters, owner)

@@ -11,7 +11,7 @@ export interface AutoSubscribeSetting {
   readonly retainHandling?: number
 }
 
-/** What a client would have had to ask for. */
+/** The equivalent of a client's subscription request. */
 export interface AutoSubscription {
   readonly filter: string
   readonly qos: 0 | 1 | 2
@@ -34,7 +34,7 @@ export class AutoSubscriber {
     this.#rules = settings.map((setting) => ({ setting, filter: new Template(setting.filter) }))
   }
 
-  /** In the order of the rules; without those that name what the client does not have. */
+  /** The subscriptions in rule order. A rule is skipped if the client lacks a value for its placeholder. */
   subscriptions(names: ClientNames): readonly AutoSubscription[] {
     if (this.#rules.length === 0) return NONE
     return this.#rules.flatMap(({ setting, filter }) => {

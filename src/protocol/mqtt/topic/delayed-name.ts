@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topic by which a client asks for a later publication.
+// Parses the topic name of a delayed publish.
 //
 //   name := '$delayed/' seconds '/' topic        seconds := 1 to 7 digits, at most 4294967
 
@@ -14,7 +14,7 @@ export interface DelayedName {
 
 export const isDelayedName = (topic: string): boolean => topic.startsWith(PREFIX)
 
-/** Undefined when the name is malformed, or delays twice. */
+/** Undefined if the name is malformed or has a nested '$delayed/'. */
 export function parseDelayedName(name: string): DelayedName | undefined {
   const [, digits, topic] = PATTERN.exec(name) ?? []
   const delaySeconds = Number(digits)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topic rewrite: other topics and filters in place of those that clients name, by rules. Done before a topic is looked at for anything else, so that
-// access rules, storage and subscribers know the new one only. Of a name with a prefix ('$delayed/5/', '$share/group/') the rest is rewritten.
+// Topic rewrite rules. They run first, so the ACL, storage and subscribers see only the result. A prefix such as '$delayed/5/' or
+// '$share/group/' is kept, and the rest is rewritten.
 import { must } from '#base/assert'
 import { FilterList } from '#base/collection/filter-list'
 import { LinearRegex } from '#base/text/linear-regex'
@@ -28,7 +28,7 @@ export interface RewriteRules {
   readonly subscribe: FilterList<Rule>
 }
 
-/** The regex looks at nothing longer; what is longer and meant by a rule is refused, since it may not pass by it. */
+/** Longer names that match a rule's filter are refused, since they must not bypass the rule. */
 const CHARACTERS_MAX = 1024
 const TOPIC_BYTES_MAX = 0xffff
 
@@ -41,12 +41,12 @@ export class TopicRewriter {
     this.setRules(settings)
   }
 
-  /** Another object whenever the rules may be others: what was made by earlier rules is made again. */
+  /** The object's identity changes whenever cached results become stale. */
   get rules(): RewriteRules {
     return this.#rules
   }
 
-  /** What was made by the rules rests on settings of topics, too, and those have changed. */
+  /** Invalidates cached destinations after a change of topic settings. */
   renew(): void {
     this.#rules = { ...this.#rules }
   }
@@ -63,14 +63,14 @@ export class TopicRewriter {
     this.#rules = { publish: new FilterList(rulesFor('publish')), subscribe: new FilterList(rulesFor('subscribe')) }
   }
 
-  /** The topic to publish to; undefined when the rules make none of it. */
+  /** The rewritten topic; undefined if the result is invalid. */
   topic(topic: string, names: ClientNames): string | undefined {
     const rewritten = apply(this.#rules.publish, topic, names)
     if (rewritten === topic) return topic
     return rewritten !== undefined && !/[+#]/.test(rewritten) && this.#fits(rewritten) ? rewritten : undefined
   }
 
-  /** The filter to subscribe to, without prefix before and after; undefined likewise. */
+  /** The rewritten filter, which has no prefix; undefined if the result is invalid. */
   filter(filter: string, names: ClientNames): string | undefined {
     const rewritten = apply(this.#rules.subscribe, filter, names)
     if (rewritten === filter) return filter

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics and filters with places for what is known of a client: %c for its id, %u for its user name, $1 to $9 for groups of a regular expression.
+// Topic and filter templates with placeholders: %c for the client id, %u for the user name, and $1 to $9 for regex groups.
 import type { RegexMatch } from '#base/text/linear-regex'
 import { hasWildcard } from '#base/topic-filter'
 
-/** What rules may know of a client. */
 export interface ClientNames {
   readonly clientId: string
-  /** Undefined when it gave none. */
+  /** Undefined for an anonymous client. */
   readonly userName: string | undefined
 }
 
 export class Template {
-  /** Literal text and places, in turn; the first is literal. */
+  /** Alternating literals and placeholders, starting with a literal. */
   readonly #parts: readonly string[]
 
   constructor(text: string) {
@@ -19,8 +18,8 @@ export class Template {
   }
 
   /**
-   * Undefined for a client without what is named, and for one whose name holds a wildcard: it would reach what is not its own. A group that
-   * took no part is empty.
+   * Returns undefined if a name is missing, or contains a wildcard that would match other clients' topics. An unmatched group is
+   * empty.
    */
   fill(names: ClientNames, groups: RegexMatch): string | undefined {
     let filled = ''

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packets that leave only when the state they rest on is committed. They leave in the order in which they came.
+// A FIFO queue of outgoing packets that wait until the session state they depend on is committed.
 import type { Clock } from '#base/port/clock'
 
-/** Whoever was held up for so long may have been taken for dead, and others may do its work. */
+/** After a commit this slow, the node may have been considered dead and its groups reassigned. */
 const HELD_UP_MS = 1_000
 const NO_IDS: readonly number[] = []
 
 /** The session whose packets are held. */
 interface HeldOwner {
-  /** Saves the state as it is when it is called; one call at a time. */
+  /** Saves the current state. Never called concurrently. */
   commit(): Promise<void>
-  /** `confirm` is called when a commit took very long: it withdraws what is not to leave any more. */
+  /** `confirm` is called after a very slow commit, and withdraws messages that must no longer be sent. */
   readonly shared: { confirm(): Promise<void> }
   readonly link: { sendBytes(bytes: Buffer): void }
   failed(error: unknown): void
@@ -20,14 +20,14 @@ export class HeldPackets {
   readonly #clock: Clock
   readonly #session: HeldOwner
   #held: Buffer[] = []
-  /** Parallel to them: packet ids of messages that may be withdrawn, 0 for all else. */
+  /** Parallel to `#held`: the packet id of a withdrawable message, otherwise 0. */
   #packetIds: number[] = []
-  /** The same of those whose state is being committed. */
+  /** The packets that the running commit covers. */
   #leaving: (Buffer | undefined)[] = []
   #leavingIds = NO_IDS
   #sizeBytes = 0
   #committing = false
-  /** No commit has begun since one was asked for. */
+  /** A commit was requested and has not started. */
   #needsCommit = false
   #dropped = false
 
@@ -36,28 +36,28 @@ export class HeldPackets {
     this.#session = session
   }
 
-  /** Something is waiting: what must not overtake it has to wait too. */
+  /** While true, later messages must be queued too, to keep their order. */
   get waiting(): boolean {
     return this.#committing || this.#needsCommit
   }
 
-  /** What waits for a commit that has not begun yet. */
+  /** Bytes waiting for a commit that has not started. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
 
-  /** The next packet waits for a commit, whatever it is. Nothing is committed until there is one. */
+  /** Makes the next packet wait for a commit. No commit starts before there is one. */
   requireCommit(): void {
     this.#needsCommit = true
   }
 
-  /** A packet that rests on the state as it is now. */
+  /** Queues a packet that depends on the current state. */
   add(bytes: Buffer, packetId = 0): void {
     this.requireCommit()
     this.addBehind(bytes, packetId)
   }
 
-  /** A packet that only must not overtake. It asks for no commit of its own, or a steady flow would never stop waiting. */
+  /** Queues a packet only to keep the order. It requests no commit, or a steady flow would never drain the queue. */
   addBehind(bytes: Buffer, packetId = 0): void {
     this.#sizeBytes += bytes.length
     this.#held.push(bytes)
@@ -67,7 +67,7 @@ export class HeldPackets {
     this.#clock.endOfTurn(() => void this.#release())
   }
 
-  /** Messages among them that are not to leave any more. Returns their packet ids. */
+  /** Removes the matching messages and returns their packet ids. */
   withdraw(isConcerned: (packetId: number) => boolean): readonly number[] {
     const withdrawn: number[] = []
     for (const [at, packetId] of this.#leavingIds.entries()) {
@@ -82,14 +82,14 @@ export class HeldPackets {
     return withdrawn
   }
 
-  /** Messages among them that can't be withdrawn from now on. */
+  /** Makes the matching messages non-withdrawable. */
   keep(isConcerned: (packetId: number) => boolean): void {
     const unlessKept = (packetId: number): number => (packetId !== 0 && isConcerned(packetId) ? 0 : packetId)
     this.#leavingIds = this.#leavingIds.map(unlessKept)
     this.#packetIds = this.#packetIds.map(unlessKept)
   }
 
-  /** Nothing leaves any more. */
+  /** Discards all packets. */
   drop(): void {
     this.#dropped = true
     this.#held = []

@@ -7,12 +7,12 @@ export interface InboundRelease {
   readonly log: LogId
   /** Published on this connection: counts against the Receive Maximum until PUBCOMP (section 4.9). */
   readonly counted: boolean
-  /** It was sent before, on an earlier connection, and that sending may still be stored. */
+  /** The DUP flag was set, so an earlier connection's copy may still be stored. */
   readonly isRepetition: boolean
   stored: boolean
   /** PUBREL came before the message was stored: it is settled after it. */
   releasing: boolean
-  /** Tags of repetitions that came before the first one was stored: each is answered too. */
+  /** Inbound window tags of duplicates that arrived before the original was stored. Each gets a PUBREC. */
   readonly repeated: number[]
 }
 
@@ -30,8 +30,8 @@ export class InboundReleases {
   }
 
   /**
-   * Of a message that comes again and is refused for now, the first sending may still be stored. Told of the refusal, the client would give its packet id to another message, which would be
-   * taken for that one.
+   * Whether a refused duplicate may have a stored original. A negative PUBREC would then let the client reuse the packet id, and the
+   * new message would be dropped as a duplicate.
    */
   mayBeStored(packetId: number, refusal: string): boolean {
     return refusal !== 'too-large' && refusal !== 'limit' && this.#releases.get(packetId)?.isRepetition === true

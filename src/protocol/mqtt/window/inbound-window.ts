@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages received and not yet answered. Answers leave in the order in which the messages came [MQTT-4.6.0-2], whatever the order in
-// which their logs commit.
+// Received messages that are not yet acknowledged. Acknowledgements are sent in arrival order [MQTT-4.6.0-2], whichever log commits
+// first.
 
 import { PACKET } from '../codec/index.ts'
 
-/** What an answer says; PENDING until the message is stored. */
+/** The reason code of a message that is not stored yet. */
 const PENDING = -1
 const NO_IDS = new Uint16Array(0)
 const NO_TYPES = new Uint8Array(0)
 const NO_REASONS = new Int16Array(0)
 
 export class InboundWindow {
-  // Nothing is allocated for a client that only listens.
+  // Nothing is allocated for a client that only subscribes.
   #mask = -1
   #packetIds = NO_IDS
   #types = NO_TYPES
@@ -21,17 +21,16 @@ export class InboundWindow {
   #pubacks = 0
   #whenEmpty: (() => void) | undefined
 
-  /** Messages waiting for their answer. */
   get size(): number {
     return this.#tail - this.#head
   }
 
-  /** Messages among them that count against the Receive Maximum until their PUBACK leaves. */
+  /** QoS 1 messages, which count against the Receive Maximum until their PUBACK is sent. */
   get pubacks(): number {
     return this.#pubacks
   }
 
-  /** Notes a message that will be answered by a packet of `type`. Returns the tag to settle it by. */
+  /** Adds a message to be acknowledged with a packet of `type`. Returns its tag for `settle`. */
   push(packetId: number, type: number): number {
     if (this.#tail - this.#head > this.#mask) this.#grow()
     const slot = this.#tail & this.#mask
@@ -50,7 +49,7 @@ export class InboundWindow {
     this.#reasons[tag & this.#mask] = reasonCode
   }
 
-  /** Whether the oldest message can be answered. */
+  /** Whether the oldest message can be acknowledged. */
   get ready(): boolean {
     return this.#head < this.#tail && this.#reasons[this.#head & this.#mask] !== PENDING
   }
@@ -74,7 +73,7 @@ export class InboundWindow {
     if (this.#head === this.#tail) this.#whenEmpty?.()
   }
 
-  /** Resolves when no message waits for its answer; never when the connection ends before. */
+  /** Resolves when the window is empty. Never settles if the connection closes first. */
   async emptied(): Promise<void> {
     if (this.size === 0) return
     await new Promise<void>((resolve) => {

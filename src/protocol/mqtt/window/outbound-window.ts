@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages sent to a client and not finished, in the order of sending, found by packet id (MQTT 5 sections 4.3, 4.4, 4.9).
+// A session's in-flight outgoing messages, in send order and indexed by packet id (MQTT 5 sections 4.3, 4.4, 4.9).
 import { assert } from '#base/assert'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { InFlight } from '#contract/record/session'
@@ -13,12 +13,12 @@ const NO_POSITIONS = new Float64Array(0)
 const NO_GROUPS = new Uint32Array(0)
 const nextPacketId = (packetId: number): number => (packetId === PACKET_ID_MAX ? 1 : packetId + 1)
 
-/** A message in flight with its log, and the number of the shared group that handed it out; absent when none did. */
+/** An in-flight message with its log and, if a shared subscription dispatched it, that group's number. */
 export type WindowEntry = InFlight & { readonly log: LogId; readonly group?: number }
 
 /**
- * A ring of parallel arrays: packet ids are dealt out in turn, so that the place of an id follows from its distance to the oldest one.
- * Entries finished out of turn leave a hole that closes when the head gets there.
+ * A ring of parallel arrays. Packet ids are assigned sequentially, so an id's slot follows from its distance to the oldest one. An
+ * out-of-order acknowledgement leaves a hole until the head reaches it.
  */
 export class OutboundWindow {
   readonly #limit: number
@@ -34,7 +34,7 @@ export class OutboundWindow {
   #size = 0
   #exempt = 0
   #lastPacketId = 0
-  /** The ids in the ring follow one another, holes included; not so when ids of an earlier connection had gaps. */
+  /** Whether the ids in the ring are sequential, counting holes. Restored ids may have gaps. */
   #consecutive = true
 
   /** `limit`: the client's Receive Maximum, or ours when it names none. */
@@ -60,7 +60,7 @@ export class OutboundWindow {
     return this.#size - this.#exempt
   }
 
-  /** Takes a message and returns its packet id: one live use of each id at a time (Q6). `group`: number of the shared group it is from; 0 for none. */
+  /** Adds a message and returns an unused packet id for it. `group` is its shared subscription's number, or 0. */
   push(log: LogId, position: Position, qos: 1 | 2, group = 0, retained = false): number {
     assert(!this.full, 'a message is sent only when the window has room')
     let packetId = this.#lastPacketId
@@ -70,7 +70,7 @@ export class OutboundWindow {
     return packetId
   }
 
-  /** Takes back what was in flight when an earlier connection ended, in its order and with its ids. May be more than the limit. */
+  /** Restores an earlier connection's in-flight message with its packet id. May exceed the limit. */
   restore(entry: InFlight, log: LogId, group = 0): void {
     if (entry.released) this.#exempt++
     const state = entry.released ? RELEASED_BEFORE : entry.qos
@@ -176,7 +176,7 @@ export class OutboundWindow {
     return -1
   }
 
-  /** Doubles the ring, or closes its holes when those are more than what is in flight: a client that never finishes one message costs no memory. */
+  /** Doubles the ring, or compacts it if half is holes, so one unacknowledged message cannot make it grow without bound. */
   #makeRoom(): void {
     const span = this.#tail - this.#head
     const size = this.#size * 2 <= span ? this.#mask + 1 : (this.#mask + 1) * 2
@@ -214,8 +214,8 @@ export class OutboundWindow {
 const RING_MIN = 16
 /** State of a QoS 2 message after PUBREC; before it, and for QoS 1, the state is the QoS. */
 const RELEASED = 3
-/** The same, of an earlier connection. */
+/** RELEASED by an earlier connection. */
 const RELEASED_BEFORE = 4
-/** Added to any of them: sent as a retained message. */
+/** A flag on any state: the message was sent as retained. */
 const RETAINED = 16
 const RETAINED_ENTRY = Object.freeze({ retained: true })

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends again what an earlier connection left in flight: with its packet ids, in its order, before anything new [MQTT-4.4.0-1] [MQTT-4.6.0-1].
+// Resends an earlier connection's in-flight messages, with their packet ids, in order and before any new message [MQTT-4.4.0-1]
+// [MQTT-4.6.0-1].
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight } from '#contract/record/session'
@@ -10,12 +11,12 @@ export type Unsent = InFlight & { readonly log: LogId }
 
 /** What a resender needs of its session. */
 export interface ResendOutlet {
-  /** Messages that may be sent, when `unsent` of those in flight are not sent again yet. Releases need no room. */
+  /** Free window slots, given that `unsent` in-flight messages are not resent yet. PUBREL needs no slot. */
   room(unsent: number): number
   resendRelease(packetId: number): void
   /** False when the client cannot take it. */
   resendRecord(entry: Unsent, batch: RecordBatch, cursor: RecordCursor): boolean
-  /** It cannot be sent again: it is gone by retention, or too large for this client. */
+  /** Drops a message that retention has removed or that is too large for the client. */
   abandon(entry: Unsent): void
   resent(): void
   failed(error: unknown): void
@@ -36,7 +37,7 @@ export class Resender {
     this.#outlet = outlet
   }
 
-  /** Something is still to be sent again: nothing new may be sent. */
+  /** While true, no new message may be sent. */
   get pending(): boolean {
     return this.#unsent.length > 0
   }
@@ -49,7 +50,7 @@ export class Resender {
     this.#closed = true
   }
 
-  /** Sends as much as there is room for. */
+  /** Resends as many messages as the window allows. */
   async run(): Promise<void> {
     if (this.#running || this.#closed) return
     this.#running = true
@@ -81,7 +82,7 @@ export class Resender {
     return group
   }
 
-  /** The records of messages that are not released yet, by log; undefined when some can't be had now. */
+  /** Fetches the records of unreleased messages, by log. Undefined if some are temporarily unavailable. */
   async #fetch(group: readonly Unsent[]): Promise<ReadonlyMap<LogId, readonly RecordBatch[]> | undefined> {
     const positions = new Map<LogId, Position[]>()
     for (const { log, position, released } of group) {

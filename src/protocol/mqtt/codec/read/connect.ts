@@ -24,7 +24,7 @@ const FLAG = Object.freeze({
   userName: 0x80,
 })
 
-/** Set in the level by the bridges of Mosquitto and others: 3.x has no other way to ask for what `bridgeRequest` grants. */
+/** Set in the protocol level by Mosquitto-style bridges; see `bridgeRequest`. */
 const BRIDGE_FLAG = 0x80
 
 const RECEIVE_MAXIMUM_DEFAULT = 0xffff
@@ -35,12 +35,12 @@ const NAMES: ReadonlyMap<string, readonly ProtocolVersion[]> = new Map([
   ['MQIsdp', [3]],
 ])
 
-/** Bytes of the body after which the dialect of every client is known: the longest name and the level. */
+/** Body bytes needed to know the protocol version: the longest name plus the level. */
 export const CONNECT_BEGINNING_SIZE = 2 + 'MQIsdp'.length + 1
 
 /**
- * The dialect in which a CONNECT can be answered, whatever else is wrong with it; 0 when it is not MQTT. A level that does not exist yet is answered in
- * the dialect whose fields the packet has, one that never did in the one which every client knows.
+ * The protocol version in which to answer a CONNECT, even a malformed one; 0 if it is not MQTT. A future level is answered in the
+ * version whose fields it has, and an invalid low level in 3.1.1.
  */
 export function connectDialect(bytes: Buffer, start: number, end: number): ProtocolVersion | 0 {
   if (end - start < 3) return 0
@@ -85,7 +85,7 @@ export function decodeConnect(
 const versionOf = (versions: readonly ProtocolVersion[] = [], level: number): ProtocolVersion | undefined =>
   versions.find((known) => known === level || (known !== 5 && (known | BRIDGE_FLAG) === level))
 
-/** What follows the level. After a problem the values do not matter. */
+/** Reads the fields after the level. The values are meaningless after a violation. */
 function readFields(fields: FieldReader, version: ProtocolVersion, isBridge: boolean): ConnectPacket {
   const flags = fields.uint8()
   const problem = flagsProblem(flags, version)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// DISCONNECT and AUTH (MQTT 5 sections 3.14 and 3.15), which have the same shape. Both may be cut short where nothing but defaults would follow.
+// DISCONNECT and AUTH (MQTT 5 sections 3.14 and 3.15), which share a layout. Trailing fields with default values may be omitted.
 //
 //   DISCONNECT, AUTH := [reason code u8 [properties]]
 

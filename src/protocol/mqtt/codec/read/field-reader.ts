@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the fields of a packet that is not hot, one after the other. The first problem sticks: later reads give nothing, so that a packet's
-// reader can be written straight down and ask once at the end.
+// Reads the fields of packets off the hot path. The first violation is sticky and later reads return empty values, so a decoder checks
+// for errors only once, at the end.
 import type { UserProperty } from '../packet.ts'
 import { PROBLEM, type ProtocolProblem } from '../problem.ts'
 import { isForwardedProperty, isNumberProperty, PROPERTY, type PropertyCursor } from '../property.ts'
@@ -16,7 +16,7 @@ export class PropertyValues {
   readonly #contents = new Map<number, Buffer>()
   readonly userProperties: UserProperty[] = []
 
-  /** Takes the property at which the cursor stands. */
+  /** Adds the cursor's current property. */
   add(cursor: PropertyCursor, bytes: Buffer): void {
     if (cursor.id === PROPERTY.userProperty)
       this.userProperties.push([
@@ -98,7 +98,7 @@ export class FieldReader {
     return this.#decode(start, end, start === end ? PROBLEM.topicEmpty : topicProblem(this.bytes, start, end, this.#limits))
   }
 
-  /** A topic filter of acceptable shape. Its syntax is not looked at. */
+  /** Reads a topic filter and checks its encoding and depth, but not its wildcards. */
   filter(): string {
     const start = this.#content()
     const end = this.#at
@@ -110,7 +110,7 @@ export class FieldReader {
     return this.problem === undefined ? filter : ''
   }
 
-  /** A section of properties. The cursor is left as the walk ended. */
+  /** Reads a property section. `forwarded` may be called afterwards. */
   properties(allowed: number): PropertyValues {
     const values = new PropertyValues()
     if (this.problem !== undefined) return values
@@ -127,17 +127,17 @@ export class FieldReader {
     return values
   }
 
-  /** The properties of the section read last that are passed on with a message. */
+  /** The forwardable properties of the last section read. */
   forwarded(): Buffer {
     return this.problem === undefined ? this.#cursor.forwarded() : EMPTY
   }
 
-  /** Every byte of a packet belongs to a field. */
+  /** Fails if unread bytes remain. */
   finish(): void {
     if (!this.isAtEnd) this.fail(PROBLEM.trailing)
   }
 
-  /** Start of length-prefixed content, which is passed over. Where it runs past the end of the packet, it counts as empty. */
+  /** Skips length-prefixed content and returns its start. Truncated content counts as empty. */
   #content(): number {
     const length = this.uint16()
     return this.#take(length) ? this.#at - length : this.#at

@@ -10,10 +10,10 @@ for (const type of [PACKET.pubrel, PACKET.subscribe, PACKET.unsubscribe]) TYPE_O
 // QoS 0 to 2, with or without RETAIN; DUP only above QoS 0.
 for (const flags of [0x0, 0x1, 0x2, 0x3, 0x4, 0x5, 0xa, 0xb, 0xc, 0xd]) TYPE_OF[(PACKET.publish << 4) | flags] = PACKET.publish
 
-/** Type of the packet that a first byte begins; 0 where a client may not send it. */
+/** The packet type for a first byte; 0 if a client may not send it. */
 export const packetTypeOf = (first: number): number => TYPE_OF[first] as number
 
-/** The same of MQTT 3.1, where these three are sent again with DUP set. */
+/** The packet type of an MQTT 3.1 retransmission, which sets DUP on PUBREL, SUBSCRIBE and UNSUBSCRIBE. */
 export function repeatedTypeOf(first: number): number {
   const type = first >> 4
   const isRepeatable = type === PACKET.pubrel || type === PACKET.subscribe || type === PACKET.unsubscribe
@@ -30,7 +30,7 @@ export function headerProblem(first: number): ProtocolProblem {
   return SERVER_TYPES.includes(type) ? PROBLEM.fromServerOnly : PROBLEM.headerFlags
 }
 
-/** Bytes of the packet that begins at 0, as far as its fixed header, of which there are `size` bytes, tells; at least one more than there are. */
+/** The size of the packet whose first `size` bytes are in `bytes`. While its fixed header is incomplete, returns `size + 1`. */
 export function frameSize(bytes: Buffer, size: number): number {
   let length = 0
   for (let at = 1; at < size && at < 5; at++) {

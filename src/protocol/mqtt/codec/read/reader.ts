@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// From the bytes of a connection to packets: all packets of a chunk in one synchronous loop, in place. Strict: what is wrong ends the
-// connection with the reason code that the specification names for it.
+// Parses a connection's byte stream into packets, in place and in one synchronous loop per chunk. Any violation closes the connection
+// with the reason code that the specification prescribes.
 //
-// Only the bytes after the last whole packet are kept, and only once the fixed header has shown that the packet may come and how large it is.
+// Only a trailing partial packet is buffered, and only after its fixed header has passed the type and size checks.
 
 import { getUint16 } from '#base/binary/bytes'
 import { type AckType, PACKET, type PacketHandler, type ProtocolVersion } from '../packet.ts'
@@ -18,7 +18,7 @@ import { bridgeRequest, decodeSubscribe, decodeUnsubscribe, type FilterLimits } 
 export interface ReaderLimits extends FilterLimits {
   /** Largest packet, in bytes, fixed header included. */
   readonly packetSizeMax: number
-  /** The same for CONNECT, which comes from a client that nobody knows yet. */
+  /** Largest CONNECT, which comes from an unauthenticated client. */
   readonly connectSizeMax: number
   /** Most bytes taken while paused. */
   readonly keptSizeMax: number
@@ -26,7 +26,7 @@ export interface ReaderLimits extends FilterLimits {
   readonly userPropertiesMax: number
 }
 
-/** Those without a key in the configuration bound the memory that one packet can cost, far above what clients send. */
+/** The limits without a configuration key bound the memory per packet, and are far above what real clients send. */
 export const READER_LIMITS: ReaderLimits = Object.freeze({
   packetSizeMax: 16 * 1024 * 1024,
   // Client id, will topic, will, user name and password have at most 64 KiB each; the rest is for properties.
@@ -41,7 +41,7 @@ const OPEN = 0
 const PAUSED = 1
 const DEAD = 2
 
-/** Smallest buffer for the beginning of a packet; a larger one than `CARRY_KEPT_MAX` is let go when it is empty. */
+/** Minimum size of the buffer for a partial packet. An empty buffer above CARRY_KEPT_MAX is released. */
 const CARRY_SIZE_MIN = 128
 const CARRY_KEPT_MAX = 1024
 
@@ -51,17 +51,17 @@ export class PacketReader {
   readonly #handler: PacketHandler
   readonly #limits: ReaderLimits
   readonly #cursor: PropertyCursor
-  /** From the first PUBLISH on: many clients only listen. */
+  /** Created by the first PUBLISH, since many clients only subscribe. */
   #publish: PublishReader | undefined
   #version: ProtocolVersion | 0 = 0
   #state = OPEN
-  /** A CONNECT has come: every packet but another one may follow. */
+  /** CONNECT has been received. */
   #isConnected = false
   #isBridge = false
-  /** Set while packets are handed over: a handler that calls `resume` is already in the loop. */
+  /** Set during handler calls, so that `resume` does not re-enter the loop. */
   #isBusy = false
   #holdsPublishes = false
-  /** Paused for no other reason than that a PUBLISH is held. */
+  /** Paused only by `holdPublishes`. */
   #isAtPublish = false
   /** Paused only by `suspend`. */
   #isSuspended = false
@@ -70,7 +70,7 @@ export class PacketReader {
   #length = 0
   #isPadded = false
   #packetCount = 0
-  /** Gets each whole packet before it is read; undefined while nobody looks on. */
+  /** Receives each packet before it is decoded. Set only while the connection is traced. */
   tap: ((packet: Buffer) => void) | undefined
   /** Bytes not read yet: `#carry[#carryStart, #carryEnd)`. While open, the beginning of one packet, from 0; while paused, whatever came. */
   #carry: Buffer = EMPTY
@@ -79,7 +79,7 @@ export class PacketReader {
   /** Bytes taken since the pause began. */
   #keptSize = 0
 
-  /** `cursor`: one serves all readers with the same limits, as a packet is read in one go. */
+  /** All readers with the same limits can share one `cursor`, because packets are decoded synchronously. */
   constructor(handler: PacketHandler, limits: ReaderLimits = READER_LIMITS, cursor = new PropertyCursor(limits.userPropertiesMax)) {
     this.#handler = handler
     this.#limits = limits
@@ -87,12 +87,12 @@ export class PacketReader {
     this.#cursor = cursor
   }
 
-  /** The dialect of the connection, known from CONNECT on, even from a CONNECT that is wrong further on; 0 before. */
+  /** The protocol version from CONNECT, even a malformed one; 0 before that. */
   get version(): ProtocolVersion | 0 {
     return this.#version
   }
 
-  /** Whole packets handed over so far. */
+  /** Packets passed to the handler so far. */
   get packetCount(): number {
     return this.#packetCount
   }
@@ -101,7 +101,7 @@ export class PacketReader {
     return this.#state === PAUSED
   }
 
-  /** Bytes that came and are not read because of a pause. */
+  /** Bytes buffered because of a pause. */
   get keptBytes(): number {
     return this.#state === PAUSED ? this.#carryEnd - this.#carryStart : 0
   }
@@ -111,7 +111,7 @@ export class PacketReader {
     return this.#carry.length
   }
 
-  /** Reads a chunk. What is needed of it later is copied. */
+  /** Parses a chunk. Any bytes needed later are copied. */
   push(chunk: Buffer): void {
     if (this.#state === DEAD) return
     if (this.#state === PAUSED) this.#keep(chunk)
@@ -120,7 +120,7 @@ export class PacketReader {
     if (this.#carry === chunk) this.#copyCarry()
   }
 
-  /** Stops between two packets, also in the middle of a chunk. What comes is kept; more than `keptSizeMax` of it ends the connection, so stop the channel too. */
+  /** Pauses after the current packet. Further input is buffered up to `keptSizeMax`, so the caller must pause the channel too. */
   pause(): void {
     this.#isSuspended = false
     this.#isAtPublish = false
@@ -169,7 +169,7 @@ export class PacketReader {
     if (this.#isAtPublish) this.resume()
   }
 
-  /** Ends: no call comes after it, whatever is left of the chunk. */
+  /** Stops for good and discards any remaining input. */
   stop(): void {
     this.#state = DEAD
     this.#dropCarry()
@@ -180,21 +180,21 @@ export class PacketReader {
     this.#handler.onMalformed(problem)
   }
 
-  /** Hands over the packets of `bytes[start, end)` and carries the rest. */
+  /** Delivers the packets in `bytes[start, end)` and buffers the rest. */
   #run(bytes: Buffer, start: number, end: number): void {
     this.#isBusy = true
     const at = this.#deliverAll(bytes, start, end)
     this.#isBusy = false
     if (at === end || this.#state === DEAD) return
     if (this.#state === PAUSED) {
-      // What was kept during a pause may meet one pause after the other: it is not copied for each.
+      // Not copied here, because buffered input may be paused many times.
       this.#carry = bytes
       this.#carryStart = at
       this.#carryEnd = end
     } else this.#append(bytes, at, end)
   }
 
-  /** Hands over whole packets while open. Returns where it stopped. */
+  /** Delivers whole packets until paused or stopped. Returns the offset reached. */
   #deliverAll(bytes: Buffer, start: number, limit: number): number {
     let at = start
     while (at < limit && this.#state === OPEN) {
@@ -236,7 +236,7 @@ export class PacketReader {
     else this.#fail(type === PACKET.connect ? PROBLEM.connectTwice : headerProblem(first))
   }
 
-  /** Refuses a packet whose body begins at `start` as soon as it can be answered: a CONNECT has to say first which dialect its client speaks. */
+  /** Refuses an oversized packet. For a CONNECT, waits for the protocol level first, which the reply needs. */
   #refuseLarge(bytes: Buffer, start: number, limit: number): void {
     if (this.#isConnected) this.#fail(PROBLEM.packetSize)
     else if (limit - start >= CONNECT_BEGINNING_SIZE) {
@@ -340,7 +340,10 @@ export class PacketReader {
     return undefined
   }
 
-  /** Takes from the chunk what the carried packet needs and hands it over, then reads on behind it. Header bytes come singly: each may show that the packet is refused. */
+  /**
+   * Completes the buffered partial packet, then parses the rest of the chunk. Header bytes are taken one at a time, since each may
+   * cause a refusal.
+   */
   #completeCarried(chunk: Buffer): void {
     let at = 0
     this.#isBusy = true
@@ -351,7 +354,7 @@ export class PacketReader {
       at += taken
       const carry = this.#carry
       const end = this.#carryEnd
-      // While the packet is handed over nothing is carried: what the handler does to the reader must not find it again.
+      // Cleared during the handler call, so that a re-entrant call does not see the packet again.
       this.#carryEnd = 0
       if (this.#deliverAll(carry, 0, end) === 0 && this.#state !== DEAD) this.#carryEnd = end
     }

@@ -64,10 +64,7 @@ export function decodeUnsubscribe(
   return fields.problem ?? { packetId, filters, userProperties: properties.userProperties }
 }
 
-/**
- * A SUBSCRIBE of a 3.x bridge, whose dialect cannot say what every bridge needs: that its own messages do not come back to it, and that retained ones can
- * be told from others when they are passed on.
- */
+/** Adds the options that a bridge needs and 3.x cannot express: No Local against loops, and Retain As Published. */
 export const bridgeRequest = (packet: SubscribePacket): SubscribePacket => ({
   ...packet,
   filters: packet.filters.map((request) => ({ ...request, noLocal: !request.filter.startsWith(SHARE_PREFIX), retainAsPublished: true })),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topic of a connection's last PUBLISH. Clients repeat themselves: equal bytes need no second check and no second string.
+// Caches the topic of a connection's last PUBLISH, so a repeated topic is neither validated nor decoded again.
 import { RepeatedView } from '#base/binary/byte-copier'
 import { PROBLEM, type ProtocolProblem } from '../problem.ts'
 import { type TopicLimits, topicProblem } from '../text.ts'
@@ -14,7 +14,7 @@ export class TopicCache {
   #bytes: Buffer = EMPTY
   /** Bytes of the cached topic; 0 for none. */
   #size = 0
-  /** Made when it is asked for; undefined before. */
+  /** Decoded lazily. */
   #text: string | undefined
   readonly #cached = new RepeatedView()
   readonly #chunk = new RepeatedView()
@@ -23,7 +23,7 @@ export class TopicCache {
     this.#limits = limits
   }
 
-  /** What is wrong with the topic name `bytes[start, end)`. Remembers it when nothing is. */
+  /** Validates the topic name `bytes[start, end)`, and caches it if it is valid. */
   check(bytes: Buffer, start: number, end: number): ProtocolProblem | undefined {
     const size = end - start
     if (size === this.#size && this.#holds(bytes, start)) return undefined
@@ -48,7 +48,7 @@ export class TopicCache {
     const cached = this.#bytes
     const chunkView = this.#chunk.of(bytes)
     const cachedView = chunkView && this.#cached.of(cached)
-    // From the end: topics of one client differ there.
+    // Compare from the end, where one client's topics usually differ.
     let left = this.#size
     if (chunkView !== undefined && cachedView !== undefined)
       for (; left >= 4; left -= 4) if (cachedView.getInt32(left - 4, true) !== chunkView.getInt32(start + left - 4, true)) return false
