@@ -2,9 +2,6 @@
 // Planted bugs of archives, hunted by the simulation of nodes that share a backend.
 import type { Mutant } from './mutant.ts'
 
-const TABLE = 'src/engine/log/archived/archive-table.js'
-const ARCHIVE = 'src/engine/archive'
-
 /** Seeds in which each of them must be found. */
 const SEEDS_MAX = 200
 
@@ -13,7 +10,7 @@ type ArchiveMutant = Pick<Mutant, 'name' | 'file' | 'from' | 'to' | 'expected' |
 const PLANTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-takes-packs-without-a-fence',
-    file: TABLE,
+    file: 'src/engine/log/archived/archive-table.js',
     from: 'from !== end || to <= end',
     to: 'false',
     expected: ['packs', 'objects', 'time'],
@@ -45,7 +42,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-mark-of-thinning-is-not-stored',
-    file: TABLE,
+    file: 'src/engine/log/archived/archive-table.js',
     from: 'this.#thinnedTo = thinnedTo;',
     to: '',
     expected: ['lost'],
@@ -61,7 +58,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-table-is-left-out-of-snapshots',
-    file: TABLE,
+    file: 'src/engine/log/archived/archive-table.js',
     from: "content === 'tables' ? this.range : this.keys.all",
     to: 'undefined',
     expected: ['lost', 'liveness', 'objects', 'time'],
@@ -69,7 +66,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-swept-before-the-series-has-passed',
-    file: `${ARCHIVE}/write/sweeper.js`,
+    file: 'src/engine/archive/write/sweeper.js',
     from: 'if (!isPassed)',
     to: 'if (false)',
     expected: ['objects', 'report'],
@@ -77,7 +74,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-never-listed',
-    file: `${ARCHIVE}/write/sweeper.js`,
+    file: 'src/engine/archive/write/sweeper.js',
     from: 'await this.#list(archive);',
     to: '',
     expected: ['liveness'],
@@ -85,7 +82,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-pack-is-proposed-although-its-put-has-failed',
-    file: `${ARCHIVE}/write/packer.js`,
+    file: 'src/engine/archive/write/packer.js',
     from: 'store.put(name, parts)',
     to: 'store.put(name, parts).catch(() => {})',
     expected: ['objects', 'report'],
@@ -93,7 +90,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-and-disk-both-give-a-record',
-    file: `${ARCHIVE}/merge-records.js`,
+    file: 'src/engine/archive/merge-records.js',
     from: 'done = Math.max(done, position);',
     to: '',
     expected: ['order', 'assertion'],
@@ -101,7 +98,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-time-forgets-the-span-of-chunks',
-    file: `${ARCHIVE}/read/archived-searches.js`,
+    file: 'src/engine/archive/read/archived-searches.js',
     from: 'timeMs - CHUNK_SPAN_MS_MAX',
     to: 'timeMs',
     expected: ['time'],
@@ -109,7 +106,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-shows-removed-topics',
-    file: TABLE,
+    file: 'src/engine/log/archived/archive-table.js',
     from: 'this.#hidden.set(topic, before);',
     to: '',
     expected: ['removal'],

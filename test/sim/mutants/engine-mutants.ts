@@ -2,8 +2,6 @@
 // Planted bugs of the storage engine, hunted by the simulation of the engine by itself.
 import type { Mutant } from './mutant.ts'
 
-const LOG = 'src/engine/log'
-
 /** The promises of the log checker, the assertions of the product, and a process that ends itself or cannot start again. */
 const CHECKERS = [
   'answers',
@@ -32,7 +30,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'retention-passes-the-retained-watermark',
     rule: 'L28',
-    file: `${LOG}/care/retention.js`,
+    file: 'src/engine/log/care/retention.js',
     from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom);',
     to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.archive.awaitedFrom);',
     seedFirst: 80,
@@ -48,7 +46,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'applied-index-is-stored-ahead-of-records',
     rule: 'R8',
-    file: `${LOG}/store/state-writer.js`,
+    file: 'src/engine/log/store/state-writer.js',
     from: 'await this.#kv.write(operations, { sync: covered.length > 0 });',
     to: 'await this.#kv.write(operations.splice(-1), { sync: true });\n        await this.#kv.write(operations, { sync: covered.length > 0 });',
     seedFirst: 1,
@@ -56,7 +54,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'records-are-stored-without-an-applied-index',
     rule: 'R8',
-    file: `${LOG}/store/state-writer.js`,
+    file: 'src/engine/log/store/state-writer.js',
     from: 'operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
     to: 'if (this.#syncWaiters.length > 0)\n            operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) });',
     seedFirst: 2,
@@ -64,7 +62,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'catch-up-begins-one-record-late',
     rule: 'D6',
-    file: `${LOG}/read/catch-up.js`,
+    file: 'src/engine/log/read/catch-up.js',
     from: 'return Math.min(Math.max(from, kept), tail.end);',
     to: 'return Math.min(Math.max(from, kept) + 1, tail.end);',
     seedFirst: 2,
@@ -72,7 +70,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'catch-up-leaves-out-the-last-record-of-a-chunk',
     rule: 'D6',
-    file: `${LOG}/store/stored-log.js`,
+    file: 'src/engine/log/store/stored-log.js',
     from: 'return chunk !== undefined && chunk.end > position ? chunk : undefined;',
     to: 'return chunk !== undefined && chunk.end > position + 1 ? chunk : undefined;',
     seedFirst: 2,
@@ -80,7 +78,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'engine-forgets-sequences-with-a-restart',
     rule: 'D14 L31',
-    file: `${LOG}/state/sequence-table.js`,
+    file: 'src/engine/log/state/sequence-table.js',
     from: 'this.set(row.publisher, row.sequence, row.position);',
     to: ';',
     seedFirst: 5,
@@ -88,7 +86,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'engine-forgets-producers-with-a-restart',
     rule: 'D-803 L31',
-    file: `${LOG}/state/producer-table.js`,
+    file: 'src/engine/log/state/producer-table.js',
     from: 'of producers.toSorted(',
     to: 'of [].toSorted(',
     seedFirst: 42,
@@ -96,7 +94,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'duplicate-of-a-record-in-flight-is-appended',
     rule: 'D14 L31',
-    file: `${LOG}/stripe.js`,
+    file: 'src/engine/log/stripe.js',
     from: 'if (known !== undefined)\n                originals.push(known);',
     to: 'if (known !== undefined && known < this.machine.end)\n                originals.push(known);',
     seedFirst: 3,
@@ -104,7 +102,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'release-is-answered-before-it-is-committed',
     rule: 'D14 L33',
-    file: `${LOG}/append/control-proposals.js`,
+    file: 'src/engine/log/append/control-proposals.js',
     from: 'const releases = this.#releases;',
     to: 'const releases = this.#releases;\n        for (const release of releases)\n            release.resolve(true);',
     seedFirst: 3,
@@ -128,7 +126,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'chunk-index-is-dropped-and-its-records-are-kept',
     rule: 'L27',
-    file: `${LOG}/store/chunk-builder.js`,
+    file: 'src/engine/log/store/chunk-builder.js',
     from: 'operations.push({ key: keys.chunk(base), ',
     to: 'if (topicIds.length < 3)\n            operations.push({ key: keys.chunk(base), ',
     seedFirst: 5,
@@ -136,7 +134,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'stop-gives-up-retained-values-that-meta-lacks',
     rule: 'Q1 Q14',
-    file: `${LOG}/retained-view.js`,
+    file: 'src/engine/log/retained-view.js',
     from: "const outcome = await this.#retain(writes);\n        if (outcome === 'abandoned')\n            return;",
     to: 'const outcome = await this.#retain(writes);',
     seedFirst: 139,
@@ -144,7 +142,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'removed-topic-leaves-chunks-behind',
     rule: 'R8',
-    file: `${LOG}/care/topic-retention.js`,
+    file: 'src/engine/log/care/topic-retention.js',
     from: 'if (topic.last >= cleared)',
     to: 'if (topic.last >= this.#removal.bound)',
     seedFirst: 29,
@@ -152,7 +150,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'place-of-a-time-is-after-the-chunk-that-has-it',
     rule: 'D8',
-    file: `${LOG}/read/time-index.js`,
+    file: 'src/engine/log/read/time-index.js',
     from: 'chunk.appendTimeMs + CHUNK_SPAN_MS_MAX < timeMs ? chunk.end : chunk.base',
     to: 'chunk.end',
     seedFirst: 3,

@@ -2,16 +2,13 @@
 // Planted bugs of the metadata, hunted by the simulation of a cluster that shares it: sessions that several brokers contend for.
 import type { Mutant } from './mutant.ts'
 
-const SESSION = 'src/meta/machine/session.js'
-const CURSOR = 'src/meta/machine/cursor.js'
-
 const EXPECTED = ['sessions', 'state', 'liveness', 'assertion']
 
 export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-writes-do-not-check-the-epoch',
     rule: 'Q9',
-    file: SESSION,
+    file: 'src/meta/machine/session.js',
     from: 'session.epoch !== epoch || hasEnded(session)',
     to: 'hasEnded(session)',
     hunt: 'meta',
@@ -22,7 +19,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'takeover-does-not-raise-the-epoch',
     rule: 'Q9',
-    file: SESSION,
+    file: 'src/meta/machine/session.js',
     from: 'epoch: opening,',
     to: 'epoch: present ? previous.epoch : opening,',
     hunt: 'meta',
@@ -33,7 +30,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'cursors-of-an-old-holder-are-taken',
     rule: 'Q9 Q8',
-    file: CURSOR,
+    file: 'src/meta/machine/cursor.js',
     from: 'if (epoch > save.epoch)\n            return false;',
     to: '',
     hunt: 'meta',
@@ -44,7 +41,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'cursors-are-read-and-not-claimed',
     rule: 'Q9',
-    file: CURSOR,
+    file: 'src/meta/machine/cursor.js',
     from: 'if (holder === undefined || holder.epoch < command.epoch)\n            this.#hold(',
     to: 'if (holder === undefined)\n            this.#hold(',
     hunt: 'meta',
@@ -55,7 +52,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'will-stays-in-the-session-when-it-is-taken',
     rule: 'Q13',
-    file: SESSION,
+    file: 'src/meta/machine/session.js',
     from: 'keep({ ...stored, will: undefined }, recordKey, view);',
     to: 'keep(stored, recordKey, view);',
     hunt: 'meta',
@@ -66,7 +63,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'owed-will-is-lost-by-the-next-opening',
     rule: 'Q13',
-    file: SESSION,
+    file: 'src/meta/machine/session.js',
     from: 'if (previous?.owed !== undefined)\n        return previous.owed;',
     to: '',
     hunt: 'meta',
@@ -77,7 +74,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'clean-start-leaves-the-subscriptions',
     rule: 'Q12',
-    file: SESSION,
+    file: 'src/meta/machine/session.js',
     from: '        if (!present)\n            view.deleteItems(subscriptions);\n        const session',
     to: '        const session',
     hunt: 'meta',
@@ -88,7 +85,7 @@ export const META_MUTANTS: readonly Mutant[] = [
   {
     name: 'session-is-present-after-its-time',
     rule: 'Q11 Q12',
-    file: SESSION,
+    file: 'src/meta/machine/session.js',
     from: 'if (session.owner !== undefined || session.expirySeconds === EXPIRY_NEVER)',
     to: 'if (session.expirySeconds > 0)',
     hunt: 'meta',

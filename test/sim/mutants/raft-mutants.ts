@@ -2,8 +2,6 @@
 // Planted bugs of the consensus layer.
 import type { Mutant } from './mutant.ts'
 
-const CORE = 'src/raft/core'
-
 const SAFETY = [
   'assertion',
   'ended itself',
@@ -24,7 +22,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'replaced-entries-are-not-written',
     rule: 'R4',
-    file: `${CORE}/log.js`,
+    file: 'src/raft/core/log.js',
     from: 'this.#handedIndex = Math.min(this.#handedIndex, index - 1);',
     to: '',
     hunt: 'cluster',
@@ -35,7 +33,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'leader-counts-itself-before-its-fsync',
     rule: 'R6 D3 Q1',
-    file: `${CORE}/raft-core.js`,
+    file: 'src/raft/core/raft-core.js',
     from: 'this.#outbox.sendAfterPersist(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0));',
     to: 'this.step(acknowledgement(this.#node, this.#node, this.term, lastIndex, 0));',
     hunt: 'cluster',
@@ -46,7 +44,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'answers-leave-before-the-write',
     rule: 'R3 D3',
-    file: `${CORE}/raft-core.js`,
+    file: 'src/raft/core/raft-core.js',
     from: '        if (isDurable)\n            this.#outbox.send(message);',
     to: '        if (isDurable || message.to !== this.#node)\n            this.#outbox.send(message);',
     hunt: 'cluster',
@@ -57,7 +55,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'acknowledgement-of-an-old-term-counts',
     rule: 'R7',
-    file: `${CORE}/log.js`,
+    file: 'src/raft/core/log.js',
     from: 'if (this.term(index) !== term || index <= this.#stableIndex)',
     to: 'if (index <= this.#stableIndex)',
     hunt: 'cluster',
@@ -68,7 +66,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'two-votes-in-a-term',
     rule: 'R12',
-    file: `${CORE}/vote/election.js`,
+    file: 'src/raft/core/vote/election.js',
     from: 'return this.#vote === candidate || (this.#vote === NODE_NONE && this.#leader === NODE_NONE);',
     to: 'return this.#vote === candidate || this.#leader === NODE_NONE;',
     hunt: 'cluster',
@@ -79,7 +77,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'vote-for-a-shorter-log',
     rule: 'R12',
-    file: `${CORE}/log.js`,
+    file: 'src/raft/core/log.js',
     from: 'return lastTerm > own || (lastTerm === own && lastIndex >= this.#lastIndex);',
     to: 'return lastTerm >= own;',
     hunt: 'cluster',
@@ -90,7 +88,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'vote-not-written',
     rule: 'R12 R5',
-    file: `${CORE}/ready.js`,
+    file: 'src/raft/core/ready.js',
     from: 'writtenTerm !== term || writtenVote !== vote || ',
     to: 'writtenTerm !== term || ',
     hunt: 'cluster',
@@ -101,7 +99,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'stale-pre-vote-counts-as-vote',
     rule: 'R13',
-    file: `${CORE}/vote/candidacy.js`,
+    file: 'src/raft/core/vote/candidacy.js',
     from: "if (election.role !== 'preCandidate' || (granted && term !== election.term + 1))",
     to: "if (election.role !== 'preCandidate' && election.role !== 'candidate')",
     hunt: 'cluster',
@@ -112,7 +110,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-pre-vote',
     rule: 'R13 R14',
-    file: `${CORE}/vote/candidacy.js`,
+    file: 'src/raft/core/vote/candidacy.js',
     from: 'this.#preCampaign();',
     to: 'this.campaign(true);',
     hunt: 'topology',
@@ -123,7 +121,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'leader-never-steps-down',
     rule: 'R14',
-    file: `${CORE}/leader/leadership.js`,
+    file: 'src/raft/core/leader/leadership.js',
     from: 'if (!replication.checkQuorum())',
     to: 'if (replication.checkQuorum() && false)',
     hunt: 'topology',
@@ -134,7 +132,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'commits-older-terms-by-counting',
     rule: 'R20',
-    file: `${CORE}/leader/replication.js`,
+    file: 'src/raft/core/leader/replication.js',
     from: 'if (log.term(committed) !== this.#term || !log.commitTo(committed))',
     to: 'if (!log.commitTo(committed))',
     hunt: 'cluster',
@@ -145,7 +143,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'heartbeat-tells-commit-beyond-match',
     rule: 'R21',
-    file: `${CORE}/leader/replication.js`,
+    file: 'src/raft/core/leader/replication.js',
     from: 'const commit = Math.min(progress.counted, log.commit);',
     to: 'const commit = log.commit;',
     hunt: 'cluster',
@@ -156,7 +154,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'commit-of-an-unverified-log',
     rule: 'R21',
-    file: `${CORE}/follower.js`,
+    file: 'src/raft/core/follower.js',
     from: 'log.commitTo(Math.min(commit, verified));',
     to: 'log.commitTo(Math.min(commit, log.lastIndex));',
     hunt: 'cluster',
@@ -167,7 +165,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'shorter-append-truncates',
     rule: 'R22',
-    file: `${CORE}/log.js`,
+    file: 'src/raft/core/log.js',
     from: '            if (entry.index <= this.#lastIndex) {\n                if (this.term(entry.index) === entry.term)\n                    continue;\n',
     to: '            if (entry.index <= this.#lastIndex) {\n                if (this.term(entry.index) === entry.term && entry.index <= this.#commit)\n                    continue;\n',
     hunt: 'cluster',
@@ -178,7 +176,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'previous-entry-not-compared',
     rule: 'R22',
-    file: `${CORE}/follower.js`,
+    file: 'src/raft/core/follower.js',
     from: 'if (log.term(previousIndex) !== previousTerm) {',
     to: 'if (log.term(previousIndex) === undefined) {',
     hunt: 'cluster',
@@ -189,10 +187,10 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'commit-beyond-the-log-is-cut-down',
     rule: 'R25',
-    file: `${CORE}/follower.js`,
+    file: 'src/raft/core/follower.js',
     from: 'return commit > this.#options.log.commit && !this.#holds(commit, commitTerm);',
     to: 'return false;',
-    also: { file: `${CORE}/follower.js`, from: 'log.commitTo(commit);', to: 'log.commitTo(Math.min(commit, log.lastIndex));' },
+    also: { file: 'src/raft/core/follower.js', from: 'log.commitTo(commit);', to: 'log.commitTo(Math.min(commit, log.lastIndex));' },
     hunt: 'topology',
     expected: SAFETY,
     seedFirst: 1,
@@ -201,7 +199,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-window-is-never-sent-again',
     rule: 'R23',
-    file: `${CORE}/leader/progress.js`,
+    file: 'src/raft/core/leader/progress.js',
     from: 'if (this.#match < lastIndex)\n            this.#owed = true;',
     to: '',
     hunt: 'cluster',
@@ -212,7 +210,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'reads-before-the-first-commit-of-a-term',
     rule: 'R26',
-    file: `${CORE}/leader/leadership.js`,
+    file: 'src/raft/core/leader/leadership.js',
     from: 'if (!this.hasCommittedInTerm)\n            return this.reads.hold();',
     to: '',
     hunt: 'cluster',
@@ -223,7 +221,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-joins-the-round-under-way',
     rule: 'R27 R28',
-    file: `${CORE}/leader/read-index.js`,
+    file: 'src/raft/core/leader/read-index.js',
     from: 'this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 });',
     to: 'this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round });',
     hunt: 'cluster',
@@ -234,7 +232,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-reuses-an-earlier-index',
     rule: 'R27',
-    file: `${CORE}/leader/read-index.js`,
+    file: 'src/raft/core/leader/read-index.js',
     from: 'this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 });',
     to: 'this.#asked.push({ read: ++this.#lastRead, index: this.#asked.at(-1)?.index ?? commit, round: this.#round + 1 });',
     hunt: 'topology',
@@ -245,7 +243,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-not-confirmed-by-a-majority',
     rule: 'R28',
-    file: `${CORE}/leader/leadership.js`,
+    file: 'src/raft/core/leader/leadership.js',
     from: 'return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.ask(log.commit);',
     to: 'return this.reads.confirm(log.commit);',
     hunt: 'cluster',
@@ -256,7 +254,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-served-before-it-is-applied',
     rule: 'R29',
-    file: `${CORE}/leader/read-index.js`,
+    file: 'src/raft/core/leader/read-index.js',
     from: 'if (index > applied)\n                break;',
     to: '',
     hunt: 'cluster',
@@ -267,7 +265,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'two-changes-of-the-membership-at-once',
     rule: 'R32',
-    file: `${CORE}/leader/leadership.js`,
+    file: 'src/raft/core/leader/leadership.js',
     from: 'if (membership.isJoint || membership.hasUnapplied(log.lastIndex))',
     to: 'if (membership.isJoint)',
     hunt: 'cluster',
@@ -278,7 +276,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'joint-change-counts-only-the-new-voters',
     rule: 'R32',
-    file: `${CORE}/quorum.js`,
+    file: 'src/raft/core/quorum.js',
     from: 'Math.min(committedBy(sets.incoming, matched), committedBy(sets.outgoing, matched))',
     to: 'committedBy(sets.incoming, matched)',
     hunt: 'cluster',
@@ -289,7 +287,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'membership-changes-before-a-first-commit',
     rule: 'R33',
-    file: `${CORE}/leader/leadership.js`,
+    file: 'src/raft/core/leader/leadership.js',
     from: "if (!this.hasCommittedInTerm)\n            return 'termNotCommitted';",
     to: '',
     hunt: 'cluster',
@@ -311,7 +309,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-snapshot-is-never-tried-again',
     rule: 'R40',
-    file: `${CORE}/leader/replication.js`,
+    file: 'src/raft/core/leader/replication.js',
     from: "if (progress?.state === 'snapshot')\n            progress.snapshotDone(index);",
     to: "if (progress?.state === 'snapshot' && index !== undefined)\n            progress.snapshotDone(index);",
     hunt: 'cluster',
@@ -333,7 +331,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-snapshot-replaces-newer-log',
     rule: 'R41',
-    file: `${CORE}/follower.js`,
+    file: 'src/raft/core/follower.js',
     from: 'return index > log.commit && log.term(index) !== term;',
     to: 'return log.term(index) !== term;',
     hunt: 'topology',
@@ -366,7 +364,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-log-is-not-told',
     rule: 'R46',
-    file: `${CORE}/leader/replication.js`,
+    file: 'src/raft/core/leader/replication.js',
     from: "this.#options.outbox.send({ kind: 'logLost', from: this.#options.node, to, term: this.#term, index });",
     to: '',
     hunt: 'topology',
@@ -377,7 +375,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'acknowledgements-of-earlier-terms-are-forgotten',
     rule: 'R46',
-    file: `${CORE}/leader/replication.js`,
+    file: 'src/raft/core/leader/replication.js',
     from: 'this.#marks.remember(other, Math.min(match, log.commit), this.#term);',
     to: ';',
     hunt: 'topology',
@@ -399,7 +397,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'wrong-disk-votes-freely-after-a-torn-tail',
     rule: 'R46',
-    file: `${CORE}/raft-core.js`,
+    file: 'src/raft/core/raft-core.js',
     from: 'if (options.hadTornTail === true)',
     to: 'if (false)',
     hunt: 'topology',
@@ -410,7 +408,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'wrong-disk-messages-are-not-validated',
     rule: 'R46',
-    file: `${CORE}/raft-core.js`,
+    file: 'src/raft/core/raft-core.js',
     from: 'this.#validator.validate(message) ?? this.#checkAcknowledged(message)',
     to: 'undefined',
     hunt: 'brokers',
