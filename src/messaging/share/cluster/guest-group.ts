@@ -23,7 +23,7 @@ interface SeatHolder extends Holder {
 
 interface EarlierHolder extends Holder {
   /** Uid of the persistent session that holds the record, if the node reported it at a takeover. */
-  readonly lastingUid?: number | undefined
+  readonly sessionUid?: number | undefined
 }
 
 interface Returning {
@@ -147,7 +147,7 @@ export class GuestGroup {
     this.group = group
     this.#moved = new MovedMembers(group, (member) => member instanceof GuestSeat && member.home === this)
     for (const { log, position, qos } of held) this.#earlier.set(log, position, { qos })
-    for (const { uid, log, position, qos } of lasting) this.#earlier.set(log, position, { qos, lastingUid: uid })
+    for (const { uid, log, position, qos } of lasting) this.#earlier.set(log, position, { qos, sessionUid: uid })
   }
 
   /** Adopts the pin of a repeated join. Returns false if already pinned; the caller then releases the extra pin. */
@@ -312,8 +312,8 @@ export class GuestGroup {
   endInto(later: GuestGroup): void {
     this.strand()
     for (const { log, position, qos } of this.#earlier.records()) {
-      const lastingUid = this.#earlier.take(log, position)?.lastingUid
-      if (!later.#held.has(log, position)) later.#earlier.set(log, position, { qos, lastingUid })
+      const sessionUid = this.#earlier.take(log, position)?.sessionUid
+      if (!later.#held.has(log, position)) later.#earlier.set(log, position, { qos, sessionUid })
     }
     if (later.#isSettled) later.settled()
     this.part()
@@ -324,7 +324,7 @@ export class GuestGroup {
     this.strand()
     const bySession = new Map<number | undefined, HeldRecord[]>()
     for (const record of this.#earlier.records()) {
-      const uid = this.#earlier.take(record.log, record.position)?.lastingUid
+      const uid = this.#earlier.take(record.log, record.position)?.sessionUid
       const ofSession = bySession.get(uid)
       if (ofSession === undefined) bySession.set(uid, [record])
       else ofSession.push(record)
