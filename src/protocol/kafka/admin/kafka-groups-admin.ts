@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The routes about Kafka's consumer groups.
+// Admin API routes for Kafka consumer groups.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
@@ -14,13 +14,13 @@ const SUMMARY = z
   .object({
     name: z.string(),
     state: z.enum(['Empty', 'PreparingRebalance', 'CompletingRebalance', 'Reconciling', 'Stable']),
-    protocol: z.enum(['classic', 'consumer']).describe('What its members have as group.protocol.'),
+    protocol: z.enum(['classic', 'consumer']).describe('The group.protocol of its members.'),
     protocolType: z.string().describe('"consumer", "connect", …; empty for a group that only has offsets.'),
     coordinator: COUNT.describe('The node that its members talk to.'),
     memberCount: COUNT,
-    topics: z.array(z.string()).describe('Those in which it has offsets.'),
+    topics: z.array(z.string()).describe('Topics with committed offsets.'),
     lag: COUNT.describe(
-      'Offsets between what it has committed and the ends of the partitions. In a view that is more than there are messages.',
+      'Consumer lag, summed over all partitions.',
     ),
   })
   .meta({ id: 'KafkaGroupSummary' })
@@ -61,9 +61,9 @@ export const kafkaGroupRoutes = (groups: GroupDirectory): readonly ApiRoute[] =>
       method: 'get',
       path: '/kafka/groups',
       tag: KAFKA_TAG,
-      summary: 'List consumer groups, with how far they are behind',
+      summary: 'List consumer groups, with their lag',
       role: 'viewer',
-      query: z.object({ ...PAGE_QUERY, topic: z.string().max(249).optional().describe('Only those with offsets in this topic.') }),
+      query: z.object({ ...PAGE_QUERY, topic: z.string().max(249).optional().describe('Only groups with offsets in this topic.') }),
       reply: pageOf(SUMMARY),
     },
     async ({ query: { after, limit, topic } }) => {
@@ -97,14 +97,14 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
       to: z
         .union([z.enum(['earliest', 'latest']), COUNT.min(0), COUNT_GIVEN, TIME_GIVEN.transform((timeMs) => ({ timeMs }))])
         .describe(
-          '"earliest", "latest", an offset, or a time (RFC 3339). An offset that a partition does not have is moved to its nearest end.',
+          '"earliest", "latest", an offset, or a time (RFC 3339). Out-of-range offsets are clamped.',
         ),
       topic: z
         .string()
         .max(249)
         .optional()
-        .describe('By default all in which the group has offsets. With it, a group that is not there is created.'),
-      partitions: z.array(COUNT.min(0)).min(1).max(16_384).optional().describe('Of `topic`; by default all.'),
+        .describe('Defaults to all topics with committed offsets. If given, a missing group is created.'),
+      partitions: z.array(COUNT.min(0)).min(1).max(16_384).optional().describe('Partitions of `topic`; defaults to all.'),
     })
     .refine(({ topic, partitions }) => partitions === undefined || topic !== undefined, {
       path: ['topic'],

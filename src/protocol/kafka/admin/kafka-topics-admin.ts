@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The routes about Kafka topics. They work on nodes with Kafka off too, as topics belong to the cluster.
+// Admin API routes for Kafka topics. Topics belong to the cluster, so the routes also work on nodes with Kafka disabled.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -23,14 +23,14 @@ const TOPIC = z
   .object({
     name: z.string(),
     id: z.string().describe('In base64url, as the tools of Kafka write it.'),
-    filter: z.string().optional().describe('Of a view: the MQTT topics whose stored messages it shows.'),
+    filter: z.string().optional().describe('Views only: the MQTT topic filter.'),
     partitions: COUNT,
-    replicas: COUNT.describe('Nodes that are to vote in each partition, as far as the cluster has so many.'),
+    replicas: COUNT.describe('Replication factor, limited by the size of the cluster.'),
     messages: COUNT.optional().describe(
-      'Offsets between beginning and end of all partitions, also those that were compacted. Missing for a view.',
+      'End offset minus start offset, summed over all partitions; includes compacted messages. Missing for a view.',
     ),
     bytes: COUNT.optional().describe('On the disk of one replica. Missing for a view, which takes none.'),
-    settings: z.record(z.string(), z.string()).describe('Those that were set for the topic.'),
+    settings: z.record(z.string(), z.string()).describe('Topic-level overrides.'),
   })
   .meta({ id: 'KafkaTopic' })
 
@@ -40,7 +40,7 @@ const PARTITION = z
     leader: COUNT.optional().describe('Node that leads its log. Missing during an election, and until something is produced.'),
     replicas: z.array(COUNT),
     firstOffset: COUNT,
-    endOffset: COUNT.describe('Behind the last message.'),
+    endOffset: COUNT.describe('The offset after the last message.'),
     bytes: COUNT.optional().describe('Missing for a view.'),
   })
   .meta({ id: 'KafkaPartition' })
@@ -49,12 +49,12 @@ const SETTING = z
   .object({
     name: z.string(),
     value: z.string(),
-    isSet: z.boolean().describe('False: the topic has the usual value.'),
+    isSet: z.boolean().describe('False: the topic has the default value.'),
     effect: z.string().optional().describe('Missing for a setting that is kept for the tools of Kafka, and does nothing here.'),
   })
   .meta({ id: 'KafkaTopicSetting' })
 
-/** In the bodies of requests. */
+/** The request field that each error refers to. */
 const FIELDS: ReadonlyMap<KafkaError, string> = new Map([
   [KAFKA_ERROR.invalidTopic, 'body.name'],
   [KAFKA_ERROR.invalidPartitions, 'body.partitions'],
@@ -99,7 +99,7 @@ const listRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =>
       tag: KAFKA_TAG,
       summary: 'List Kafka topics and views',
       role: 'viewer',
-      query: z.object({ ...PAGE_QUERY, contains: z.string().max(249).default('').describe('Only those with this in their name.') }),
+      query: z.object({ ...PAGE_QUERY, contains: z.string().max(249).default('').describe('Only topics with this in their name.') }),
       reply: pageOf(TOPIC),
     },
     async ({ query: { after, limit, contains } }) => {
@@ -128,7 +128,7 @@ const createRoute = ({ topics }: TopicSide, show: Show): ApiRoute =>
           name: z.string(),
           partitions: PARTITIONS.optional().describe('By default kafka.default_partitions.'),
           replicas: COUNT.min(1).max(5).optional().describe('An even number is rounded up. By default engine.default_replicas.'),
-          settings: z.record(z.string(), VALUE).default({}).describe('By the names that Kafka has for them.'),
+          settings: z.record(z.string(), VALUE).default({}).describe('Kafka topic configs.'),
         })
         .meta({ examples: [{ name: 'orders', partitions: 3, settings: { 'retention.ms': 86_400_000 } }] }),
       reply: TOPIC,
@@ -154,16 +154,16 @@ const changeRoute = ({ topics: { changes } }: TopicSide, show: Show): ApiRoute =
       body: z
         .strictObject({
           partitions: PARTITIONS.optional().describe(
-            'How many there are to be: more than now. Keys then go to other partitions than before.',
+            'New partition count, which must be an increase. Changes the mapping of keys to partitions.',
           ),
-          settings: z.record(z.string(), VALUE.nullable()).optional().describe('Null: the usual value again. The others stay.'),
+          settings: z.record(z.string(), VALUE.nullable()).optional().describe('Null: restore the default. Omitted settings are unchanged.'),
         })
         .meta({ examples: [{ settings: { 'cleanup.policy': 'compact', 'retention.ms': null } }] }),
       reply: TOPIC,
       failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
     },
     async ({ params: { name }, body: { partitions, settings } }) => {
-      // Checked first, so that a request with a mistake in either part changes nothing.
+      // Validate first, so that an error in either part changes nothing.
       if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions, { validateOnly: true }))
       if (settings !== undefined) throwIfRefused(await changes.alter(name, changesOf(settings)))
       if (partitions !== undefined) throwIfRefused(await changes.grow(name, partitions))
@@ -221,7 +221,7 @@ const settingsRoute = (side: TopicSide): ApiRoute =>
     },
   )
 
-/** Without the metadata, a topic is shown as this node knows it. */
+/** Falls back to this node's cached topic when the meta service is unreachable. */
 async function named({ topics }: TopicSide, name: string): Promise<KnownTopic> {
   await topics.upToDate().catch((error: unknown) => {
     if (topics.byName(name) === undefined) throw error

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Offsets and sizes of partitions for the whole cluster. All nodes are asked, and the highest figure counts: a replica may be behind, or keep only the newest records.
+// Cluster-wide offsets and sizes of partitions. Queries every node and takes the maximum, because a replica may lag or cache only
+// recent records.
 import type { PartOfNodes } from '#contract/client/cluster/every-node'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopic } from '../topic/topic.ts'
@@ -8,7 +9,7 @@ import type { Topics } from '../topic/topics.ts'
 export interface Figures {
   readonly firstOffset: number
   readonly endOffset: number
-  /** Of one replica. */
+  /** Size of one replica. */
   readonly bytes: number
 }
 
@@ -17,7 +18,7 @@ export interface ClusterFigures {
   readonly missing: readonly number[]
 }
 
-/** For each topic id that is asked for, by partition; none for a topic that the node does not know. */
+/** Returns per-partition stats for each topic id; empty for an unknown topic. */
 type Questions = { figures(ids: readonly string[]): Promise<readonly (readonly Figures[])[]> }
 
 const EMPTY: Figures = Object.freeze({ firstOffset: 0, endOffset: 0, bytes: 0 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where Kafka clients are told to reach a node. After their first request they connect to nothing else, so a wrong address looks like a node that hangs.
+// Advertised listeners. After bootstrapping, clients connect only to these addresses, so a wrong one looks like a hung node.
 import { isLoopback, isWildcard } from '#base/address'
 import type { Config } from '#base/config/schema'
 import { readAdvertised } from '#base/config/text/place'
@@ -7,18 +7,18 @@ import type { Caller } from '../service.ts'
 import type { BrokerAddress } from './brokers.ts'
 
 export interface Endpoint {
-  /** Absent: the address at which the client has reached the node that it asks. */
+  /** Defaults to the local address of the client's connection. */
   readonly host?: string
   readonly port: number
 }
 
-/** Of one node. It has at least one of the two. */
+/** A node's endpoints. At least one is set. */
 export interface Endpoints {
   readonly plain?: Endpoint
   readonly tls?: Endpoint
 }
 
-/** As this node tells them to its own clients, or as other nodes are to tell them to theirs. */
+/** This node's endpoints, as advertised by itself or by other nodes. */
 export function endpointsOf({ kafka, nodeIp }: Config, teller: 'self' | 'others'): Endpoints {
   // Nodes that reach each other by loopback are on one machine.
   const ofWildcard = teller === 'self' || isLoopback(nodeIp) || isWildcard(nodeIp) ? undefined : nodeIp
@@ -32,7 +32,7 @@ export function endpointsOf({ kafka, nodeIp }: Config, teller: 'self' | 'others'
   }
 }
 
-/** A node that lacks the kind of port by which the client has come in is named with its other one: its log then says what the client tried. */
+/** Picks the endpoint that matches the client's transport. Falls back to the other one, so that the target node logs the mismatch. */
 export function addressFor(
   { isTls, localHost }: Pick<Caller, 'isTls' | 'localHost'>,
   nodeId: number,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes that serve Kafka clients and answer now, as this node sees them. Two nodes may see different ones for a moment, so nothing but speed may rest on it.
+// This node's view of the live Kafka brokers. Views may briefly differ between nodes, so correctness must not depend on them.
 import type { Caller } from '../service.ts'
 
 export interface BrokerAddress {
@@ -12,23 +12,23 @@ export interface Brokers {
   readonly self: number
   /** The same on all nodes. */
   readonly clusterId: string
-  /** By ascending node, and never empty. This one is among them if it serves Kafka clients and reaches the metadata, or knows of no other. */
+  /** Sorted node ids, never empty. Includes this node if it serves Kafka and reaches the meta service, or knows no other broker. */
   readonly live: readonly number[]
-  /** When a live node last left a greeting unanswered or was taken out of `live`, by the monotonic clock. */
+  /** Monotonic time at which a live broker last missed a heartbeat or was dropped. */
   readonly missedAtMs: number
-  /** Greets these nodes now. Resolves when each has answered or is out of `live`, or after a few seconds. */
+  /** Probes the nodes. Resolves once each has replied or been dropped, or after a few seconds. */
   check(nodes: readonly number[]): Promise<void>
-  /** Where this client reaches each of them. */
+  /** The live brokers' addresses as advertised to this client. */
   addressesFor(caller: Caller): readonly BrokerAddress[]
-  /** The live node that is in charge of `key`. A node that comes or goes moves only the keys that it takes or had. */
+  /** The live broker that owns `key`. A membership change moves only the keys of the affected node. */
   pick(key: string): number
   /** `changed` is called after `live` has changed. */
   follow(changed: () => void): void
 }
 
 /**
- * What `answer` gives, once the nodes to which it sends the client have shown that they are there; if one has not, what it gives after that node was dropped.
- * Java's admin client asks once where to go, and then tries that node until the call times out, a minute later (D-884).
+ * Computes a response and probes the brokers it names, recomputing it if one is dead. The Java admin client looks a broker up once and
+ * then retries it for a minute (D-884).
  */
 export async function namingLiveNodes<Answer>(
   brokers: Pick<Brokers, 'check' | 'live'>,

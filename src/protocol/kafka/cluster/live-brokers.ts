@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds out which nodes serve Kafka clients now. In rounds each node greets all others; greeting and reply both say where their sender is reached (D-850).
+// Failure detector for Kafka brokers. In each round a node sends a heartbeat to all others; both heartbeat and reply carry the
+// sender's endpoints (D-850).
 import type { Component } from '#base/component'
 import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
@@ -32,12 +33,12 @@ interface Peer {
 }
 
 const ROUND_MS = 400
-/** Of a node that takes no Kafka clients itself: the greetings of the others tell it nearly everything. */
+/** Interval on nodes that do not serve Kafka, which learn nearly everything from incoming heartbeats. */
 const ONLOOKER_ROUND_MS = 2_000
 const REPLY_MS = 1_000
 const SILENT_ROUNDS = 3
 const CONFIRM_MS = 2_000
-/** A check looks so often, and so many times at most, whether a node that has not answered is still live. */
+/** How `check` polls the liveness of a node that has not replied. */
 const CHECK = { pauseMs: 100, looksMax: 30 } as const
 /** Only the read counts, not what it finds. */
 const CONFIRM_KEY = Buffer.from('kafka')
@@ -55,7 +56,7 @@ export class LiveBrokers implements Brokers, Component {
   /** Undefined while Kafka is off. */
   readonly #others: PartOfNodes<Greetings> | undefined
   readonly #peers = new Map<number, Peer>()
-  /** Those under way, by node. */
+  /** In-flight probes, by node. */
   readonly #checks = new Map<number, Promise<void>>()
   readonly #followers: (() => void)[] = []
   #clusterId = ''
@@ -127,7 +128,7 @@ export class LiveBrokers implements Brokers, Component {
     this.#arm()
   }
 
-  /** The ports of this node have been opened, or are about to be closed. Resolves when the nodes that answer know it. */
+  /** Announces that this node's listeners have opened or are about to close. Resolves once reachable peers know. */
   async announce(isOpen: boolean): Promise<void> {
     this.#isOpen = isOpen
     await this.#greetAll()
@@ -150,7 +151,7 @@ export class LiveBrokers implements Brokers, Component {
     )
   }
 
-  /** A node without the metadata is of no use to clients, although it answers. */
+  /** A node cut off from the meta service advertises no endpoints. */
   get #greeting(): Greeting {
     const { config, standing } = this.#context
     const takesClients = this.#isOpen && standing?.hasMetadata !== false
@@ -175,7 +176,7 @@ export class LiveBrokers implements Brokers, Component {
     const replies = await this.#others?.all('greet', [this.#greeting], { withinMs: REPLY_MS }).catch(ignoreFailure)
     for (const { node, value } of replies?.answers ?? []) {
       if (!isGreeting(value)) continue
-      // What the peer has said by itself since the round began is newer.
+      // A heartbeat received since the round started is newer than this reply.
       if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { endpoints: value.endpoints, round })
     }
     if (replies?.missing.some((node) => this.#live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
@@ -183,7 +184,7 @@ export class LiveBrokers implements Brokers, Component {
     return round
   }
 
-  /** This greeting is no round: silence is counted in rounds, and clients must not be able to hurry that. */
+  /** A probe does not count as a round, so clients cannot speed up failure detection. */
   async #checkPeer(node: number): Promise<void> {
     const round = this.#round
     const reply = await this.#others?.at(node, 'greet', [this.#greeting], REPLY_MS).catch(ignoreFailure)
@@ -194,8 +195,8 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   /**
-   * Silence may be the fault of this node, so it first proves that it reaches the metadata. One that is cut off would otherwise tell its clients that it is
-   * the only broker, and they would forget the others. One that stood still hears the waiting greetings meanwhile.
+   * Drops silent peers, but only after reaching the meta service. Otherwise a partitioned node would advertise itself as the only
+   * broker and its clients would forget the others. The read also gives a stalled node time to process queued heartbeats.
    */
   async #dropSilent(round: number): Promise<void> {
     const silent = (): readonly number[] => [...this.#peers].filter(([, peer]) => round - peer.round >= SILENT_ROUNDS).map(([node]) => node)
@@ -210,7 +211,7 @@ export class LiveBrokers implements Brokers, Component {
 
   #update(): void {
     const others = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined).map(([node]) => node)
-    // Without the metadata it sends its clients to the others, as they do with theirs.
+    // A node cut off from the meta service redirects its clients to the others.
     const isOfUse = this.#serves && this.#context.standing?.hasMetadata !== false
     const live = (isOfUse || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
     if (this.#isStopped || live.join() === this.#live.join()) return

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A kind of request with its response, and the frames in which they travel.
+// Defines a Kafka API (a request and its response) and its framing.
 //
 //   request  := size i32 | key i16 | version i16 | correlation id i32 | client id (length i16, UTF-8) | tags? | body
 //   response := size i32 | correlation id i32 | tags? | body                       tags: in flexible versions
@@ -13,13 +13,13 @@ import { WireWriter } from './wire-writer.ts'
 export interface ApiRange {
   readonly name: string
   readonly key: number
-  /** The lowest and the highest that are served. */
+  /** Minimum and maximum supported version. */
   readonly versions: readonly [number, number]
-  /** The lowest that clients are told of, where they conclude something else from it than what they may send. */
+  /** Overrides the minimum in ApiVersions, for clients that infer features from it. */
   readonly advertisedFrom?: number
   /** Absent when no version is flexible. */
   readonly flexibleFrom?: number
-  /** Of all arrays of a request together, where each element is so much work that the usual limit would hold the loop for long. */
+  /** A lower limit on a request's total array elements, for APIs whose elements are expensive. */
   readonly elementsMax?: number
 }
 
@@ -47,12 +47,12 @@ export interface RequestHeader {
   readonly clientId: string
 }
 
-/** Its response is read before the client knows what the server speaks, so the header of that is never flexible. */
+/** The ApiVersions response header is never flexible: the client reads it before versions are negotiated. */
 export const API_VERSIONS_KEY = 18
 
 export const isFlexible = ({ flexibleFrom }: ApiRange, version: number): boolean => flexibleFrom !== undefined && version >= flexibleFrom
 
-/** `frame`: without its size. The reader stands behind the client id. Throws invalid. */
+/** `frame` excludes the size prefix. Leaves the reader after the client id. Throws invalid. */
 export function readHeader(frame: Buffer): { readonly header: RequestHeader; readonly reader: WireReader } {
   const reader = new WireReader(frame)
   const header = { key: reader.int16(), version: reader.int16(), correlationId: reader.int32(), clientId: reader.string() ?? '' }

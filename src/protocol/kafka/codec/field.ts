@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The words in which Kafka's messages are described. One description reads and writes all versions of a message, and gives its type:
+// Schema combinators for Kafka messages. One schema reads and writes every version of a message and yields its type:
 //
 //   struct({ name: string, topicId: uuid.since(10, NO_UUID), partitions: list({ index: int32 }) })
 //
-// A field with a fallback has that value in the versions that lack it, and may be left out by whoever writes.
+// A field with a fallback takes that value in versions that lack the field, and is optional when writing.
 import type { Sliced } from '#base/pace/slicer'
 import { malformed, type WireReader } from './wire-reader.ts'
 import type { WireWriter } from './wire-writer.ts'
@@ -19,7 +19,7 @@ type SlicedWrite<Written> = (writer: WireWriter, value: Written) => Sliced<void>
 export class Field<Read, Written = Read> {
   readonly read: (reader: WireReader) => Read
   readonly write: (writer: WireWriter, value: Written) => void
-  /** Of arrays and of fields that may contain them: `write` with pauses. */
+  /** A `write` that yields to the event loop. Set for arrays and fields that may contain them. */
   readonly writeSliced: SlicedWrite<Written> | undefined
 
   constructor(read: (reader: WireReader) => Read, write: (writer: WireWriter, value: Written) => void, writeSliced?: SlicedWrite<Written>) {
@@ -28,7 +28,7 @@ export class Field<Read, Written = Read> {
     this.writeSliced = writeSliced
   }
 
-  /** In all versions. */
+  /** Adds a fallback to a field that exists in all versions. */
   or(fallback: Read & Written): Field<Read, Written | undefined> {
     return this.between(0, Number.POSITIVE_INFINITY, fallback)
   }
@@ -109,7 +109,7 @@ export const nullableString = new Field<string | null>(
 
 export const string = required(nullableString)
 
-/** What is read is a view of the request. What is written may be in pieces, and must not change afterwards. */
+/** Reads return a view of the request buffer. Written buffers must not be modified afterwards. */
 export const nullableBytes = new Field<Buffer | null, Buffer | readonly Buffer[] | null>(
   (reader) => reader.bytes(),
   (writer, value) => {
@@ -146,7 +146,7 @@ export function nullableArray<Read, Written>(element: Field<Read, Written>): Fie
   )
 }
 
-/** Clients send null where the protocol has none, and mean no elements. */
+/** Reads null as empty, because some clients send null for non-nullable arrays. */
 export function array<Read, Written>(element: Field<Read, Written>): Field<readonly Read[], readonly Written[]> {
   const { read, write, writeSliced } = nullableArray(element)
   return new Field<readonly Read[], readonly Written[]>((reader) => read(reader) ?? [], write, writeSliced)

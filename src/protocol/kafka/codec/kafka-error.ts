@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Kafka's error codes, as far as they are answered. Clients decide by the code whether they try again, ask for metadata, or give up.
+// The Kafka error codes this broker returns. The code decides whether a client retries, refreshes metadata or fails.
 
 export const KAFKA_ERROR = Object.freeze({
   none: 0,

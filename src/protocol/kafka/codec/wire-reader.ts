@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the values of one Kafka request. No length is believed before the bytes for it are seen to be there.
+// Decodes the primitives of a Kafka request. Every length is checked against the remaining bytes.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
-/** Elements of all arrays of one request together. Each becomes an object many times its size on the wire, and the answer has one for each. */
+/** Limit on a request's total array elements. Each becomes an object many times its wire size, plus one in the response. */
 export const ELEMENTS_MAX = 100_000
-/** Of a request that changes topics. */
+/** Element limit for requests that modify topics. */
 export const CHANGES_MAX = 10_000
 /** All strings of a request. Enough for ELEMENTS_MAX topic names of maximum length. */
 const STRING_BYTES_MAX = 32 * 1024 * 1024
 /** V8 hashes strings of this size by their length alone, so a Map of many of them takes quadratic time. No valid name is that long. */
 const LONG_STRINGS = { bytes: 16 * 1024, countMax: 64 } as const
 
-/** Every method throws invalid for bytes that can't be what is asked for, and tooLarge. */
+/** Methods throw invalid for malformed input and tooLarge past a limit. */
 export class WireReader {
   readonly #bytes: Buffer
   #at: number
@@ -61,7 +61,7 @@ export class WireReader {
   string(): string | null {
     const length = this.isFlexible ? this.#varint() - 1 : this.int16()
     if (length < 0) return null
-    if (length > 0x7fff) throw malformed('a text is longer than 32,767 bytes')
+    if (length > 0x7fff) throw malformed('a string is longer than 32,767 bytes')
     const at = this.#take(length)
     this.#stringBytes += length
     if (this.#stringBytes > STRING_BYTES_MAX)
@@ -74,7 +74,7 @@ export class WireReader {
     return this.#bytes.toString('utf8', at, at + length)
   }
 
-  /** A view of the request: whoever keeps it for long copies it. */
+  /** Returns a view of the request buffer; copy it to retain it. */
   bytes(): Buffer | null {
     const length = this.#length()
     if (length < 0) return null
@@ -82,7 +82,7 @@ export class WireReader {
     return this.#bytes.subarray(at, at + length)
   }
 
-  /** Of the array that follows; negative for null. */
+  /** Reads an array length; negative for null. */
   count(): number {
     const count = this.#length()
     if (count > this.#bytes.length - this.#at) throw malformed('an array has more elements than the request has bytes')
@@ -90,7 +90,7 @@ export class WireReader {
     return count
   }
 
-  /** Passes over the tagged fields at the end of a structure. None of those that clients send changes an answer. */
+  /** Skips a structure's tagged fields. None that clients send affects a response. */
   skipTags(): void {
     if (!this.isFlexible) return
     const count = this.#varint()

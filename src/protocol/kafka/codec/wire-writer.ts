@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes the values of one Kafka response. Large pieces of records are not copied: they leave as they are, between the bytes that are written here.
+// Encodes the primitives of a Kafka response. Large record buffers are referenced instead of copied.
 import { writeVarint } from '#base/binary/varint'
 
 /** Smaller pieces cost less to copy than to hand to the socket each by itself. */
@@ -10,7 +10,7 @@ export class WireWriter {
   readonly #pieces: Buffer[] = []
   #piecesBytes = 0
   #bytes = Buffer.allocUnsafe(512)
-  /** What is before it belongs to a piece. */
+  /** Bytes before this offset are already in `#pieces`. */
   #start = 0
   #at = 0
   version = 0
@@ -46,7 +46,7 @@ export class WireWriter {
     this.#at += 16
   }
 
-  /** A text that is too long for the protocol is cut: only one that repeats what a client has sent can be. */
+  /** Truncates an oversized string, which can only be one that echoes client input. */
   string(value: string | null): void {
     const length = value === null ? -1 : Math.min(Buffer.byteLength(value), STRING_BYTES_MAX)
     if (this.isFlexible) this.#varint(length + 1)
@@ -57,13 +57,13 @@ export class WireWriter {
     this.#at += length
   }
 
-  /** Of the array, or the bytes, that follow; -1 for null. */
+  /** Writes the length of an array or byte string; -1 for null. */
   length(length: number): void {
     if (this.isFlexible) this.#varint(length + 1)
     else this.int32(length)
   }
 
-  /** They must not change afterwards. */
+  /** `bytes` must not be modified afterwards. */
   raw(bytes: Buffer): void {
     if (bytes.length <= COPIED_BYTES_MAX) {
       bytes.copy(this.#room(bytes.length), this.#at)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The requests of consumers for records, and for offsets in logs.
+// Schemas of Fetch, ListOffsets and OffsetForLeaderEpoch.
 import { api } from '../codec/api.ts'
 import {
   array,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fetch: gathers the batches of the partitions that a consumer names, and waits for more while there are too few. There are no fetch sessions, so every request is whole.
+// Fetch: reads the requested partitions and long-polls until the minimum size is reached. Fetch sessions are not supported, so every
+// request is a full fetch.
 import { SLICE_ITEMS } from '#base/pace/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
@@ -30,28 +31,28 @@ export interface FetchParts extends ReadParts {
 }
 
 const WAIT_MS_MAX = 60_000
-/** kafkajs sends no heartbeat, and neither joins nor leaves, while a fetch waits. So its default is answered after the default of other clients (D-883). */
+/** kafkajs cannot heartbeat, join or leave while a fetch is pending, so its default wait is cut to that of other clients (D-883). */
 const KAFKAJS_WAIT_MS = { asked: 5_000, given: 500 } as const
 /**
- * Java's consumer ends with a fetch without partitions, and `close()` waits for the answer. Other fetches without partitions wait as long as they ask:
- * a client that has nothing to read would else ask again without a pause.
+ * The Java consumer's `close()` blocks on a final empty fetch, which is answered at once. Other empty fetches wait as requested, or
+ * idle clients would busy-loop.
  */
 const FAREWELL = { sessionEpoch: -1, fromVersion: 13 } as const
-/** Of the responses that are being gathered, together. Those that are ready are bounded by the connections. */
+/** Memory budget for all responses being assembled. Finished responses are bounded by their connections. */
 const HELD_BYTES_MAX = 128 * 1024 * 1024
-/** A response has at most so many bytes of records, and a quarter of what may still be held; the minimum, or one batch, it may always have. */
+/** A response is limited to `max` and to a share of the free budget, but may always hold `min` bytes or one batch. */
 const RESPONSE_BYTES = { min: 64 * 1024, max: 16 * 1024 * 1024, shareOfFree: 0.25 } as const
 const READ_COMMITTED = 1
-/** Earlier versions have no code for damage. */
+/** Earlier versions lack KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_FROM = 6
 
 export class FetchService {
   readonly #parts: FetchParts
-  /** Of each connection, the partition that comes first next time, because the last response had no room for it. */
+  /** Per connection, the partition that did not fit in the last response and is read first next time. */
   readonly #passedOver = new WeakMap<Caller, { readonly topicId: string; readonly index: number }>()
   readonly #messages: Counter
   readonly #bytes: Counter
-  /** Taken, or being read, for responses that are not with their sockets yet. */
+  /** Bytes used or reserved by responses being assembled. */
   #heldBytes = 0
   #waiting = 0
 
@@ -64,7 +65,7 @@ export class FetchService {
   }
 
   async answer(request: Request, call: Call): Promise<Response> {
-    // A request that goes on with a session names only what has changed.
+    // An incremental fetch needs a session.
     if (request.session !== 0 && request.sessionEpoch > 0) return { error: KAFKA_ERROR.fetchSessionIdNotFound, topics: [] }
     const { clock, lookup } = this.#parts
     const untilMs = clock.monotonic() + waitMsOf(request, call)
@@ -80,7 +81,7 @@ export class FetchService {
     const room: ResponseRoom = { takenBytes: 0, bytesMax: 0 }
     try {
       await this.#catchUp(fetches, call.caller)
-      // An error is told at once.
+      // Errors are returned without waiting.
       await this.#gather(fetches, room, { ...request, bytesMin: fetches.length < all.length ? 0 : request.bytesMin }, call, untilMs)
       const topics: Response['topics'][number][] = []
       let answered = 0
@@ -154,7 +155,7 @@ export class FetchService {
     this.#heldBytes += room.takenBytes - before - reserved
   }
 
-  /** Until a log grows, a topic or a broker goes, the time is up, or the connection ends. */
+  /** Waits until a log grows, a topic or broker disappears, the deadline passes or the connection closes. */
   async #wait(fetches: readonly PartitionFetch[], caller: Caller, untilMs: number): Promise<void> {
     const { clock, waiters } = this.#parts
     let stop = (): void => {}
@@ -174,7 +175,7 @@ export class FetchService {
     this.#waiting--
   }
 
-  /** Topics, rights, the brokers and the standing of the node may have changed during a wait. */
+  /** Topics, permissions, live brokers and the node's status may have changed during the wait. */
   #checkAgain(fetches: readonly PartitionFetch[], call: Call): void {
     const { caller, version } = call
     const gone = version >= FETCH_BY_ID_FROM ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition

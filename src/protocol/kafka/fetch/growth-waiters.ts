@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fetches that wait for records, by the logs that they wait for.
+// Delayed fetches, indexed by the logs they wait on.
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { KafkaTopic } from '../topic/topic.ts'
@@ -7,7 +7,7 @@ import type { KafkaTopic } from '../topic/topic.ts'
 /** A log, or for a partition that has none yet, the id of its topic. */
 export type AwaitedLog = LogId | string
 
-/** Stands for the stripes of views that are made when they are first needed. */
+/** Placeholder for view stripes that are created lazily. */
 const LATE_STRIPE = 'stripe'
 
 export const awaitedLogOf = (topic: KafkaTopic, log: LogId | undefined): AwaitedLog =>
@@ -26,7 +26,7 @@ export class GrowthWaiters {
 
   /** `wake` is called whenever one of the logs may have grown, until the returned function is called. */
   add(logs: readonly AwaitedLog[], wake: () => void): () => void {
-    // A node without Kafka consumers does nothing for them.
+    // Subscribe lazily, so that nodes without Kafka consumers pay nothing.
     if (!this.#isFollowing) this.#partitions.follow((log) => this.#grown(log))
     this.#isFollowing = true
     for (const log of logs) this.#waiters.set(log, (this.#waiters.get(log) ?? new Set<() => void>()).add(wake))

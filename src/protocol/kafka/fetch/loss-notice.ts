@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Makes consumers of kafkajs look for their coordinator after a broker was lost. They try a dead coordinator for ten seconds and then pause for ten more,
-// but ask for it at once when a fetch is told that a leader has moved (D-881).
+// Makes kafkajs consumers rediscover their coordinator after a broker failure. They spend twenty seconds on a dead coordinator, but
+// look it up at once when a fetch reports a leader change (D-881).
 import type { Clock } from '#base/port/clock'
 import type { Call, Caller } from '../service.ts'
 import type { GrowthWaiters } from './growth-waiters.ts'
@@ -13,18 +13,18 @@ export interface LiveNodes {
 
 /** The version of Fetch that kafkajs uses. Other clients with that version ask for metadata and fetch again. */
 export const KAFKAJS_VERSION = 11
-/** Connections that are opened after the loss are told too: the consumer may have fetched from the lost broker alone. */
+/** Connections opened this soon after the failure are notified too: the consumer may have fetched only from the failed broker. */
 const NOTICE_MS = 15_000
 
 export class LossNotice {
   readonly #clock: Pick<Clock, 'monotonic'>
-  /** Connections that know of the last loss. */
+  /** Connections notified of the latest failure. */
   #told = new WeakSet<Caller>()
-  /** The nodes that were lost lately and are not back. One that is back answers its former clients itself. */
+  /** Recently failed brokers that are still down. */
   #lost: readonly number[] = []
   #untilMs = Number.NEGATIVE_INFINITY
 
-  /** Fetches that wait are woken by a loss, so that they are told at once. */
+  /** A broker failure wakes delayed fetches, so they are notified at once. */
   constructor(clock: Pick<Clock, 'monotonic'>, brokers: LiveNodes, waiters: Pick<GrowthWaiters, 'wakeAll'>) {
     this.#clock = clock
     let before = brokers.live

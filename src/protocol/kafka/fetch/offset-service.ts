@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ListOffsets and OffsetForLeaderEpoch: places in partitions. An answer knows all that was acknowledged before the request, through whichever node.
+// ListOffsets and OffsetForLeaderEpoch. A response reflects every write acknowledged before the request, on any node.
 
 import type { LoopShare } from '#base/pace/loop-share'
 import { SLICE_ITEMS } from '#base/pace/slicer'
@@ -21,7 +21,7 @@ export interface OffsetParts {
   readonly share: LoopShare
 }
 
-/** What ListOffsets may ask for in place of a time. Nothing is in tiered storage, so -5, the last offset there, finds nothing. */
+/** Sentinel timestamps of ListOffsets. -5 (latest tiered offset) finds nothing. */
 const ASKED = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const
 
 interface Outcome {
@@ -40,7 +40,7 @@ export class OffsetService {
     return { topics: await this.#answerEach(topics, caller, (topic, { index, timeMs }) => this.#offsetAt(topic, index, timeMs)) }
   }
 
-  /** What is committed is never taken back, so whatever epoch a client remembers goes on to the end of the log. */
+  /** Committed records are never truncated, so every epoch extends to the log end offset. */
   async endOfEpoch(
     { topics }: RequestOf<typeof OFFSET_FOR_LEADER_EPOCH>,
     caller: Caller,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The first offset and the end offset of any partition, also of a view.
+// Start and end offsets of partitions, including those of views.
 
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
@@ -37,7 +37,7 @@ export class PartitionEnds {
     this.#topics = topics
   }
 
-  /** As this node has the partition now. For a view it may reject as a read does. */
+  /** The offsets according to this node. For a view this reads the log and may reject. */
   async of(topic: KafkaTopic, index: number): Promise<Ends> {
     const log = this.#topics.logOf(topic, index)
     if (log === undefined || topic.filter === undefined) return this.ofLog(topic, index)
@@ -52,7 +52,7 @@ export class PartitionEnds {
     return log === undefined || topic.filter === undefined ? end - from : await this.#views.count(log, topic.filter, from, end)
   }
 
-  /** Without a wait. For a view this is the whole stripe, whose end may lie far behind its last message. */
+  /** The bounds of the underlying log. A view's stripe may end far past the view's last message. */
   ofLog(topic: KafkaTopic, index: number): Ends {
     const log = this.#topics.logOf(topic, index)
     return log === undefined ? EMPTY : this.#store.extent(log)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one fetch has gathered of one partition so far.
+// The progress of one Fetch request on one partition.
 import type { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -15,11 +15,11 @@ export interface ReadParts {
   readonly topics: Pick<KafkaTopics, 'logOf'>
   readonly ends: PartitionEnds
   readonly reader: PartitionReader
-  /** Reads from memory never wait, and a fetch may have many. */
+  /** Yields to the event loop, which cached reads would otherwise never do. */
   readonly share: LoopShare
 }
 
-/** Of a whole response. */
+/** The byte budget shared by all partitions of a response. */
 export interface ResponseRoom {
   takenBytes: number
   /** Only the first batch of a response may exceed it, or the limit of its partition. */
@@ -35,14 +35,14 @@ export class PartitionFetch {
   readonly index: number
   readonly offset: Position
   error: KafkaError = KAFKA_ERROR.none
-  /** A batch was left out for want of room: nothing more is taken. */
+  /** Set once a batch did not fit. */
   isFull = false
   bytes = 0
   messages = 0
   readonly #parts: ReadParts
   readonly #bytesMax: number
   readonly #batches: ServedBatch[] = []
-  /** Everything before it has been looked at. */
+  /** The next position to scan. */
   #next: Position
 
   constructor(
@@ -61,7 +61,7 @@ export class PartitionFetch {
     return this.#parts.topics.logOf(this.topic, this.index)
   }
 
-  /** Whether `read` would have something to look at. */
+  /** Whether unread records remain. */
   get isBehind(): boolean {
     return !this.isFull && this.#next < this.#extent.end
   }
@@ -70,7 +70,7 @@ export class PartitionFetch {
     return this.offset > this.#extent.end
   }
 
-  /** A view has gaps anyway, and its stripe loses old messages of other topics: who is before its first offset goes on from there (D-835). */
+  /** Whether the offset is below the log start. Views have gaps anyway, so they skip ahead instead (D-835). */
   get isBeforeFirst(): boolean {
     return this.offset < (this.topic.filter === undefined ? this.#extent.first : 0)
   }
@@ -79,7 +79,10 @@ export class PartitionFetch {
     return this.#parts.ends.ofLog(this.topic, this.index)
   }
 
-  /** Takes what there is and fits. A search through messages that a view does not show ends at `untilMs`. Rejects as reads of the engine do. */
+  /**
+   * Reads the available batches that fit. Scanning past a view's non-matching messages stops at `untilMs`. Rejects if the log read
+   * fails.
+   */
   async read(room: ResponseRoom, untilMs: number): Promise<void> {
     const { clock, reader, share } = this.#parts
     const { log, topic, offset } = this
@@ -92,7 +95,7 @@ export class PartitionFetch {
       await share.enter()
       const from = this.#next
       const { batches, next } = await reader.read(topic, log, from, bytesMax)
-      // Retention has overtaken the consumer, which must not pass the gap without being told.
+      // Retention overtook the consumer, which must not skip the gap silently.
       if (topic.filter === undefined && from < this.#extent.first) this.isFull = true
       if (this.isFull || !batches.every((batch) => this.#take(batch, room))) return
       this.#next = next
@@ -101,7 +104,10 @@ export class PartitionFetch {
     }
   }
 
-  /** Clients know that they have all when their next offset is the end: that is never behind the last message that they can get (D-835, D-954). */
+  /**
+   * The offsets to report. Clients are caught up when they reach the end offset, so it never lies past the last fetchable message
+   * (D-835, D-954).
+   */
   async ends(): Promise<Ends> {
     const extent = this.#extent
     const reached = this.#batches.at(-1)?.end ?? this.offset
@@ -129,7 +135,7 @@ export class PartitionFetch {
     return pieces
   }
 
-  /** False when there is no room for it. */
+  /** Returns false if the batch does not fit. */
   #take(batch: ServedBatch, room: ResponseRoom): boolean {
     const { length } = batch.bytes
     const fitsResponse = room.takenBytes + length <= room.bytesMax

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the partitions that a consumer names, or the code with which each is refused.
+// Resolves and authorizes the partitions in a consumer's request.
 import { SLICE_ITEMS, type Sliced, type Slicer } from '#base/pace/slicer'
 import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
 import { NO_UUID } from '../codec/field.ts'
@@ -28,12 +28,12 @@ export class PartitionLookup {
     this.#standing = standing
   }
 
-  /** What this node has may be old: consumers are better off at another. */
+  /** Whether this node has lost the meta service and may serve stale data. */
   get isCutOff(): boolean {
     return this.#standing?.hasMetadata === false
   }
 
-  /** For each topic and each of its partitions, in their order, what `found` or `refused` makes of it. */
+  /** Maps each requested partition through `found` or `refused`, in request order. */
   async find<Partition extends { readonly index: number }, Result>(
     named: readonly NamedTopic<Partition>[],
     caller: Caller,
@@ -59,7 +59,7 @@ export class PartitionLookup {
     )
   }
 
-  /** A client without the right does not learn whether there is a topic of a name. */
+  /** An unauthorized client does not learn whether a topic exists. */
   #refusalOf(
     named: NamedTopic,
     topic: KafkaTopic | undefined,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads a partition as Kafka batches: those that its producers have sent, or for a view, those that are made of the matching MQTT messages.
+// Reads a partition as Kafka batches: as produced or, for a view, converted from the matching MQTT messages.
 import type { Clock } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -10,11 +10,11 @@ import type { KafkaTopic } from '../topic/topic.ts'
 export interface Page {
   /** The first one may begin before the offset that was asked for. */
   readonly batches: readonly ServedBatch[]
-  /** Where to read on. */
+  /** Where the next read starts. */
   readonly next: Position
 }
 
-/** Of one read of a view: its messages are converted without a pause. */
+/** Limits one read of a view, which is converted without yielding. */
 const VIEW_READ = { bytesMax: 512 * 1024, recordsMax: 4096 } as const
 const SKIPS_MAX = 10_000
 
@@ -24,8 +24,8 @@ export class PartitionReader {
   readonly #views: ViewBatches
   readonly #cursor = new RecordCursor()
   /**
-   * For an offset in a view, the position before which no message follows it. A consumer asks for the same offset until it gets a message, and a long
-   * run of other or expired messages is passed only if each fetch goes on where the last one has stopped.
+   * Maps a view offset to the position scanned so far without a match. A consumer repeats its offset until it gets a message, so each
+   * fetch must resume the previous scan.
    */
   readonly #skips = new Map<string, Position>()
 
@@ -35,7 +35,7 @@ export class PartitionReader {
     this.#views = views
   }
 
-  /** About `bytesMax`, and a batch more. A page may be empty before the end of the log. Rejects as reads of the engine do. */
+  /** Reads `bytesMax` plus at most one batch. A page may be empty before the log end. Rejects if the log read fails. */
   async read({ id, name, filter }: KafkaTopic, log: LogId, from: Position, bytesMax: number): Promise<Page> {
     if (filter === undefined) {
       const { batches, next } = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: true })

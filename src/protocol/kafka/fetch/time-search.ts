@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the first message of a partition that is not older than a time, exact to the message.
+// Finds the first message of a partition at or after a timestamp.
 
 import { isPlatformError } from '#base/error'
 import type { LoopShare } from '#base/pace/loop-share'
@@ -27,10 +27,10 @@ export interface SearchParts {
   readonly slicer: Slicer
 }
 
-/** The first batch has the message nearly always, so a search begins with one and reads more only when it has to go on. */
+/** The first batch nearly always holds the message, so only later reads are this large. */
 const FURTHER_READ_BYTES = 256 * 1024
 
-/** The methods resolve with undefined when there is no such message, and reject as reads of the engine do. */
+/** Methods resolve with undefined if no message matches, and reject if the log read fails. */
 export class TimeSearch {
   readonly #parts: SearchParts
 
@@ -66,7 +66,7 @@ export class TimeSearch {
     return batch && (await this.firstSince(topic, log, Math.max(0, newestOf(batch))))
   }
 
-  /** Of a batch that can't be decoded, its beginning: a consumer that seeks must miss nothing. */
+  /** Returns the start of an undecodable batch, so that a seeking consumer misses nothing. */
   *#firstIn(batch: ServedBatch, lowest: TimedOffset): Sliced<TimedOffset | undefined> {
     try {
       const records = yield* openRecords(this.#parts.compression, batch.bytes)

@@ -19,7 +19,7 @@ interface Tally {
   readonly last?: { readonly end: Position; readonly expiryMs: number } | undefined
 }
 
-/** The methods reject as reads of the engine do. */
+/** Methods reject if the log read fails. */
 export class ViewScanner {
   readonly #clock: Clock
   readonly #store: Pick<EngineClient, 'read'>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts the parts of consumer groups together.
+// Wires up the group coordinator and its request handlers.
 import type { Component } from '#base/component'
 import type { Brokers } from '../cluster/brokers.ts'
 import { servesKafka } from '../cluster/live-brokers.ts'

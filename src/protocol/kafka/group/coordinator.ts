@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The groups that this node coordinates: takes them up, gives them up, and lets their offsets expire.
-// A group stays with the node that has claimed it while that node is live. Otherwise it goes to the node that the live brokers pick (D-880).
+// The group coordinator: loads and unloads groups and expires their offsets. A group stays with the node that claimed it while that
+// node is live, and otherwise moves to `Brokers.pick` (D-880).
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
@@ -25,9 +25,9 @@ export type Access = 'find' | 'create'
 
 const SWEEP_PAUSE_MS = 5_000
 const EXPIRY_PAUSE_MS = 60_000
-/** A group without members and offsets is still listed for so long. */
+/** How long a group without members or offsets is kept. */
 const UNUSED_MS_MAX = 600_000
-/** A group without members that another node is picked for is released after so long without a change. */
+/** Idle time after which an empty group is released to its preferred coordinator. */
 const RELEASED_AFTER_MS = 60_000
 const TAKEN_AT_ONCE = 64
 
@@ -39,9 +39,9 @@ export class Coordinator implements Component {
   readonly #store: GroupStore
   readonly #host: GroupHost
   readonly #held = new Map<string, HeldGroup>()
-  /** Groups that are being read, erased or released. Whoever wants one of them waits for that. */
+  /** In-flight loads, deletions and releases. Requests for these groups wait. */
   readonly #busy = new Map<string, Promise<KafkaError>>()
-  /** Said once in the log, and left alone until a client asks for them. */
+  /** Unreadable groups: logged once, and retried only on a client's request. */
   readonly #unreadable = new Set<string>()
   readonly #sweeps: Rounds
   readonly #expiries: Rounds
@@ -78,12 +78,12 @@ export class Coordinator implements Component {
     return this.#context.config().kafka
   }
 
-  /** Bytes by which the groups of this node may still grow. */
+  /** Bytes left in this node's memory budget for groups. */
   get room(): number {
     return this.settings.groupsMemoryMax - this.#bytes
   }
 
-  /** Changes when topics come, grow or go. */
+  /** Changes when topics are created, expanded or deleted. */
   get topicsVersion(): number {
     return this.#catalogue.version
   }
@@ -124,13 +124,16 @@ export class Coordinator implements Component {
     return this.isAvailable ? this.#held.get(groupId) : undefined
   }
 
-  /** The live node to send the clients of a group to. It may be out of date for a moment: that node then refuses them, and they ask again. */
+  /** The group's coordinator. May be briefly stale, in which case clients get NOT_COORDINATOR and retry. */
   async nodeOf(groupId: string): Promise<number> {
     const hasChoice = this.#brokers.live.length > 1 && Buffer.byteLength(groupId) <= GROUP_ID_BYTES_MAX
     return this.#nodeFor(groupId, hasChoice ? await this.#store.claimOf(groupId, 'stale').catch(ignoreFailure) : undefined)
   }
 
-  /** Calls `found` with the group, at once if it is in memory, and while this node holds it. `refused` gets groupIdNotFound when there is none. */
+  /**
+   * Calls `found` with the loaded group, synchronously if it is already in memory. Otherwise calls `refused`, with groupIdNotFound for
+   * an unknown group.
+   */
   use<T>(groupId: string, access: Access, found: (group: HeldGroup) => T | Promise<T>, refused: (error: KafkaError) => T): T | Promise<T> {
     const held = this.held(groupId)
     if (held !== undefined) return found(held)
@@ -140,7 +143,7 @@ export class Coordinator implements Component {
     })
   }
 
-  /** Brings the group into memory; resolves with why that was not done, or 0. */
+  /** Loads the group if needed. Resolves with an error code, or 0. */
   async takeUp(groupId: string, access: Access): Promise<KafkaError> {
     if (Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX) return KAFKA_ERROR.invalidGroupId
     for (let busy = this.#busy.get(groupId); busy !== undefined; busy = this.#busy.get(groupId)) {
@@ -155,7 +158,7 @@ export class Coordinator implements Component {
   async takeUpAll(consistency: 'linearizable' | 'stale' = 'linearizable'): Promise<boolean> {
     const claims = this.isAvailable ? await this.#store.claims(consistency).catch(ignoreFailure) : undefined
     if (claims === undefined) return false
-    // Another node has taken the group up, without this one noticing.
+    // Another node has claimed the group in the meantime.
     for (const group of this.#held.values()) if ((claims.get(group.id)?.revision ?? 0) > group.claimRevision) this.#giveUp(group)
     const missing = [...claims.keys()].filter((id) => !this.#held.has(id) && !this.#unreadable.has(id) && this.#isOwn(id, claims.get(id)))
     while (missing.length > 0) {
@@ -183,7 +186,7 @@ export class Coordinator implements Component {
     return this.isAvailable && this.#nodeFor(groupId, claim) === this.#brokers.self
   }
 
-  /** When the node of this claim was missed; undefined if it is live, or this node has never missed one. */
+  /** When the claim's owner was detected as failed; undefined if it is live or no failure was seen. */
   #lossOf(claim: StoredClaim | undefined): number | undefined {
     const { live, missedAtMs } = this.#brokers
     return claim?.node !== undefined && !live.includes(claim.node) && Number.isFinite(missedAtMs) ? missedAtMs : undefined
@@ -238,14 +241,17 @@ export class Coordinator implements Component {
   #fail(group: HeldGroup, error: PlatformError): void {
     if (this.#held.get(group.id) !== group) return
     const level = error.code === ERROR_CODES.fenced ? 'debug' : 'warn'
-    this.#context.ports.logger.log(level, 'a consumer group is given up, and read anew when it is needed', {
+    this.#context.ports.logger.log(level, 'a consumer group was unloaded and will be reloaded on demand', {
       group: group.id,
       error: messageOf(error),
     })
     this.#giveUp(group)
   }
 
-  /** Groups whose clients do not come are taken up too: their sessions end, their offsets expire, their lag is shown. Not while nodes come and go. */
+  /**
+   * Loads groups that no client requests, so that their sessions and offsets expire and their lag is reported. Skipped while brokers
+   * are changing.
+   */
   async #sweep(): Promise<void> {
     const isSettled = !this.#haveBrokersChanged
     this.#haveBrokersChanged = false
@@ -262,7 +268,10 @@ export class Coordinator implements Component {
     })
   }
 
-  /** An offset goes when it is older than the retention, and the group has been empty for as long or no member subscribes to its topic. */
+  /**
+   * An offset expires once it is older than the retention period, and the group has been empty that long or no member subscribes to
+   * its topic.
+   */
   #expire(group: HeldGroup): void {
     const { members, offsets } = group
     const nowMs = this.#context.ports.clock.realtime()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The consumer groups of the whole cluster as an operator sees them, from any node. Every value can go between nodes as JSON.
+// The cluster-wide admin interface to consumer groups. All values are JSON-serializable, as they travel between nodes.
 import type { GroupState, GroupType, TopicPartitions } from './core/membership.ts'
 
 export interface GroupSummary {
@@ -10,16 +10,16 @@ export interface GroupSummary {
   readonly protocolType: string
   readonly coordinator: number
   readonly memberCount: number
-  /** Those for which it has committed offsets, sorted. */
+  /** Topics with committed offsets, sorted. */
   readonly topics: readonly string[]
-  /** Positions between its offsets and the ends of their partitions, summed. Of a view that is more than the number of its messages. */
+  /** Consumer lag, summed over all partitions. */
   readonly lag: number
 }
 
 export interface GroupPage {
-  /** By name. */
+  /** Sorted by name. */
   readonly groups: readonly GroupSummary[]
-  /** Name behind which the next page begins; undefined on the last one. */
+  /** Cursor of the next page; undefined on the last. */
   readonly next: string | undefined
   /** Groups on all pages. */
   readonly total: number
@@ -57,24 +57,24 @@ export interface GroupDescription extends GroupSummary {
   readonly offsets: readonly GroupOffset[]
 }
 
-/** An offset outside of what a partition has is moved to its nearest end. `timeMs`: the first message that is not older. */
+/** Out-of-range offsets are clamped. `timeMs` selects the first message at or after that time. */
 export type ResetTarget = 'earliest' | 'latest' | { readonly offset: number } | { readonly timeMs: number }
 
 export interface OffsetReset {
   /** Undefined: all topics for which the group has offsets. */
   readonly topic?: string | undefined
-  /** Of `topic`; undefined for all. */
+  /** Partitions of `topic`; undefined for all. */
   readonly partitions?: readonly number[] | undefined
   readonly to: ResetTarget
 }
 
-/** Calls about one group reject with notFound when there is none, and with a code that may be retried while it changes its coordinator. */
+/** Single-group calls reject with notFound for an unknown group, and with a retriable code during coordinator failover. */
 export interface GroupDirectory {
   /** `topic`: only the groups that have offsets of it. */
   page(after: string | undefined, limit: number, topic?: string): Promise<GroupPage>
   describe(name: string): Promise<GroupDescription>
   /** Creates the group if a topic is named. Resolves with the offsets that were set. Rejects with conflict while the group has members, with notFound for an unknown topic or partition. */
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]>
-  /** With its offsets. Rejects with conflict while the group has members. */
+  /** Deletes the group and its offsets. Rejects with conflict while it has members. */
   delete(name: string): Promise<void>
 }

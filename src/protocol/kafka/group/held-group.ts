@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// A group that this node coordinates: runs its timers, and stores what its steps have changed.
+// A group loaded on its coordinator: drives the state machine's timers and persists its changes.
 //
-// Steps change the memory at once, and their answers wait for `saved`. When a write fails the group is given up with all that was not stored, and is read
-// anew under a new claim. So nothing is ever undone, and a write whose outcome is unknown cannot land behind a later one.
+// Steps update memory immediately, and responses wait for `saved`. If a write fails, the group is unloaded and later reloaded under a
+// new claim. So nothing needs rolling back, and a write with an unknown outcome cannot overwrite a later one.
 import type { Config } from '#base/config/schema'
 import { errorOf, isPlatformError, type PlatformError } from '#base/error'
 import { sleep } from '#base/pace/sleep'
@@ -28,7 +28,7 @@ export interface GroupHost {
   failed(group: HeldGroup, error: PlatformError): void
 }
 
-/** Members are stored as a whole. After a large group was, its next write waits as if the store took so many bytes in a millisecond. */
+/** Write throttle for large groups, whose membership is always rewritten in full. */
 const MEMBER_BYTES_PER_MS = 4096
 const UNPACED_BYTES_MAX = 64 * 1024
 const SAVED = Promise.resolve(true)
@@ -40,12 +40,12 @@ export class HeldGroup {
   readonly #record: GroupRecord
   #members: ClassicGroup | ConsumerGroup
   #emptySinceMs: number
-  /** Time of day of the last step. */
+  /** Wall-clock time of the last step. */
   #usedAtMs: number
-  /** What `#members` said after the last step. */
+  /** Counters as of the last step. */
   #seen = { changes: 0, generation: 0, bytes: 0 }
   #haveMembersChanged = false
-  /** The last write that was begun or waits to begin. */
+  /** The latest write, in flight or queued. */
   #saved = SAVED
   #isSaveWaiting = false
   #nextSaveMs = 0
@@ -81,7 +81,7 @@ export class HeldGroup {
     return this.#record.revision
   }
 
-  /** Time of day; 0 while there are members, and when there never were any. */
+  /** Wall-clock time; 0 if the group has members or never had any. */
   get emptySinceMs(): number {
     return this.#emptySinceMs
   }
@@ -107,7 +107,7 @@ export class HeldGroup {
     return this.#members.type === 'consumer' ? this.#members : undefined
   }
 
-  /** Whatever changes members or offsets runs in here. */
+  /** Every change to members or offsets must run inside a step. */
   step<T>(work: (nowMs: number) => T): T {
     const { clock } = this.#host.ports
     const result = work(clock.monotonic())
@@ -116,27 +116,27 @@ export class HeldGroup {
     return result
   }
 
-  /** Resolves when all steps so far are stored; with false when the group was given up instead. */
+  /** Resolves with true once all steps so far are persisted, or false if a write failed. */
   saved(): Promise<boolean> {
     return this.#saved
   }
 
-  /** As `saved`, and no other node has taken the group up meanwhile: what was read from it before the call was the newest. */
+  /** Like `saved`, but also verifies the claim, which makes preceding reads linearizable. */
   async confirmed(): Promise<boolean> {
     return (await this.#saved) && (await this.#attempt(() => this.#record.confirm()))
   }
 
-  /** Deletes the stored group, which was given up just before. */
+  /** Deletes the stored group. Call after `unload`. */
   async erase(): Promise<boolean> {
     return (await this.#saved) && (await this.#attempt(() => this.#record.erase()))
   }
 
-  /** Leaves the stored group, which was given up just before, to another node. */
+  /** Releases the claim. Call after `unload`. */
   async release(): Promise<boolean> {
     return (await this.#saved) && (await this.#attempt(() => this.#record.release()))
   }
 
-  /** Writes that were asked for are still tried. */
+  /** Queued writes are still attempted. */
   giveUp(): void {
     this.#isGivenUp = true
     this.#timer?.cancel()
@@ -179,7 +179,7 @@ export class HeldGroup {
       this.#timerMs = Number.POSITIVE_INFINITY
       const late = this.step((nowMs) => this.#members.tick(nowMs))
       if (late.length > 0)
-        logger.log('info', 'members of a consumer group were removed: they have not answered in time', {
+        logger.log('info', 'members of a consumer group were removed: they timed out', {
           group: this.id,
           count: late.length,
           first: late[0],

@@ -13,12 +13,12 @@ export interface MemberView {
   readonly instanceId: string | null
   readonly clientId: string
   readonly host: string
-  /** As a member of a classic group sends and gets them. */
+  /** Encoded as in the classic protocol. */
   readonly metadata: Buffer
   readonly assignment: Buffer
 }
 
-/** Tools that know only classic groups are shown the others in the same form. A classic group has no metadata and assignments while it rebalances. */
+/** Presents both group types in the classic form, for older tools. A rebalancing classic group has no metadata or assignments. */
 export function memberViews(topics: KafkaTopics, group: ClassicGroup | ConsumerGroup): readonly MemberView[] {
   if (group.type === 'consumer') {
     return group.members.map(({ id, profile, assigned }) => ({
@@ -47,7 +47,7 @@ export function assignorOf(group: ClassicGroup | ConsumerGroup): string {
   return group.state === 'Stable' ? (group.protocolName ?? '') : ''
 }
 
-/** Without topics that are gone. */
+/** Adds topic names, omitting deleted topics. */
 export const namedPartitions = (topics: KafkaTopics, set: PartitionSet): readonly (TopicPartitions & { readonly topicId: string })[] =>
   listPartitions(set).flatMap(({ topicId, partitions }) => {
     const name = topics.byId(topicId)?.name

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which member of a group of the consumer protocol is to have which partitions. Each partition of a topic goes to exactly one of its subscribers.
+// Server-side assignors of the consumer protocol. Each partition goes to exactly one subscriber of its topic.
 import { must } from '#base/assert'
 import { type PartitionSet, partitionKey } from './partition-set.ts'
 
@@ -7,7 +7,7 @@ export interface Subscriber {
   /** Stays the same over the restarts of a static member. */
   readonly name: string
   readonly topicIds: readonly string[]
-  /** What the last assignment gave it. */
+  /** The previous target assignment. */
   readonly target: PartitionSet
 }
 
@@ -21,7 +21,7 @@ export const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
   ['range', assignRanges],
 ])
 
-/** What one subscriber has while the assignment is made. */
+/** A subscriber's assignment under construction. */
 interface Share {
   readonly subscriber: Subscriber
   /** By topic; no list is empty. */
@@ -29,7 +29,7 @@ interface Share {
   count: number
 }
 
-/** Each topic is cut into ranges, so that topics with the same subscribers and as many partitions can be joined partition by partition. */
+/** Range assignor: co-partitions topics that have the same subscribers and partition count. */
 function assignRanges(subscribers: readonly Subscriber[], partitionCounts: ReadonlyMap<string, number>): readonly PartitionSet[] {
   const shares = subscribers.map(emptyShare)
   const byName = shares.toSorted((one, other) => (one.subscriber.name < other.subscriber.name ? -1 : 1))
@@ -44,7 +44,7 @@ function assignRanges(subscribers: readonly Subscriber[], partitionCounts: Reado
   return shares.map(setOf)
 }
 
-/** Members keep what they have, but for what must move so that none has two partitions more than another that could take one of them. */
+/** Sticky assignor: moves a partition only when its owner has at least two more than another eligible member. */
 function assignUniformly(subscribers: readonly Subscriber[], partitionCounts: ReadonlyMap<string, number>): readonly PartitionSet[] {
   const shares = subscribers.map(emptyShare)
   const takers = takersByTopic(shares)
@@ -67,7 +67,10 @@ function assignUniformly(subscribers: readonly Subscriber[], partitionCounts: Re
   return shares.map(setOf)
 }
 
-/** Takes from the richest member that can give, again and again. Each move lowers the sum of the squares of the counts, so this ends. Whether anything has moved. */
+/**
+ * Moves partitions off the most loaded members and returns whether any moved. Terminates because each move lowers the sum of squared
+ * counts.
+ */
 function level(shares: readonly Share[], takers: ReadonlyMap<string, readonly Share[]>): boolean {
   const givers = new Set(shares)
   let hasMoved = false

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// A group of the classic protocol: the members join, one of them assigns, and each fetches its share. Protocols, metadata and assignments are opaque.
+// State machine of a classic group: members join, the leader assigns, and each member syncs its assignment. Protocols, metadata and
+// assignments are opaque.
 //
 //   Empty -> PreparingRebalance (until all have joined) -> CompletingRebalance (until the leader has assigned) -> Stable
 //
-// A member that comes, goes or changes leads back to PreparingRebalance. Every `reply` is called exactly once, at once or by a later step.
+// Any membership change returns to PreparingRebalance. Every `reply` is called exactly once, immediately or in a later step.
 import { must } from '#base/assert'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import {
@@ -27,13 +28,13 @@ import { type GroupLimits, type GroupState, MEMBER_BYTES, type Membership, type 
 import { hurryPredecessor } from './predecessor.ts'
 
 export interface JoinRules extends GroupLimits {
-  /** A group that was empty waits so long after each new member for another one. */
+  /** Kafka's group.initial.rebalance.delay.ms, restarted by each new member. */
   readonly initialDelayMs: number
-  /** A broker was missed lately, so a member may join again only to find its coordinator. */
+  /** A broker failed recently, so a member may rejoin only to find its coordinator. */
   readonly isAfterLoss: boolean
 }
 
-/** What the next coordinator needs to go on. */
+/** The state that survives a coordinator failover. */
 export interface ClassicSnapshot {
   readonly type: 'classic'
   readonly state: GroupState
@@ -45,7 +46,7 @@ export interface ClassicSnapshot {
 }
 
 const NEVER = Number.POSITIVE_INFINITY
-/** An id that was handed out, with its place in the table. */
+/** Estimated memory of a pending member id. */
 const PROMISED_BYTES = 2 * MEMBER_BYTES
 
 export class ClassicGroup implements Membership {
@@ -59,12 +60,12 @@ export class ClassicGroup implements Membership {
   #leader = ''
   readonly #members = new Map<string, ClassicMember>()
   readonly #byInstance = new Map<string, ClassicMember>()
-  /** Ids that clients were told and have not come back with, and until when they may. They hold up no rebalance. */
+  /** Pending member ids (MEMBER_ID_REQUIRED) and their deadlines. They do not delay a rebalance. */
   readonly #promised = new Map<string, number>()
   #memberBytes = 0
-  /** Until when the members have to join, or to ask for their assignment. */
+  /** Deadline of the current join or sync phase. */
   #phaseEndsMs = NEVER
-  /** Set while a group that was empty waits for further members. */
+  /** End of the initial rebalance delay, while it runs. */
   #gathersUntilMs: number | undefined
   /** The generation in which the leader has joined again without a rebalance. */
   #rejoinedGeneration: number | undefined
@@ -100,7 +101,7 @@ export class ClassicGroup implements Membership {
     return [...this.#members.values()]
   }
 
-  /** Without new members: they have nothing to lose, and some do not know their id yet. */
+  /** Omits new members: they own nothing, and some do not know their id yet. */
   snapshot(): ClassicSnapshot {
     const { type, state, generation, protocolType, protocolName } = this
     return {
@@ -160,7 +161,7 @@ export class ClassicGroup implements Membership {
     return error
   }
 
-  /** Members commit while a rebalance is prepared: that is when they hand their partitions over. */
+  /** Commits are allowed during PreparingRebalance, when members revoke their partitions. */
   checkCommit(sender: Sender, nowMs: number): KafkaError {
     if (sender.generation < 0 && this.state === 'Empty') return KAFKA_ERROR.none
     const error = this.#hear(sender, nowMs)
@@ -265,9 +266,8 @@ export class ClassicGroup implements Membership {
   }
 
   /**
-   * A member that has missed an answer gets it again. The leader of a stable group joins because it wants to assign anew. It may have no such
-   * reason after the loss of a broker, or when a request that waited behind its last JoinGroup was refused: then its assignment decides whether
-   * the others have to join too (D-881, D-882).
+   * Resends the response to a member that missed it. A stable group's leader normally rejoins to reassign, but may not mean to after a
+   * broker failure or a rejected pipelined request. In those cases its next assignment decides whether to rebalance (D-881, D-882).
    */
   #rejoin(member: ClassicMember, join: Join, { isAfterLoss }: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
     const isLeader = member.id === this.#leader
@@ -287,7 +287,7 @@ export class ClassicGroup implements Membership {
     this.#prepare(nowMs)
   }
 
-  /** A static member has restarted. It gets a new id, which fences its former self, and keeps its assignment if it asks for the same topics. */
+  /** A restarted static member gets a new id, fencing the old one, and keeps its assignment if its subscription is unchanged. */
   #replaceStatic(former: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
     const member = { ...classicMember(join.freshId, join.offer, nowMs), assignment: former.assignment, isNew: former.isNew }
     const leader = this.#leader
@@ -300,7 +300,7 @@ export class ClassicGroup implements Membership {
       this.#prepare(nowMs)
       return
     }
-    // An assignment would not be handed out now. A leader that can't be told to skip it is told that another member leads.
+    // A new assignment would be ignored. A leader too old for SkipAssignment is told that another member leads.
     const answer = this.#joinAnswer(member)
     reply(join.canSkipAssignment ? { ...answer, skipsAssignment: this.#leader === member.id } : { ...answer, leader, members: [] })
   }
@@ -425,7 +425,7 @@ export class ClassicGroup implements Membership {
     return decodeSubscription(protocols.get(this.protocolName ?? '') ?? protocols.values().next().value ?? NO_BYTES)
   }
 
-  /** A phase may take as long as the most patient member allows. Older clients expect to have at least a session for their SyncGroup. */
+  /** A phase lasts for the longest rebalance timeout of any member. Older clients expect at least a session timeout for SyncGroup. */
   #beginPhase(nowMs: number): void {
     const isJoining = this.state === 'PreparingRebalance'
     const timeoutOf = ({ rebalanceTimeoutMs, sessionTimeoutMs }: MemberOffer): number =>

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// A member of a classic group, what it asks and is answered, and how the members agree on a protocol.
+// Members of a classic group, their join and sync messages, and protocol selection.
 import type { KafkaError } from '../../codec/kafka-error.ts'
 import { MEMBER_BYTES, type Sender } from './membership.ts'
 import type { StoredMember } from './predecessor.ts'
 
 export const NO_BYTES = Buffer.alloc(0)
 
-/** What a member says of itself with each JoinGroup. */
+/** The metadata a member sends with each JoinGroup. */
 export interface MemberOffer {
   readonly instanceId: string | null
   readonly clientId: string
@@ -24,7 +24,7 @@ export interface Join {
   readonly freshId: string
   readonly protocolType: string
   readonly offer: MemberOffer
-  /** From version 4 on a client is told its id first and comes again, so that a join that it repeats makes no second member. */
+  /** Since version 4 a client first gets its id and then rejoins, so a retried join creates no second member (KIP-394). */
   readonly learnsIdFirst: boolean
   /** From version 9 on a leader can be told that the assignment stands. */
   readonly canSkipAssignment: boolean
@@ -59,13 +59,13 @@ export interface ClassicMember extends StoredMember {
   readonly id: string
   offer: MemberOffer
   assignment: Buffer
-  /** It has not been in any generation yet. */
+  /** The member has not completed a join yet. */
   isNew: boolean
-  /** It has not asked for its assignment of this generation yet. */
+  /** The member has not sent SyncGroup in this generation. */
   owesSync: boolean
   /** The last generation whose beginning has made a commit or heartbeat of the member fail. */
   overtakenBy: number | undefined
-  /** Does not count while a request of the member waits. */
+  /** Session deadline; suspended while a join or sync is pending. */
   expiresMs: number
   joining: ((answer: JoinAnswer) => void) | undefined
   syncing: ((answer: SyncAnswer) => void) | undefined
@@ -97,7 +97,7 @@ export const joinRefusal = (error: KafkaError, memberId: string): JoinAnswer => 
 
 export const syncRefusal = (error: KafkaError): SyncAnswer => ({ error, protocolType: null, protocolName: null, assignment: NO_BYTES })
 
-/** Ends the requests of the member that wait. */
+/** Fails the member's pending JoinGroup and SyncGroup. */
 export function refuseWaiting(member: ClassicMember, error: KafkaError): void {
   member.joining?.(joinRefusal(error, member.id))
   member.syncing?.(syncRefusal(error))

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// A group of the consumer protocol (KIP-848). The coordinator assigns, and each member is led to its target by the answers to its heartbeats.
+// State machine of a KIP-848 consumer group. The coordinator computes target assignments and reconciles members through heartbeat
+// responses.
 //
-// A change of members, subscriptions or topics raises the epoch of the group and gives each member a target. A member first gives up what is not in its
-// target. When it has confirmed that, it enters the epoch, and gets each partition of its target as soon as no other member holds it.
+// A change of members, subscriptions or topics bumps the group epoch and recomputes the targets. A member first revokes partitions
+// outside its target. Once it acknowledges that, it enters the new epoch and receives each target partition as its previous owner
+// releases it.
 import { must } from '#base/assert'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.ts'
@@ -27,13 +29,13 @@ import type { GroupState, Membership, Sender } from './membership.ts'
 import { isSameSet, NO_PARTITIONS, type PartitionSet, without } from './partition-set.ts'
 import { hurryPredecessor, type StoredMember } from './predecessor.ts'
 
-/** What the next coordinator needs to go on. */
+/** The state that survives a coordinator failover. */
 export interface ConsumerSnapshot {
   readonly type: 'consumer'
   readonly generation: number
   readonly members: readonly Omit<ConsumerMember, keyof StoredMember | 'revokesUntilMs'>[]
   readonly matches: readonly Omit<Matches, 'version'>[]
-  /** Of the subscribed topics by their ids, when the targets were made. */
+  /** Partition counts by topic id when the targets were computed. */
   readonly partitionCounts: readonly (readonly [string, number])[]
 }
 
@@ -43,13 +45,13 @@ const NO_VERSION = -1
 export class ConsumerGroup implements Membership {
   readonly type = 'consumer'
   readonly protocolType = CONSUMER_PROTOCOL_TYPE
-  /** The epoch of the group, and of the targets: they are made in the step that raises it. */
+  /** The group epoch, which always equals the assignment epoch. */
   generation: number
   changes = 0
   dueMs = NEVER
   readonly #catalogue: TopicCatalogue
   readonly #members = new Map<string, ConsumerMember>()
-  /** The partitions that some member has as `assigned` or `revoking`. None is handed out while it is here. */
+  /** Partitions that a member has as `assigned` or `revoking`, and that cannot be reassigned yet. */
   readonly #held = new Set<string>()
   /** By regular expression. */
   readonly #matches = new Map<string, Matches>()
@@ -57,7 +59,7 @@ export class ConsumerGroup implements Membership {
   /** The topics that an expression matches count for each of its members, as if it had named them. */
   #matchedBytes = 0
   #partitionCounts: ReadonlyMap<string, number> = new Map()
-  /** Of the catalogue with which `#partitionCounts` was last compared. */
+  /** The catalogue version that `#partitionCounts` was last checked against. */
   #catalogueVersion = NO_VERSION
 
   constructor(catalogue: TopicCatalogue, generation = 0) {
@@ -102,7 +104,7 @@ export class ConsumerGroup implements Membership {
     return this.members.every((member) => member.epoch === EPOCH.away || this.#hasArrived(member)) ? 'Stable' : 'Reconciling'
   }
 
-  /** The one that most members ask for. */
+  /** The assignor that most members prefer. */
   get assignor(): string {
     const votes = new Map<string, number>()
     for (const { profile } of this.#members.values())
@@ -115,7 +117,7 @@ export class ConsumerGroup implements Membership {
     return { type, generation, members, matches: [...this.#matches.values()], partitionCounts: [...this.#partitionCounts] }
   }
 
-  /** The regular expression whose topics the next heartbeat of this member has to bring; `regex` is that of the heartbeat. Matching takes too long for a step. */
+  /** The regex that the caller must resolve before this member's heartbeat, if any. Matching is too slow to run inside a step. */
   regexToMatch(memberId: string, regex: string | null): string | undefined {
     const inForce = regex ?? this.#members.get(memberId)?.profile.regex ?? ''
     return inForce === '' || this.#matches.get(inForce)?.version === this.#catalogue.version ? undefined : inForce
@@ -148,7 +150,7 @@ export class ConsumerGroup implements Membership {
     const before = member.assigned
     this.#reconcile(member, owned, nowMs)
     this.dueMs = Math.min(this.dueMs, deadlineOf(member))
-    // A client that may have missed an answer says everything again.
+    // A client that may have missed a response sends a full heartbeat.
     const saysAll = heartbeat.topicNames !== null && owned !== null
     const isKnown = !saysAll && epoch === member.epoch && member.assigned === before && member.revoking.size === 0
     const assignment = isKnown && (owned === null || isSameSet(owned, before)) ? undefined : member.assigned
@@ -185,12 +187,12 @@ export class ConsumerGroup implements Membership {
     return names
   }
 
-  /** Those that it names, and those that its regular expression matches. */
+  /** Topics subscribed by name or by regex. */
   topicNamesOf({ topicNames, regex }: MemberProfile): readonly string[] {
     return regex === null ? topicNames : [...new Set([...topicNames, ...(this.#matches.get(regex)?.names ?? [])])]
   }
 
-  /** No request waits in such a group. */
+  /** This protocol has no pending requests. */
   abandon(): void {}
 
   #find(memberId: string, instanceId: string | null): ConsumerMember | undefined {
@@ -215,7 +217,7 @@ export class ConsumerGroup implements Membership {
     this.#matchedBytes = this.members.reduce((sum, { profile }) => sum + (sizes.get(profile.regex ?? '') ?? 0), 0)
   }
 
-  /** A member that joins holds nothing. It inherits the target of its former self. */
+  /** A joining member owns nothing, but inherits the target of the member it replaces. */
   #admit(id: string, profile: MemberProfile, former: ConsumerMember | undefined): ConsumerMember {
     if (former !== undefined) this.#remove(former)
     const member = { ...consumerMember(id, profile), target: former?.target ?? NO_PARTITIONS }
@@ -269,7 +271,7 @@ export class ConsumerGroup implements Membership {
     this.changes++
   }
 
-  /** In the epoch of the group a member has nothing but partitions of its target. */
+  /** Comparing sizes suffices: at the group epoch, `assigned` is a subset of `target`. */
   #hasArrived({ epoch, assigned, target }: ConsumerMember): boolean {
     return epoch === this.generation && assigned.size === target.size
   }
@@ -325,7 +327,7 @@ export class ConsumerGroup implements Membership {
   }
 }
 
-/** Of a heartbeat that is no join. `known`: the member with its instance id, or else with its member id. */
+/** Validates a non-joining heartbeat. `known` was found by instance id, or else by member id. */
 function checkHeartbeat({ memberId, epoch, owned }: ConsumerHeartbeat, known: ConsumerMember | undefined): KafkaError {
   if (known === undefined) return KAFKA_ERROR.unknownMemberId
   // Tools remove a static member by its instance id alone.

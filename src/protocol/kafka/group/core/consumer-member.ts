@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// A member of a group of the consumer protocol, and what it sends and is answered.
+// Members of a KIP-848 consumer group and their heartbeats.
 import type { KafkaError } from '../../codec/kafka-error.ts'
 import { type GroupLimits, MEMBER_BYTES } from './membership.ts'
 import { NO_PARTITIONS, type PartitionSet } from './partition-set.ts'
 import type { StoredMember } from './predecessor.ts'
 
-/** Epochs with a meaning of their own. A static member that is away comes back, and its partitions wait for it. */
+/** Sentinel member epochs. -2 marks a static member that has left temporarily and keeps its target. */
 export const EPOCH = Object.freeze({ joining: 0, leaving: -1, away: -2 })
 
 export interface MemberProfile {
@@ -24,27 +24,27 @@ export interface ConsumerMember extends StoredMember {
   readonly id: string
   profile: MemberProfile
   epoch: number
-  /** A member that has missed the answer with its epoch comes with this one. */
+  /** Still accepted from a member that missed the response with its new epoch. */
   previousEpoch: number
-  /** It has given up no partition since this epoch, so what it commits in the name of this or a later one is its own. */
+  /** The oldest epoch accepted in commits: the member has revoked nothing since. */
   commitEpochMin: number
-  /** What it was told that it has. */
+  /** The current assignment. */
   assigned: PartitionSet
-  /** What it was told to give up, and has not confirmed. */
+  /** Partitions pending revocation. */
   revoking: PartitionSet
-  /** What it is to have in the epoch of the group. */
+  /** The target assignment at the group epoch. */
   target: PartitionSet
-  /** Counts while `revoking` is not empty. */
+  /** Deadline for acknowledging `revoking`. */
   revokesUntilMs: number
 }
 
-/** Null, and a negative timeout: as in the last heartbeat. */
+/** Null fields and a negative timeout mean unchanged. */
 export interface ConsumerHeartbeat extends Omit<MemberProfile, 'topicNames'> {
   readonly memberId: string
   readonly epoch: number
   readonly topicNames: readonly string[] | null
   readonly owned: PartitionSet | null
-  /** The topics that the regular expression of the member matches, when they were looked for anew. */
+  /** The topics matching the member's regex, if freshly resolved. */
   readonly matched: Matches | undefined
 }
 
@@ -52,12 +52,12 @@ export interface Matches {
   readonly regex: string
   /** Sorted. */
   readonly names: readonly string[]
-  /** Of the catalogue in which they were looked for. */
+  /** The catalogue version that was matched against. */
   readonly version: number
 }
 
 export interface TopicCatalogue {
-  /** Changes when topics come, grow or go. Never negative. */
+  /** Changes when topics are created, expanded or deleted. Never negative. */
   readonly version: number
   byName(name: string): { readonly id: string; readonly partitionCount: number } | undefined
 }
@@ -69,9 +69,9 @@ export interface HeartbeatRules extends GroupLimits {
 export interface HeartbeatAnswer {
   readonly error: KafkaError
   readonly epoch: number
-  /** Undefined when the member knows it. */
+  /** Undefined if unchanged. */
   readonly assignment: PartitionSet | undefined
-  /** The member waits for partitions that others have still to give up. */
+  /** The member awaits partitions that others have yet to revoke. */
   readonly isWaiting: boolean
 }
 
@@ -89,7 +89,7 @@ export const consumerMember = (id: string, profile: MemberProfile): ConsumerMemb
   revokesUntilMs: 0,
 })
 
-/** `before`: undefined for a member that joins, which says everything anew. An empty expression ends the subscription by one. */
+/** Applies a heartbeat to a profile. `before` is undefined on join. An empty regex ends the regex subscription. */
 export function profileAfter(heartbeat: ConsumerHeartbeat, before: MemberProfile | undefined): MemberProfile {
   const { clientId, host, topicNames, rebalanceTimeoutMs } = heartbeat
   const regex = heartbeat.regex ?? before?.regex ?? null
@@ -108,7 +108,6 @@ export function profileAfter(heartbeat: ConsumerHeartbeat, before: MemberProfile
 export const isSameList = (one: readonly string[], other: readonly string[]): boolean =>
   one === other || (one.length === other.length && one.every((name, at) => name === other[at]))
 
-/** Whether the assignment of the group holds for both. */
 export const subscribesAlike = (one: MemberProfile, other: MemberProfile): boolean =>
   one.regex === other.regex && one.assignor === other.assignor && isSameList(one.topicNames, other.topicNames)
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The bytes that consumers exchange through a classic group. The rebalance does not depend on them; they are read to show who has what.
+// Kafka's ConsumerProtocol, embedded in classic group messages. Decoded to report subscriptions and assignments.
 //
 //   subscription := version i16 | topics: array of string | user data: bytes | …
 //   assignment   := version i16 | array of (topic: string | partitions: array of i32) | user data: bytes | …
@@ -14,10 +14,10 @@ export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 const SUBSCRIPTION = struct({ version: int16, topics: array(string) })
 const ASSIGNMENT = struct({ version: int16, topics: list({ name: string, partitions: array(int32) }) })
 
-/** Undefined when the bytes are no subscription. */
+/** Undefined if malformed. */
 export const decodeSubscription = (bytes: Buffer): readonly string[] | undefined => decode(SUBSCRIPTION, bytes)?.topics
 
-/** Nothing when the bytes are no assignment. */
+/** Empty if malformed. */
 export const decodeAssignment = (bytes: Buffer): readonly TopicPartitions[] => decode(ASSIGNMENT, bytes)?.topics ?? []
 
 export const encodeSubscription = (topics: readonly string[]): Buffer => encode(SUBSCRIPTION, { version: 0, topics })

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the two protocols of groups have in common. Times are monotonic, and are given with each step.
+// The interface shared by classic and consumer groups. Each step is passed the monotonic time.
 import type { KafkaError } from '../../codec/kafka-error.ts'
 
-/** As Kafka's tools spell them. Only the classic protocol has the two of a rebalance, only the consumer protocol 'Reconciling'. */
+/** Kafka's state names. The two rebalance states are classic only; 'Reconciling' is consumer protocol only. */
 export type GroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Reconciling' | 'Stable'
 
 /** 'consumer': the protocol of KIP-848, in which the coordinator assigns the partitions. */
 export type GroupType = 'classic' | 'consumer'
 
-/** Who a request says that it comes from. A client that is no member has an empty id and a negative generation. */
+/** The identity a request claims. A non-member has an empty id and a negative generation. */
 export interface Sender {
   readonly memberId: string
   /** The name that a static member keeps over its restarts. */
@@ -19,7 +19,7 @@ export interface Sender {
 
 export interface GroupLimits {
   readonly membersMax: number
-  /** What `bytes` may grow to. */
+  /** Limit on `Membership.bytes`. */
   readonly bytesMax: number
 }
 
@@ -28,7 +28,7 @@ export interface TopicPartitions {
   readonly partitions: readonly number[]
 }
 
-/** About what a member takes besides the texts and bytes that it has sent. */
+/** Estimated fixed memory overhead of a member. */
 export const MEMBER_BYTES = 256
 
 export interface Membership {
@@ -40,7 +40,7 @@ export interface Membership {
   readonly generation: number
   readonly size: number
   readonly bytes: number
-  /** Raised by each step that must be stored before its answer leaves. */
+  /** Incremented by each step that must be persisted before responding. */
   readonly changes: number
   /** `tick` has nothing to do before this time. */
   readonly dueMs: number
@@ -50,8 +50,8 @@ export interface Membership {
   leave(leaver: Omit<Sender, 'generation'>, nowMs: number): KafkaError
   /** Why the sender may not commit offsets now; 0 when it may. */
   checkCommit(sender: Sender, nowMs: number): KafkaError
-  /** Undefined when the members are no consumers, or their subscriptions can't be read. */
+  /** Undefined if the members are not consumers or their subscriptions cannot be decoded. */
   subscribedTopics(): ReadonlySet<string> | undefined
-  /** This node gives the group up: requests that wait are told to look for the coordinator. */
+  /** Fails pending requests with NOT_COORDINATOR when the group is unloaded. */
   abandon(): void
 }

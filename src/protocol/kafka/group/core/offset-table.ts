@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The committed offsets of one group, by the id of the topic: a topic that is created anew under an old name has none.
+// A group's committed offsets. Keyed by topic id, so a recreated topic starts without any.
 
 export interface CommittedOffset {
   readonly offset: number
   readonly leaderEpoch: number
   readonly metadata: string
-  /** Time of day. */
+  /** Wall-clock time. */
   readonly committedAtMs: number
 }
 
@@ -24,7 +24,7 @@ const BLOCK_PARTITIONS = 32
 const OFFSET_BYTES = 96
 
 export class OffsetTable {
-  /** About what it takes in memory. */
+  /** Estimated memory use. */
   bytes = 0
   readonly #topics = new Map<string, Map<number, CommittedOffset>>()
   /** Indexes of the blocks that have changed since `takeChanges`, by topic. */

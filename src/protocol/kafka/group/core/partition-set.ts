@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sets of partitions of several topics. A partition is named by the id of its topic with its number behind.
+// Sets of topic partitions. A key is the topic id followed by the partition index.
 
 export type PartitionSet = ReadonlySet<string>
 
-/** As requests and stored groups list them. */
+/** The form used in requests and in storage. */
 export interface PartitionsOfTopic {
   readonly topicId: string
   readonly partitions: readonly number[]

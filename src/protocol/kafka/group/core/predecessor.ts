@@ -10,16 +10,16 @@ export interface ClientOfMember {
 
 export interface StoredMember {
   expiresMs: number
-  /** Set while a member that was stored has not been heard by this coordinator: since when it could have been. */
+  /** For a restored member that has not contacted this coordinator yet: when its silence started. */
   missedSinceMs: number | undefined
 }
 
 /** More than the usual time between two heartbeats. */
 const SUCCEEDED_SESSION_MS = 4_000
-/** So much of that is left when the group is taken up, however late that is. */
+/** Minimum grace period after the group is loaded. */
 const AFTER_TAKING_MS_MIN = 1_500
 
-/** Since when the members of a group that is taken up now count as missed. `lostAtMs`: when its former coordinator was found to be gone, if it was. */
+/** When the silence of a newly loaded group's members starts. `lostAtMs` is when the previous coordinator was detected as failed. */
 export const missedSince = (nowMs: number, lostAtMs = nowMs): number =>
   Math.max(lostAtMs, nowMs - (SUCCEEDED_SESSION_MS - AFTER_TAKING_MS_MIN))
 

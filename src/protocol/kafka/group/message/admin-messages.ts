@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The requests by which tools list, describe and delete groups.
+// Schemas of the APIs that list, describe and delete groups.
 import { api } from '../../codec/api.ts'
 import { array, bool, bytes, int8, int16, int32, list, nullableString, string, struct, uuid } from '../../codec/field.ts'
 import { OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
@@ -39,7 +39,7 @@ export const DESCRIBE_GROUPS = api(
 )
 
 const ASSIGNMENT = struct({ topics: list({ topicId: uuid, name: string, partitions: array(int32) }) })
-/** Of a member that speaks the consumer protocol, as all members of such a group do here. */
+/** The only MemberType used: groups never mix protocols here. */
 const CONSUMER_MEMBER = 1
 
 export const CONSUMER_GROUP_DESCRIBE = api(

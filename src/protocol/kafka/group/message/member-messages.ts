@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The requests by which a client finds the coordinator of a group and is a member of it.
+// Schemas of FindCoordinator and the group membership APIs.
 import { api } from '../../codec/api.ts'
 import {
   array,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The requests about the committed offsets of a group.
+// Schemas of OffsetCommit, OffsetFetch and OffsetDelete.
 import { api } from '../../codec/api.ts'
 import { array, bool, int16, int32, int64, list, nullableList, nullableString, string } from '../../codec/field.ts'
 

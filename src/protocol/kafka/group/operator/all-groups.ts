@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The groups of all nodes: a list is merged from the pages of the nodes, and a question about one group goes to its coordinator.
+// The cluster-wide GroupDirectory: merges listings from all nodes and routes single-group calls to the coordinator.
 import { compareKeys, mergePages, type PageOrder } from '#broker'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'

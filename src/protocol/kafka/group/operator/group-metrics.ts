@@ -34,12 +34,12 @@ export class GroupMetrics implements Component {
     )
     metrics.gauge(
       'robustmq_kafka_lag',
-      'Offsets by which the consumer groups that this node coordinates are behind, summed.',
+      'Total lag of the consumer groups that this node coordinates.',
       () => this.#lagSum,
     )
     metrics.gauges?.(
       'robustmq_kafka_group_lag',
-      `Offsets by which a consumer group is behind in a topic; the ${LAG_SERIES_MAX} largest of this node.`,
+      `Lag of a consumer group on a topic; the ${LAG_SERIES_MAX} largest of this node.`,
       ['group', 'topic'],
       () => this.#lags,
     )
@@ -53,7 +53,7 @@ export class GroupMetrics implements Component {
     this.#rounds.stop()
   }
 
-  /** When a log cannot be read, the figures of the last round stay. */
+  /** Keeps the previous values if a log cannot be read. */
   async #measure(): Promise<void> {
     const survey = this.#survey()
     const lags: LabelledValue[] = []

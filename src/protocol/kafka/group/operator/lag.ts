@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// How far groups are behind the ends of their partitions.
+// Consumer lag.
 import type { Ends, PartitionEnds } from '../../fetch/partition-ends.ts'
 import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
 import type { HeldGroup } from '../held-group.ts'
 
-/** One look at the partitions for many groups: each topic is asked once. The methods reject as reads of the engine do. */
+/** Computes lag for many groups, reading each topic's offsets once. Methods reject if a log read fails. */
 export class LagSurvey {
   readonly #topics: KafkaTopics
   readonly #ends: Pick<PartitionEnds, 'of' | 'count'>
@@ -23,7 +23,7 @@ export class LagSurvey {
     return ends
   }
 
-  /** Messages that retention has removed are no lag: nobody will read them. */
+  /** Messages removed by retention do not count as lag. */
   async lagOf(topic: KafkaTopic, index: number, offset: number): Promise<number> {
     const { first = 0, end = 0 } = (await this.endsOf(topic))[index] ?? {}
     const from = Math.max(first, offset)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers an operator's questions about the groups that this node coordinates.
+// Admin operations on the groups that this node coordinates.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'

@@ -9,11 +9,11 @@ import type { HeldGroup } from '../held-group.ts'
 import { HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP } from '../message/member-messages.ts'
 import { asMember, explain, type GroupSide, hostOfMember, randomId } from './group-side.ts'
 
-/** Of a client id or an instance id, so much begins the id of the member. */
+/** Maximum length of the client or instance id that prefixes a member id. */
 const ID_PREFIX_MAX = 200
-/** Clients offer one for each assignor. Each is looked for in every other member. */
+/** Clients send one protocol per assignor, and each is compared against every other member. */
 const PROTOCOLS_MAX = 64
-/** For so long after a broker was missed, members may still be finding their way. */
+/** How long after a broker failure members may still be rediscovering their coordinator. */
 const AFTER_LOSS_MS = 30_000
 
 export const classicServices = (side: GroupSide): readonly Service[] => [

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ConsumerGroupHeartbeat: all that a member of the consumer protocol sends to join, to stay and to leave.
+// ConsumerGroupHeartbeat: how KIP-848 members join, stay in and leave a group.
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { LoopShare } from '#base/pace/loop-share'
 import { LinearRegex } from '#base/text/linear-regex'
@@ -16,7 +16,7 @@ import { asMember, explain, type GroupSide, hostOfMember, randomId } from './gro
 type Request = RequestOf<typeof CONSUMER_GROUP_HEARTBEAT>
 type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>
 
-/** A member that waits for partitions asks again sooner: nobody reads them until it has. */
+/** Members awaiting partitions heartbeat sooner, since those partitions go unconsumed meanwhile. */
 const WAITING_INTERVAL_MS = 250
 
 export const consumerHeartbeatService = (side: GroupSide): Service =>
@@ -38,11 +38,11 @@ function check({ topics }: GroupSide, request: Request, { caller, version }: Cal
   const refusal = (error: KafkaError, message: string): Response => ({ error, message })
   const invalid = (message: string): Response => refusal(KAFKA_ERROR.invalidRequest, message)
   if (groupId === '' || instanceId === '') return invalid('neither the group id nor the instance id may be empty')
-  if (epoch < EPOCH.away) return invalid(`${epoch} is no epoch of a member`)
-  if (epoch === EPOCH.away && instanceId === null) return invalid('only a member with an instance id can leave for a while')
+  if (epoch < EPOCH.away) return invalid(`${epoch} is not a valid member epoch`)
+  if (epoch === EPOCH.away && instanceId === null) return invalid('only a member with an instance id can leave temporarily')
   if (memberId === '' && (epoch === EPOCH.joining ? version >= 1 : instanceId === null)) return invalid('the member id is missing')
   if (epoch === EPOCH.joining && (request.rebalanceTimeoutMs < 0 || (topicNames === null && regex === null)))
-    return invalid('a member that joins names its rebalance timeout, and topics or a regular expression')
+    return invalid('a joining member must specify its rebalance timeout, and topics or a regular expression')
   if (epoch < 0) return undefined
   if (assignor !== null && !ASSIGNORS.has(assignor))
     return refusal(KAFKA_ERROR.unsupportedAssignor, `the assignors are ${[...ASSIGNORS.keys()].join(' and ')}`)
@@ -54,7 +54,7 @@ function check({ topics }: GroupSide, request: Request, { caller, version }: Cal
   const denied = topicNames?.find((name) => !caller.rights.mayRead(name, topics.byName(name)?.filter))
   return denied === undefined
     ? undefined
-    : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the access rules do not allow reading '${denied}'`)
+    : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the ACL rules do not allow reading '${denied}'`)
 }
 
 async function answer(side: GroupSide, group: HeldGroup, request: Request, { caller, clientId }: Call): Promise<Response> {
@@ -89,7 +89,7 @@ async function answer(side: GroupSide, group: HeldGroup, request: Request, { cal
   }
 }
 
-/** The topics whose whole name matches, of those that the client may know of. */
+/** The authorized topics whose full name matches. */
 async function match({ ports, topics, coordinator }: GroupSide, { rights }: Caller, regex: string): Promise<Matches> {
   const version = coordinator.topicsVersion
   const compiled = compile(regex)

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests that name many groups.
+// Bounded concurrency for requests that address many groups.
 
 import { sleep } from '#base/pace/sleep'
 import { inTurns } from '#base/pace/turns'
 import type { GroupSide } from './group-side.ts'
 
-/** Groups that are read from the store, or deleted, at the same time for one request. */
 const AT_ONCE = 64
 
-/** The answers for all groups, in their order. A group that is named twice is answered once: an answer may be a million times the size of a name. */
+/** Returns results in request order. Duplicates are answered once, because a result can be vastly larger than a group id. */
 export async function forEachGroup<Asked extends string | { readonly groupId: string }, Answer>(
   { ports }: GroupSide,
   asked: readonly Asked[],

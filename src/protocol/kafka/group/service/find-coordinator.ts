@@ -28,7 +28,7 @@ async function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType
     return refusal(KAFKA_ERROR.transactionalIdAuthorizationFailed, NO_TRANSACTIONS)
   }
   if (keyType !== KEY_TYPE.group) return refusal(KAFKA_ERROR.invalidRequest, `there are no coordinators of type ${keyType}`)
-  if (!caller.rights.mayUseGroup(key)) return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the access rules do not allow this group')
+  if (!caller.rights.mayUseGroup(key)) return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the ACL rules do not allow this group')
   const node = coordinator.isAvailable
     ? await namingLiveNodes(
         brokers,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the services of groups are given, and how a request gets to its group.
+// Dependencies and helpers shared by the group request handlers.
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { Brokers } from '../../cluster/brokers.ts'
@@ -17,7 +17,7 @@ export interface GroupSide {
   readonly commits: Counter
 }
 
-/** For a request of a member. In a group that does not exist it is an unknown one, and joins anew. */
+/** Authorizes a member's request and loads its group. An unknown group yields UNKNOWN_MEMBER_ID, so the client rejoins. */
 export function asMember<T>(
   { coordinator }: GroupSide,
   { caller, groupId, access }: { readonly caller: Caller; readonly groupId: string; readonly access: Access },
@@ -49,7 +49,7 @@ const REASONS: ReadonlyMap<KafkaError, string> = new Map([
   ],
 ])
 
-/** Logs the refusals that an operator can do something about: most responses have room for a code only. */
+/** Logs rejections that an operator can act on, since most responses carry only a code. */
 export function explain(caller: Caller, groupId: string, error: KafkaError): void {
   const reason = REASONS.get(error)
   if (reason !== undefined) caller.refused(reason, { group: groupId })

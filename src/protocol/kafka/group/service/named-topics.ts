@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics that a request about offsets names. One that was just created through another node must not be taken for missing.
+// Refreshes topic metadata for offset requests, so that a topic just created on another node is not reported as unknown.
 import { isPlatformError } from '#base/error'
 import { hasPartition, type KafkaTopics } from '../../topic/topic.ts'
 
@@ -14,7 +14,7 @@ export const knowsAll = ({ topics }: { readonly topics: KafkaTopics }, named: re
     return partitions.every((partition) => hasPartition(topic, typeof partition === 'number' ? partition : partition.index))
   })
 
-/** Resolves with true when those of the partitions that this node does not know do not exist, with false when it cannot tell. */
+/** Catches up if any partition is unknown. Resolves with false if that fails. */
 export async function learnTopics(side: { readonly topics: KafkaTopics }, named: readonly NamedTopic[]): Promise<boolean> {
   try {
     if (!knowsAll(side, named)) await side.topics.upToDate()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// OffsetCommit. Clients send the next commit without waiting for the last, so those of a connection overlap; they take effect in their order.
+// OffsetCommit. Clients pipeline commits, so a connection's requests run concurrently but apply in order.
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'

@@ -20,7 +20,7 @@ export const offsetServices = (side: GroupSide): readonly Service[] => [
     if (version >= 8) return { groups: await forEachGroup(side, groups, (asked) => fetchOffsets(side, caller, asked)) }
     const fetched = await fetchOffsets(side, caller, { groupId, topics, memberId: null, epoch: -1 })
     if (version >= 2 || fetched.error === KAFKA_ERROR.none) return fetched
-    // Version 1 has no code for the whole.
+    // Version 1 has no top-level error code.
     return {
       topics: topics?.map(({ name, partitions }) => ({
         name,
@@ -31,7 +31,7 @@ export const offsetServices = (side: GroupSide): readonly Service[] => [
   serve(OFFSET_DELETE, (request, { caller }) => deleteOffsets(side, caller, request)),
 ]
 
-/** A consumer begins where the answer says, so that is never an offset which is not stored, nor one of a former coordinator. */
+/** Consumers resume from these offsets, so they must be persisted and come from the current coordinator. */
 async function fetchOffsets(side: GroupSide, caller: Caller, asked: Asked): Promise<Fetched> {
   const { groupId, memberId, epoch } = asked
   const refusal = (error: KafkaError): Fetched => ({ groupId, topics: [], error })
@@ -68,7 +68,7 @@ function offsetsOf({ topics }: GroupSide, { rights }: Caller, group: HeldGroup |
     const error = rights.mayRead(name, topic?.filter) ? KAFKA_ERROR.none : KAFKA_ERROR.topicAuthorizationFailed
     const offsets = partitions.flatMap((index) => {
       const offset = topic === undefined || error !== KAFKA_ERROR.none ? undefined : group?.offsets.get(topic.id, index)
-      // Once only: its metadata is a thousand times the size of the question.
+      // Skip duplicates: offset metadata would amplify the response a thousandfold.
       if (offset !== undefined && answered.has(offset)) return []
       if (offset !== undefined) answered.add(offset)
       return told(index, offset, error)

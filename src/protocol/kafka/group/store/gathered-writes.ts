@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts the writes of all groups of this node into few transactions. Each transaction is an entry of Raft, and a revision that every watch of the cluster has to read.
+// Batches the writes of this node's groups into few transactions. Each transaction costs a Raft entry and a revision that every
+// watcher must read.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -12,12 +13,12 @@ import {
   type KvTransactionReply,
 } from '#contract/client/kv-client'
 
-/** Done as a whole if the claim still has this revision. A group has one under way at a time. */
+/** Applied atomically if the claim still has this revision. A group has at most one in flight. */
 export interface GuardedWrite {
   readonly claim: Buffer
   readonly revision: KvRevision
   readonly actions: readonly KvAction[]
-  /** Of the keys, and of the values that it puts or replaces, whichever are larger. */
+  /** Size of the keys plus the larger of each old and new value. */
   readonly bytes: number
 }
 
@@ -36,7 +37,7 @@ interface Session {
   usedAtMs: number
 }
 
-/** From the beginning of one round to that of the next. */
+/** Minimum interval between the starts of two rounds. */
 const ROUND_MS_MIN = 5
 const ROUND_TRANSACTIONS_MAX = 8
 const TRIES_MAX = 3
@@ -56,7 +57,7 @@ export class GatheredWrites {
     this.#kv = kv
   }
 
-  /** Resolves with the revision of the write, or undefined when the claim has another one. After a rejection the write may still be done, until the claim changes. */
+  /** Resolves with the write's revision, or undefined if fenced. A rejected write may still be applied until the claim changes. */
   write(write: GuardedWrite): Promise<KvRevision | undefined> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ write, resolve, reject })
@@ -78,7 +79,7 @@ export class GatheredWrites {
       try {
         const session = await this.#openSession()
         const conflicts = await Promise.all(batches.map((batch) => this.#send(session, batch)))
-        // Which of the claims is lost shows when each write goes alone.
+        // Retry individually to find out which claim was lost.
         const alone = conflicts.flat().map((waiting) => [waiting])
         while (alone.length > 0) await Promise.all(alone.splice(0, ROUND_TRANSACTIONS_MAX).map((batch) => this.#send(session, batch)))
       } catch (error) {
@@ -94,7 +95,7 @@ export class GatheredWrites {
     for (const { write } of this.#waiting) {
       parts += 1 + write.actions.length
       bytes += write.bytes
-      // A group that was given up and is taken up again may still have a write here.
+      // A reloaded group may still have an earlier write queued.
       const claim = write.claim.toString('latin1')
       if (count > 0 && (parts > KV_LIMITS.transactionPartsMax || bytes > WRITE_BYTES_MAX || claims.has(claim))) break
       claims.add(claim)
@@ -111,7 +112,7 @@ export class GatheredWrites {
     return this.#session
   }
 
-  /** Settles the writes of the batch, unless there are several and one of the claims is lost: then it resolves with them. */
+  /** Settles the batch's writes. If a batch of several fails its comparison, returns them unsettled. */
   async #send(session: Session, batch: readonly Waiting[]): Promise<readonly Waiting[]> {
     try {
       const { succeeded, revision } = await this.#transact(session, {
@@ -128,7 +129,7 @@ export class GatheredWrites {
     return []
   }
 
-  /** A transaction that names its attempt is done once however often it is sent, so groups outlive a change of the leader of the metadata. */
+  /** The attempt id makes retries idempotent, so groups survive a meta leader change. */
   async #transact(session: Session, transaction: KvTransaction): Promise<KvTransactionReply> {
     const attempt = { session: session.id, sequence: ++session.sequence }
     let cause: unknown
@@ -140,6 +141,6 @@ export class GatheredWrites {
         cause = error
       }
     }
-    throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the metadata does not confirm a write of consumer groups', { cause })
+    throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the meta service did not confirm a write of consumer groups', { cause })
   }
 }

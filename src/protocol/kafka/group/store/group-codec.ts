@@ -15,12 +15,12 @@ import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
 
 export interface StoredMembers {
   readonly snapshot: ClassicSnapshot | ConsumerSnapshot
-  /** Time of day at which the last member has gone; 0 while there are members, and when there never were any. */
+  /** Wall-clock time at which the last member left; 0 if the group has members or never had any. */
   readonly emptySinceMs: number
 }
 
 export interface Head {
-  /** 0 or 1: under which names the chunks are. */
+  /** Which of the two chunk slots is current. */
   readonly slot: number
   readonly chunkCount: number
   readonly first: Buffer
@@ -67,7 +67,7 @@ function parse(bytes: Buffer): { readonly emptySinceMs: number; readonly group: 
   try {
     return JSON.parse(bytes.toString())
   } catch (cause) {
-    throw new PlatformError(ERROR_CODES.dataDamaged, 'the stored members of a consumer group are not whole', { cause })
+    throw new PlatformError(ERROR_CODES.dataDamaged, 'the stored members of a consumer group are corrupt', { cause })
   }
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where groups are in the key-value store of the metadata.
+// Key layout of groups in the meta service's key-value store.
 //
 //   claim   := 'kafka/group-claim/' group id                           names the coordinator, in JSON; its revision fences the writes of former ones
 //   state   := 'kafka/group/' length u16 | group id | one of

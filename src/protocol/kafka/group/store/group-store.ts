@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups in the key-value store. A node takes a group up by writing its claim, and each of its later writes compares the revision of that claim (D-840).
+// Persists groups in the key-value store. A node becomes coordinator by writing the group's claim, whose revision fences all its later
+// writes (D-840).
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -57,7 +58,7 @@ export class GroupStore {
     this.#claimValue = Buffer.from(JSON.stringify({ node }))
   }
 
-  /** Of every group. */
+  /** All claims, by group id. */
   async claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
     const items = await this.#readAll(allClaims(), { ...READ, consistency })
     return new Map(items.map((item) => [groupOfClaim(item.key), claimIn(item)]))
@@ -116,7 +117,7 @@ export class GroupRecord {
   readonly #kv: KvClient
   readonly #writes: GatheredWrites
   readonly #claim: Claim
-  /** Of each value that is stored, by its name. */
+  /** Size of each stored value, by name. */
   readonly #sizes: Map<string, number>
   #slot: number
 
@@ -139,7 +140,7 @@ export class GroupRecord {
     if (item?.modRevision !== this.revision) throw fenced()
   }
 
-  /** Members are replaced as a whole or not at all; blocks of offsets each by itself. Resolves with the bytes that the members took. */
+  /** Membership is replaced atomically, as is each offset block. Resolves with the membership's encoded size. */
   async save(blocks: readonly OffsetBlock[], members: StoredMembers | undefined): Promise<number> {
     const offsets = blocks.map(
       ({ topicId, index, offsets }): Change => [blockName(topicId, index), offsets.length === 0 ? undefined : encodeOffsets(offsets)],
@@ -149,7 +150,7 @@ export class GroupRecord {
     return bytes?.length ?? 0
   }
 
-  /** The head goes before its chunks and the claim last, so that what a crash leaves is a group with fewer offsets. */
+  /** Deletes the head before its chunks and the claim last, so a crash leaves a valid group with fewer offsets. */
   async erase(): Promise<void> {
     await this.#write([...this.#sizes.keys()].sort().map((name) => [name, undefined]))
     await this.#guarded([{ kind: 'delete', key: this.#claim.claim }], 2 * this.#claim.claim.length)
@@ -161,7 +162,7 @@ export class GroupRecord {
     await this.#guarded([{ kind: 'put', key: claim, value: RELEASED }], 2 * claim.length + RELEASED.length)
   }
 
-  /** Chunks go to the slot that the head does not name. Then the head names it, and all other chunks go. */
+  /** Writes chunks to the inactive slot, switches the head to it, then deletes the old chunks. */
   #memberChanges(bytes: Buffer): readonly Change[] {
     const slot = 1 - this.#slot
     this.#slot = slot
@@ -173,7 +174,7 @@ export class GroupRecord {
     return [...chunks, [HEAD_NAME, head], ...outdated.map((name): Change => [name, undefined])]
   }
 
-  /** In their order, in as few transactions as the limits of the store allow. */
+  /** Writes in order, in as few transactions as the store's limits allow. */
   async #write(changes: readonly Change[]): Promise<void> {
     const { claim, prefix } = this.#claim
     let actions: KvAction[] = []
@@ -213,4 +214,4 @@ function membersOf(values: ReadonlyMap<string, Buffer>): StoredMembers | undefin
   return decodeMembers(Buffer.concat([first, ...chunks.flat()]))
 }
 
-const fenced = (): PlatformError => new PlatformError(ERROR_CODES.fenced, 'another node has taken the consumer group up')
+const fenced = (): PlatformError => new PlatformError(ERROR_CODES.fenced, 'another node has claimed the consumer group')
