@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps the batches of producers waiting while the disk or the memory is nearly full. Their connections are read no further than the bound on requests under way.
+// Backpressure on producers during a disk or memory alarm. Their connections stop being read at the in-flight request limit.
 import type { SharedParts } from '#broker'
 import type { Caller } from '../service.ts'
 

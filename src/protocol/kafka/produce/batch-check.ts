@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a batch that a producer has sent may be stored, and what the log is told of it. Compressed records are validated too (D-830).
+// Validates a produced batch, including compressed records (D-830), and extracts the fields that the log needs.
 
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -26,11 +26,11 @@ import type { ProduceRules } from '../topic/topic.ts'
 import { BatchRefusal, NO_TRANSACTIONS } from './batch-refusal.ts'
 import type { Numbering } from './sequence-guard.ts'
 
-/** The most that librdkafka can be told to put into one. */
+/** The maximum of librdkafka's batch.num.messages. */
 const MESSAGES_MAX = 1_000_000
 /** Consumers that know no later version of Produce may not know zstd. */
 const ZSTD_VERSION_MIN = 7
-/** So many records of a batch are named as invalid: a small compressed batch must not cause a large response. */
+/** Limit on reported record errors: a small compressed batch must not cause a large response. */
 const CULPRITS_MAX = 100
 /** Above the default batch limit, so that uncompressed batches are checked synchronously. */
 const CHECK_SLICE_BYTES = 1280 * 1024
@@ -38,7 +38,7 @@ const STRICT = Object.freeze({ isStrict: true })
 
 export type CheckPorts = Pick<Ports, 'clock' | 'compression'>
 
-/** Checks the batch, and makes its header what consumers will get, but for the base offset. `version`: of the request. */
+/** Validates the batch and finalizes its header in place, except for the base offset. `version` is the Produce version. */
 export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRules, version: number): Sliced<PackedFields | BatchRefusal> {
   const refusal = checkFrame(batch, rules) ?? checkHeader(batch, version)
   if (refusal !== undefined) return refusal
@@ -62,7 +62,7 @@ export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRule
 
 const UNNUMBERED: Numbering = Object.freeze({ producer: NO_PRODUCER, producerEpoch: 0, firstSequence: 0 })
 
-/** Of any bytes that were sent as a batch. The producer is Kafka's plus one, since Kafka counts from 0. */
+/** Safe on unvalidated bytes. Adds one to Kafka's producer id, which starts at 0. */
 export function numberingOf(batch: Buffer): Numbering {
   const producer = batch.length < KAFKA_HEADER_BYTES ? NONE : readInt64(batch, BATCH_AT.producer)
   if (producer < 0) return UNNUMBERED
@@ -77,7 +77,7 @@ function checkFrame(batch: Buffer, { batchBytesMax }: ProduceRules): BatchRefusa
   if (batch.length <= BATCH_AT.magic) return invalid('a partition of the request has no batch')
   if (batch[BATCH_AT.magic] !== KAFKA_MAGIC) return invalid('only batches of format 2 (Kafka 0.11 and later) are taken')
   const length = BATCH_AT.leaderEpoch + batch.readInt32BE(BATCH_AT.length)
-  if (length < KAFKA_HEADER_BYTES || length > batch.length) return corrupt('the batch has not the length that it states')
+  if (length < KAFKA_HEADER_BYTES || length > batch.length) return corrupt('the batch does not have its declared length')
   if (length < batch.length) return invalid('a request may have only one batch for each partition')
   if (length > batchBytesMax) {
     const why = `the batch has more than ${batchBytesMax} bytes (max.message.bytes of the topic, or kafka.batch_bytes_max)`
@@ -100,7 +100,7 @@ function checkHeader(batch: Buffer, version: number): BatchRefusal | undefined {
     return invalid('the number of records in the batch does not fit its offsets')
   if (count > MESSAGES_MAX) return new BatchRefusal(KAFKA_ERROR.messageTooLarge, `the batch has more than ${MESSAGES_MAX} messages`)
   const producer = readInt64(batch, BATCH_AT.producer)
-  if (producer >= Number.MAX_SAFE_INTEGER) return invalid('the producer id is none that this server gives')
+  if (producer >= Number.MAX_SAFE_INTEGER) return invalid('the producer id was not issued by this server')
   if (producer >= 0 && (batch.readInt16BE(BATCH_AT.producerEpoch) < 0 || batch.readInt32BE(BATCH_AT.firstSequence) < 0))
     return invalid('a batch with a producer id needs an epoch and a sequence')
   return undefined

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What producers are told of batches that are not stored. The code decides whether a client tries again, asks for metadata, or gives up.
+// Produce errors. The code decides whether a client retries, refreshes metadata or fails.
 import { isPlatformError, messageOf } from '#base/error'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
@@ -8,7 +8,7 @@ export class BatchRefusal {
   readonly error: KafkaError
   /** For the client and the log of the node. */
   readonly why: string
-  /** The records that are to blame, by their place in the batch, so that the application can send the others again (KIP-467). */
+  /** Indexes of the invalid records, so that the application can resend the others (KIP-467). */
   readonly culprits: readonly number[]
 
   constructor(error: KafkaError, why: string, culprits: readonly number[] = []) {
@@ -18,7 +18,7 @@ export class BatchRefusal {
   }
 }
 
-/** Of the codes that fit, this one makes every client give up at once. */
+/** Every client treats this code as fatal. */
 export const NO_TRANSACTIONS = new BatchRefusal(
   KAFKA_ERROR.transactionalIdAuthorizationFailed,
   'this server has no transactions yet; leave transactional.id out',
@@ -27,13 +27,13 @@ export const NO_TRANSACTIONS = new BatchRefusal(
 /** The code for "not stored, try again", which every client knows. */
 const later = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, why)
 
-/** Of a failure that may pass. */
+/** Maps a transient failure to a retriable error. */
 export function notNow(error: unknown): BatchRefusal {
   if (!isPlatformError(error)) throw error
   return later(messageOf(error))
 }
 
-export const INVALID_ACKS = new BatchRefusal(KAFKA_ERROR.invalidRequiredAcks, 'acks is none of 0, 1 and -1')
+export const INVALID_ACKS = new BatchRefusal(KAFKA_ERROR.invalidRequiredAcks, 'acks must be 0, 1 or -1')
 export const INVALID_NAME = new BatchRefusal(KAFKA_ERROR.unknownTopicOrPartition, 'no topic can have this name')
 export const NOT_ALLOWED = new BatchRefusal(KAFKA_ERROR.topicAuthorizationFailed, 'the client may not write to this topic')
 export const UNKNOWN_PARTITION = new BatchRefusal(KAFKA_ERROR.unknownTopicOrPartition, 'there is no such topic or partition')
@@ -62,7 +62,7 @@ const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['
 }
 const OUTCOME_UNKNOWN = new BatchRefusal(KAFKA_ERROR.requestTimedOut, 'it is not known whether the log has stored it')
 
-/** The batches that follow one with these refusals are refused too, without the guard: for the same reason, or by a log that knows the producer. */
+/** Errors that need no SequenceGuard: later batches fail for the same reason, or are rejected by the log. */
 export const LASTING: ReadonlySet<BatchRefusal> = new Set([
   INVALID_ACKS,
   INVALID_NAME,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The requests of producers.
+// Schemas of Produce and InitProducerId.
 import { api } from '../codec/api.ts'
 import { int16, int32, int64, list, nullableBytes, nullableString, string } from '../codec/field.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Produce: checks each batch and appends it, as it is, to the log of its partition. Whatever `acks` says, a batch is answered when it is committed.
-// The requests of a connection are appended in their order, also when an earlier one has to wait for its topic, its log or the end of an alarm.
+// Produce: validates each batch and appends it unchanged to its partition's log. Batches are acknowledged on commit, regardless of
+// `acks`. A connection's requests are appended in order, even when one waits for a topic, a log or an alarm.
 
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { sleep } from '#base/pace/sleep'
@@ -55,11 +55,11 @@ export interface ProduceParts {
 interface Entry {
   readonly name: string
   readonly index: number
-  /** In the request, and from its append on in the copy that the log has. One that was not appended is void once the request's bytes are released. */
+  /** A view of the request buffer, invalid after `releaseBytes`. Once appended, a view of the log's copy. */
   batch: Buffer
-  /** Known before the batch is looked at. */
+  /** An error found before validation. */
   refusal: BatchRefusal | undefined
-  /** What the client is told if it is answered now. */
+  /** The result so far. */
   result: Result
 }
 
@@ -70,15 +70,15 @@ interface TopicEntries {
 
 interface Connection {
   readonly guard: SequenceGuard
-  /** Requests whose batches are not all with their logs yet. */
+  /** Requests with batches still to append. */
   unappended: number
   /** Resolves when all requests so far are appended. */
   last: Promise<void> | undefined
 }
 
-/** Kafka's timeout is for replicas only, so clients that want no replicas may name a very short one. Here the write to the disk is inside it. */
+/** Clamps the request timeout. In Kafka it covers only replication and may be very short; here it includes the disk write. */
 const TIMEOUT_MS = { min: 5_000, max: 300_000 } as const
-/** A request may have thousands of batches: after this time the others wait for the next turn of the loop. */
+/** Time after which a request with many batches yields to the event loop. */
 const TURN_MS_MAX = 5
 const EMPTY = Buffer.alloc(0)
 
@@ -98,11 +98,11 @@ export class ProduceService {
     this.#bytes = metrics.counter('robustmq_kafka_record_bytes_received_total', 'Bytes of the batches that Kafka producers have stored.')
     this.#refused = metrics.counter(
       'robustmq_kafka_batches_refused_total',
-      'Batches of Kafka producers that were not stored, or perhaps not.',
+      'Batches of Kafka producers that were rejected or whose outcome is unknown.',
     )
   }
 
-  /** The request is not kept while its batches are written: it would grow old, and only a full collection would free its memory (D-837). */
+  /** Does not retain the request during the write, which would promote it to V8's old generation (D-837). */
   answer(request: Request, call: Call): Promise<Response | undefined> {
     return this.#answer(entriesOf(request, call.caller), { acks: request.acks, timeoutMs: request.timeoutMs }, call)
   }
@@ -117,12 +117,12 @@ export class ProduceService {
     timer.cancel()
     if (request.acks !== 0)
       return { topics: byTopic.map(({ name, entries }) => ({ name, partitions: entries.map(({ result }) => result) })) }
-    // The end of the connection is all that such a producer can notice.
+    // With acks=0, closing the connection is the only way to signal an error.
     if (entries.some(({ result }) => result.error !== KAFKA_ERROR.none)) call.caller.close('a batch with acks=0 was not stored')
     return undefined
   }
 
-  /** Reaches the ending when every entry has its result. */
+  /** Completes the request once every entry has a result. */
   #store(entries: readonly Entry[], call: Call, { reached, reach, fail }: Ending): void {
     const connection = this.#connectionOf(call.caller)
     if (this.#parts.standing?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
@@ -133,7 +133,7 @@ export class ProduceService {
     connection.last = this.#appendAll(entries, call, due, reach).catch(fail)
   }
 
-  /** Looks topics up, makes logs, and waits for room. An entry for which that fails is given the reason. */
+  /** Waits out alarms, resolves topics and creates logs. Failures are recorded on the entries. */
   async #prepare(entries: readonly Entry[], caller: Caller, expired: Promise<void>): Promise<void> {
     const { ports, topics, alarms } = this.#parts
     const open = entries.filter(({ refusal }) => refusal === undefined)
@@ -156,7 +156,7 @@ export class ProduceService {
     await Promise.all(creations)
   }
 
-  /** Begins at once, or when `due` resolves. Resolves when all entries are with their logs or refused; `done` is called when all have their result. */
+  /** Starts after `due`. Resolves once every entry is submitted or rejected, and calls `done` once all have results. */
   async #appendAll(entries: readonly Entry[], call: Call, due: Promise<unknown> | undefined, done: () => void): Promise<void> {
     const { clock } = this.#parts.ports
     const connection = this.#connectionOf(call.caller)
@@ -228,12 +228,12 @@ export class ProduceService {
   #refuse(entry: Entry, reason: BatchRefusal, caller: Caller): void {
     const { name, index, batch } = entry
     const { guard } = this.#connectionOf(caller)
-    // "Out of order" ends a producer of librdkafka that has once taken the batch before for possibly stored (D-870).
+    // OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to librdkafka if it considers the previous batch possibly persisted (D-870).
     const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, numberingOf(batch)) ? OVERTAKING : reason
     const recordErrors = refusal.culprits.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.why : null }))
     entry.result = { index, error: refusal.error, message: refusal.why, recordErrors }
     this.#refused.add(1)
-    // The rights have logged their refusal themselves.
+    // Authorization failures are already logged.
     if (refusal !== NOT_ALLOWED)
       caller.refused(`a batch of a Kafka producer was refused: ${refusal.why}`, { topic: name, partition: index })
     if (LASTING.has(refusal) || guard.noteMissing(name, index, numberingOf(batch))) return
@@ -260,7 +260,7 @@ export class ProduceService {
   }
 }
 
-/** The moment at which a request is answered: all its batches have their results, or its time is up. */
+/** Resolves when all batches of a request have results, or on timeout. */
 class Ending {
   reach!: () => void
   fail!: (error: unknown) => void

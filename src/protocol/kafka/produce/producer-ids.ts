@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// InitProducerId: numbers for idempotent producers, none of them given twice in the life of the cluster. A node takes them from the metadata in blocks.
+// InitProducerId: allocates cluster-unique producer ids, reserved from the meta service in blocks.
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import { isPlatformError } from '#base/error'
 import type { KvClient } from '#contract/client/kv-client'
@@ -24,7 +24,7 @@ export class ProducerIds {
     this.#kv = kv
   }
 
-  /** A producer that asks again, to begin anew after an error, gets another id, as it does from Kafka. */
+  /** As in Kafka, a producer that reinitializes gets a new id. */
   async answer({ transactionalId }: RequestOf<typeof INIT_PRODUCER_ID>, caller: Caller): Promise<ResponseOf<typeof INIT_PRODUCER_ID>> {
     if (transactionalId !== null && transactionalId !== '') {
       caller.refused(`a Kafka producer was refused: ${NO_TRANSACTIONS.why}`, { transactionalId })
@@ -44,7 +44,7 @@ export class ProducerIds {
     return { error: KAFKA_ERROR.none, producer: this.#next++, producerEpoch: 0 }
   }
 
-  /** A block of which it stays unknown whether it was taken is used by nobody. */
+  /** A block whose reservation has an unknown outcome is never used. */
   async #takeBlock(): Promise<void> {
     let { item } = await this.#kv.get(KEY, CALL)
     for (;;) {

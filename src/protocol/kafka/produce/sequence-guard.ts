@@ -6,8 +6,8 @@ import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 export type Numbering = Pick<PackedFields, 'producer' | 'producerEpoch' | 'firstSequence'>
 
 /**
- * A producer has at most five requests under way, so only so many can follow a batch before it has heard of the refusal. After them the guard ends: the
- * producer may have stored the batch through another node.
+ * A producer has at most five requests in flight, so four can follow a rejected batch. The guard then lifts, since the retry may have
+ * gone to another node.
  */
 const FOLLOWERS_MAX = 4
 const GAPS_MAX = 10_000
@@ -17,14 +17,14 @@ interface Gap {
   followersLeft: number
 }
 
-/** Of one connection. */
+/** One instance per connection. */
 export class SequenceGuard {
   /** By partition and producer. */
   readonly #gaps = new Map<string, Gap>()
-  /** By the same keys, the batch that was last answered with a refusal that may pass. */
+  /** The last batch rejected with a retriable error, by partition and producer. */
   readonly #lastRefused = new Map<string, Numbering>()
 
-  /** A batch was not stored, or perhaps not. False when there is no room to remember that. */
+  /** Records a batch that may not have been stored. Returns false if the table is full. */
   noteMissing(topic: string, partition: number, batch: Numbering): boolean {
     if (batch.producer === NO_PRODUCER) return true
     const key = keyOf(topic, partition, batch)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes Kafka batches, uncompressed, one after the other. `kafka-batch` has the grammar.
+// Reusable encoder of uncompressed record batches. The format is in `kafka-batch.ts`.
 import { assert } from '#base/assert'
 import { varintBytes, writeVarint, zigzag } from '#base/binary/varint'
 import { BATCH_AT, BATCH_ATTRIBUTE, KAFKA_HEADER_BYTES, KAFKA_MAGIC, NONE, seal, writeInt64 } from './kafka-batch.ts'
 
 export type Header = readonly [name: string, value: Buffer | string | null]
 
-/** A larger buffer is given up with its batch: one large message must not cost its memory for ever. */
+/** A larger buffer is dropped after use, so one large message does not pin memory. */
 const BUFFER_BYTES = 128 * 1024
 
 export class KafkaBatchWriter {
@@ -47,7 +47,7 @@ export class KafkaBatchWriter {
     this.#at = at + headers.length
   }
 
-  /** The batch, in memory of its own; the writer is empty again. `isAppendTime`: the newest time is that at which all records were stored. */
+  /** Returns a copy of the batch and resets the writer. `isAppendTime` selects LogAppendTime. */
   finish(isAppendTime: boolean): Buffer {
     assert(this.#count > 0, 'a Kafka batch that is written has a record')
     const batch = Buffer.allocUnsafeSlow(this.#at)

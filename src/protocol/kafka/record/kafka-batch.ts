@@ -12,7 +12,7 @@ import { crc32c } from '#base/binary/crc32c'
 
 export const KAFKA_MAGIC = 2
 export const KAFKA_HEADER_BYTES = 61
-/** In place of a time, an offset, an epoch or a producer. */
+/** Sentinel for an absent timestamp, offset, epoch or producer. */
 export const NONE = -1
 
 export const BATCH_AT = Object.freeze({

@@ -18,7 +18,7 @@ import { thinBatch } from './thin-batch.ts'
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
 
 const QOS_1_WITH_HEADERS = 1 | ATTRIBUTE.headers
-/** Every reader meets a batch that can't be read, and a producer that has sent one will send more. */
+/** Rate-limits warnings, since every reader hits the same corrupt batch. */
 const WARNING_INTERVAL_MS = 60_000
 /** One call unpacks about this much. A larger batch is decompressed again for each range, which trades CPU time for bounded memory. */
 const RANGE_BYTES = 4 * 1024 * 1024

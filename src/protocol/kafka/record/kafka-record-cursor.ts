@@ -10,7 +10,7 @@ import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, r
 
 const VARINT_BYTES_MAX = 10
 
-/** A key, a value or a name, by its place in the bytes of the cursor. */
+/** A range of the cursor's bytes: a key, value or header name. */
 export class Span {
   start = 0
   end = 0
@@ -28,7 +28,7 @@ export class KafkaRecordCursor {
   /** The records, decompressed. */
   readonly bytes: Buffer
   readonly #baseMs: number
-  /** Of a batch whose records all have the time at which it was stored. */
+  /** Set for LogAppendTime batches. */
   readonly #appendTimeMs: number | undefined
   readonly #lastOffsetDelta: number
   #recordsLeft: number
@@ -38,12 +38,12 @@ export class KafkaRecordCursor {
   /** Where the current record begins, with its length, and ends. */
   start = 0
   end = 0
-  /** Rises from record to record, and is at most the last one that the batch names. */
+  /** Strictly increasing, up to the batch's last offset delta. */
   offsetDelta = -1
   timeMs = 0
   readonly key = new Span()
   readonly value = new Span()
-  /** Of the current header. */
+  /** The current header. */
   readonly headerName = new Span()
   readonly headerValue = new Span()
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What MQTT passes on with a message as the headers of a Kafka record, and back (D-834).
+// Maps MQTT message properties to Kafka record headers and back (D-834).
 
 import { SLICE_BYTES } from '#base/compression/output'
 import type { Sliced } from '#base/pace/slicer'
@@ -12,7 +12,7 @@ import type { KafkaRecordCursor, Span } from './kafka-record-cursor.ts'
 const HEADERS_MAX = 1000
 const HEADERS_BYTES_MAX = 2 * 1024 * 1024
 
-/** Those that the node adds come last: clients that ask for one header by its name get the last, so a user property can't pass for them. */
+/** Broker-added headers come last. Clients look up the last header of a name, so user properties cannot spoof them. */
 export function headersOf(properties: MessageProperties, qos: number, isRetained: boolean): readonly Header[] {
   const { userProperties = [], isText, contentType, responseTopic, correlationData } = properties
   const headers: Header[] = [...userProperties, [PROPERTY_HEADER.qos, String(qos)]]
@@ -24,7 +24,10 @@ export function headersOf(properties: MessageProperties, qos: number, isRetained
   return headers
 }
 
-/** Of the current record of `cursor`, whose headers are read. What MQTT can't carry is left out. The caller verifies `isText` with `isUtf8`. Throws invalid. */
+/**
+ * Consumes the current record's headers, omitting what MQTT cannot represent. The caller verifies `isText` with `isUtf8`. Throws
+ * invalid.
+ */
 export function propertiesOf(cursor: KafkaRecordCursor, place: { readonly partition: string; readonly offset: number }): MessageProperties {
   const { bytes, key, value, headerName, headerValue } = cursor
   const userProperties: (readonly [string, string])[] = []

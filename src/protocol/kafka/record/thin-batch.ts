@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A Kafka batch with only some of its records, for compaction. Records are copied as they are, and the header keeps base time, last offset delta and producer: so each record keeps
-// its offset and time, and a consumer goes on behind the batch although its last records are gone (D-808).
+// Removes records from a batch for log compaction. The header keeps its base timestamp, last offset delta and producer, so records
+// keep their offsets and consumers still advance past the whole batch (D-808).
 
 import { SLICE_BYTES } from '#base/compression/output'
 import { isPlatformError } from '#base/error'

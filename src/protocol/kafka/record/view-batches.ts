@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stored MQTT messages as Kafka batches, for views: the topic is the key, the position the offset, and the time that of the append. What was made is kept for a
-// while, since several consumer groups read the same messages shortly after each other.
+// Converts stored MQTT messages to Kafka batches for views: the topic becomes the key, the position the offset and the append time the
+// timestamp. Results are cached, since several groups often read the same range.
 
 import { must } from '#base/assert'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -11,10 +11,10 @@ import { headersOf } from './property-mapping.ts'
 
 /** A Kafka batch on its way to a consumer. */
 export interface ServedBatch {
-  /** Shared with the log or with other consumers, so it is never changed. Its base offset may be any. */
+  /** Shared, so never modified. The base offset in its header is meaningless. */
   readonly bytes: Buffer
   readonly baseOffset: Position
-  /** Offset after its last one. */
+  /** The offset after the last record. */
   readonly end: Position
   readonly messages: number
 }
@@ -26,10 +26,10 @@ interface Converted {
   readonly sizeBytes: number
 }
 
-/** A batch ends at this size, so that the limits which consumers give can be kept. */
+/** Batches stay small so that fetch size limits can be honoured. */
 const BATCH_BYTES = 32 * 1024
 const KEPT_BYTES_MAX = 16 * 1024 * 1024
-/** What a conversion that is kept takes beside its batches, about. */
+/** Estimated overhead of a cache entry. */
 const OVERHEAD_BYTES = 512
 
 export class ViewBatches {
@@ -39,7 +39,7 @@ export class ViewBatches {
   /** The oldest first. */
   readonly #kept = new Map<string, Converted>()
   #keptBytes = 0
-  /** Of the message before: most have the same as their neighbour. */
+  /** The previous message's headers, which the next usually shares. */
   #last = { properties: Buffer.alloc(0), kind: -1, headers: Buffer.alloc(0) as Buffer }
 
   constructor(keptBytesMax = KEPT_BYTES_MAX) {
@@ -60,7 +60,7 @@ export class ViewBatches {
     return converted.batches
   }
 
-  /** A quarter at once: each walk over a Map passes the places of all that was deleted at its beginning. */
+  /** Evicts a quarter at a time, because iterating a Map rescans its deleted leading slots. */
   #evict(): void {
     for (const [key, { sizeBytes }] of this.#kept) {
       if (this.#keptBytes <= 0.75 * this.#keptBytesMax) return
@@ -103,7 +103,7 @@ export class ViewBatches {
     return { batches, untilMs, sizeBytes: batches.reduce((sum, { bytes }) => sum + bytes.length, OVERHEAD_BYTES) }
   }
 
-  /** Of the current record. */
+  /** Encodes the current record's headers. */
   #headers(bytes: Buffer): Buffer {
     const { headersStart, headersEnd, qos, retain } = this.#cursor
     const kind = 2 * qos + Number(retain)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Removes the logs of partitions whose topic is gone. The node that removes a topic does so at once; every node looks again now and then, as that one may have died first.
+// Removes the logs of deleted topics. The deleting node does so at once; all nodes also sweep periodically in case it crashed.
 import { isPlatformError } from '#base/error'
 import type { Logger } from '#base/port/logger'
 import type { LogDescription, PartitionName } from '#contract/client/engine-client'
@@ -53,7 +53,7 @@ export class OrphanLogs {
   async #sweepOnce(): Promise<void> {
     const suspects = this.#logs().flatMap(({ partition }) => (partition !== undefined && this.#isOrphan(partition) ? [partition] : []))
     if (suspects.length === 0 || this.#isStopped) return
-    // A log is made after its topic, but this node may hear of the log first. Ids are never used again: a topic that is missing after this look is gone for good.
+    // This node may learn of a log before its topic, so catch up first. Ids are never reused: a topic still missing then is deleted.
     await this.#table.upToDate()
     for (const partition of suspects) if (!this.#isStopped && this.#isOrphan(partition)) await this.#partitions.remove(partition)
   }

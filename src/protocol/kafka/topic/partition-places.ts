@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which broker clients are sent to for a partition, and which nodes have it. Any broker can serve any partition: the leader of its log does so with one hop less (D-823).
+// The leader, replicas and ISR advertised for a partition. Any broker can serve any partition, but its log leader saves a hop (D-823).
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { Brokers } from '../cluster/brokers.ts'
 import type { KafkaContext } from '../context.ts'
@@ -27,7 +27,7 @@ export class PartitionPlaces {
     this.#brokers = brokers
   }
 
-  /** How many replicas a partition gets, as far as there are engines for them. `wanted`: undefined for the usual number. */
+  /** The replication factor, capped by the number of live engines. `wanted` is undefined for the default. */
   replicationFactor(wanted: number | undefined): number {
     return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#liveEngines().length)
   }
@@ -39,7 +39,7 @@ export class PartitionPlaces {
     const logLeader = place?.leader
     const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#inTurn(topic, partition)
     if (place === undefined || place.replicas.length === 0) {
-      // It is empty, so every engine has all of it.
+      // An empty partition is in sync on every engine.
       const engines = this.#liveEngines()
       const first = Math.max(0, engines.indexOf(leader))
       const replicas = [...engines.slice(first), ...engines.slice(0, first)].slice(0, this.replicationFactor(topic.replicas))
@@ -66,7 +66,7 @@ export class PartitionPlaces {
     return engines.filter((node) => !offline.includes(node))
   }
 
-  /** The broker that is first produced to makes the log and leads it, so the partitions of a topic are dealt out evenly. */
+  /** Round-robin spreads leadership, because the first broker produced to creates and leads the log. */
   #inTurn(topic: KnownTopic, partition: number): number {
     const { live } = this.#brokers
     return live[(live.indexOf(this.#brokers.pick(topic.id)) + partition) % live.length] as number

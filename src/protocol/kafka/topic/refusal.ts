@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why something is not done to a topic, in Kafka's terms.
+// A rejected topic operation: a Kafka error code and message.
 import { isPlatformError } from '#base/error'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 
@@ -21,7 +21,7 @@ export const unknownTopicId = (): Refusal => new Refusal(KAFKA_ERROR.unknownTopi
 
 export const notAuthorized = (): Refusal => new Refusal(KAFKA_ERROR.topicAuthorizationFailed, 'Authorization failed.')
 
-/** A failure of the metadata or of a log becomes a timeout: the work may have been done or not, which is what clients take that code for. */
+/** Maps platform failures to REQUEST_TIMED_OUT, which clients treat as an unknown outcome. */
 export async function orTimeout<T>(work: Promise<T>): Promise<T | Refusal> {
   try {
     return await work
@@ -33,5 +33,5 @@ export async function orTimeout<T>(work: Promise<T>): Promise<T | Refusal> {
 
 const EXCERPT_LENGTH = 260
 
-/** What a client has sent, short enough to be quoted in a message: a string of the protocol ends at 32 KiB. */
+/** Truncates client input for quoting in an error message. */
 export const excerpt = (text: string): string => (text.length > EXCERPT_LENGTH ? `${text.slice(0, EXCERPT_LENGTH)}...` : text)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Creates, grows, alters and removes topics, for Kafka clients and for operators alike. Checks come in the order in which Kafka makes them; rights are the caller's business.
+// Creates, expands, alters and deletes topics for Kafka clients and the admin API. Validates in Kafka's order; the caller authorizes.
 
 import type { Config } from '#base/config/schema'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
@@ -13,12 +13,12 @@ import type { Decision, TopicEntries, TopicEntry, TopicTable } from './topic-tab
 
 export interface NewTopic {
   readonly name: string
-  /** Undefined for the usual number. */
+  /** Undefined for the default. */
   readonly partitionCount?: number | undefined
-  /** Undefined for the usual number. */
+  /** Undefined for the default. */
   readonly replicationFactor?: number | undefined
   readonly settings?: readonly SettingChange[]
-  /** What is wrong with the rest of the request. It is told only if name and settings are in order. */
+  /** An error found by the caller, reported only if the name and settings are valid. */
   readonly flaw?: Refusal | undefined
 }
 
@@ -39,7 +39,7 @@ const REPLICAS_MAX = 5
 /** Fractions of kafka.partitions_max up to which a client with a quota may fill one topic, and the cluster. */
 const QUOTA = { topic: 0.25, cluster: 0.9 } as const
 
-/** All methods reject as writes of the metadata do. */
+/** Methods reject if the metadata write fails. */
 export class TopicChanges {
   readonly #random: Random
   readonly #logger: Logger
@@ -67,13 +67,13 @@ export class TopicChanges {
       if (settings instanceof Refusal) return settings
       const refusal =
         topic.flaw ?? checkCounts(partitionCount, replicationFactor) ?? this.#checkRoom(partitionCount, partitionCount, entries, options)
-      // A majority decides, so an even number of replicas would bear no more failures than one less.
+      // Round up to odd: an even replica count adds no fault tolerance to a quorum.
       const replicas = replicationFactor === undefined ? {} : { replicas: Math.min(replicationFactor | 1, REPLICAS_MAX) }
       return refusal ?? { id, partitionCount, ...replicas, settings }
     })
   }
 
-  /** `flawOf`: what is wrong with the rest of the request, if so many partitions are added. */
+  /** `flawOf` validates the rest of the request, given the number of added partitions. */
   grow(
     name: string,
     partitionCount: number,
@@ -90,7 +90,7 @@ export class TopicChanges {
     })
   }
 
-  /** `replacesAll`: settings that `changes` does not name go back to their usual values. */
+  /** `replacesAll` resets unlisted settings to their defaults. */
   alter(
     name: string,
     changes: readonly SettingChange[],

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What questions about topics are answered from, those of Kafka clients and those of operators.
+// Dependencies shared by the topic request handlers and admin routes.
 import type { Brokers } from '../cluster/brokers.ts'
 import type { KafkaContext } from '../context.ts'
 import { PartitionPlaces } from './partition-places.ts'
@@ -22,5 +22,5 @@ export const topicSideOf = (context: KafkaContext, topics: Topics, brokers: Brok
   settings: new ShownSettings(context.config),
 })
 
-/** Every broker does what clients ask of the controller. All name the same one, so that a client finds its own changes where it asks next. */
+/** Any broker can act as controller. All advertise the same one, so a client reads its own writes. */
 export const controllerOf = (brokers: Brokers): number => brokers.pick('controller')

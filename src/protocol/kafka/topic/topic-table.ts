@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics as the metadata keeps them. Every change is decided on the whole table and committed only if that is still as it was: no change is lost, and limits are exact (D-820).
+// The topic table in the meta service. Changes use optimistic concurrency over the whole table, so none is lost and limits are exact
+// (D-820).
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,14 +13,14 @@ import { type OwnSettings, SETTINGS_LENGTH_MAX } from './setting/topic-settings.
 export interface TopicEntry {
   readonly id: string
   readonly partitionCount: number
-  /** 1, 3 or 5; absent for the usual number. */
+  /** 1, 3 or 5; absent for the default. */
   readonly replicas?: number
   readonly settings: OwnSettings
 }
 
 export type TopicEntries = ReadonlyMap<string, TopicEntry>
 
-/** What the entry of one topic is to become; undefined removes it. May be asked several times, and has no effect. */
+/** Computes a topic's new entry; undefined deletes it. Must be pure, as it may be retried. */
 export type Decision = (entries: TopicEntries) => TopicEntry | undefined | Refusal
 
 type Outcome = ReturnType<Decision>
@@ -78,7 +79,7 @@ export class TopicTable {
     return this.#nextLook
   }
 
-  /** Resolves with what was decided, when `entries` has it. Changes that wait together are committed together. Rejects as writes of the metadata do. */
+  /** Resolves once `entries` reflects the decision. Queued changes share a commit. Rejects if the write fails. */
   change(name: string, decide: Decision): Promise<Outcome> {
     if (this.#waiting.length >= WAITING_MAX) {
       return Promise.reject(new PlatformError(ERROR_CODES.quotaExceeded, `${WAITING_MAX} changes of topics are waiting; try again later`))
@@ -97,7 +98,7 @@ export class TopicTable {
         const outcomes = await this.#commit(changes)
         for (const [at, { resolve }] of changes.entries()) resolve(outcomes[at])
       } catch (error) {
-        // The others would wait as long again, each in their turn, for metadata that does not answer.
+        // Fail the queue too, or each batch would wait out the same timeout.
         for (const { reject } of [...changes, ...this.#waiting.splice(0)]) reject(error)
       }
     }
@@ -105,7 +106,7 @@ export class TopicTable {
   }
 
   async #commit(changes: readonly Change[]): Promise<readonly Outcome[]> {
-    // A refusal writes nothing, so no comparison would show that it rests on an old state.
+    // Catch up first: a rejection writes nothing, so no conflict would reveal stale state.
     await this.upToDate()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const draft = new Map(this.entries)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics that this node knows: those of the metadata, and the views of its configuration. Runs with Kafka off too, since every replica of a partition follows the retention of its topic.
+// This node's cache of stored topics and configured views. Also runs with Kafka disabled, since every replica applies its topic's
+// retention.
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
 import { Rounds } from '#base/pace/rounds'
@@ -12,9 +13,9 @@ import { TopicChanges } from './topic-changes.ts'
 import { type TopicEntry, TopicTable } from './topic-table.ts'
 import { logsOf, type View, viewsOf } from './view.ts'
 
-/** With what only its administration needs. */
+/** A topic with the fields needed for administration. */
 export interface KnownTopic extends KafkaTopic {
-  /** How many nodes are to vote in each of its logs; undefined for the usual number. */
+  /** The replication factor; undefined for the default. */
   readonly replicas: number | undefined
   readonly settings: OwnSettings
 }
@@ -34,7 +35,7 @@ export class Topics implements KafkaTopics, Component {
   #sorted: readonly KnownTopic[] | undefined
   #views = new Map<string, View>()
   #mqttTopics: readonly TopicRow[]
-  /** By the id of their view, and the list of logs in which they were found. */
+  /** Each view's logs, cached until the engine's log list (`among`) changes. */
   #viewLogs = { among: [] as readonly LogDescription[], byView: new Map<string, readonly (LogId | undefined)[]>() }
   #warnings: readonly string[] = []
 

@@ -9,21 +9,20 @@ import type { LogDescription, LogId, StorageType } from '#contract/client/engine
 /** One set of stripes. */
 export interface Stripes {
   readonly storage: StorageType
-  /** Undefined for the stripes that are there from the beginning. */
+  /** Undefined for the initial stripes. */
   readonly replicas: number | undefined
 }
 
 export interface View {
   readonly name: string
   readonly filter: string
-  /** Another one when the view shows other messages or other logs: offsets that were committed before mean nothing then. */
+  /** Changes with the filter or the stripes, which invalidates committed offsets. */
   readonly id: string
   readonly stripes: Stripes
-  /** About matching topics that it does not show. */
+  /** Describes matching topics that the view omits. */
   readonly warnings: readonly string[]
 }
 
-/** Of the stripes that are there from the beginning. */
 const FIRST_STRIPES_REPLICAS = 3
 
 /** `rows`: the settings of MQTT topics, of which the first that matches a topic decides. */
@@ -54,7 +53,7 @@ export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: re
   })
 }
 
-/** By partition. A stripe that comes when it is first needed may be missing. */
+/** Indexed by partition. Lazily created stripes may be missing. */
 export function logsOf({ storage, replicas }: Stripes, logs: readonly LogDescription[]): readonly (LogId | undefined)[] {
   const found: LogId[] = []
   for (const log of logs) {

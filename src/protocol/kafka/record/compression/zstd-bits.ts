@@ -2,7 +2,7 @@
 // The two orders in which Zstandard packs bits (RFC 8878 section 4.1).
 import { undecodable } from '#base/compression/output'
 
-/** Bits that one look at four bytes gives for certain. */
+/** Bits that a four-byte load yields at any alignment. */
 const PEEKED_BITS_MAX = 24
 
 /** `count` bits from bit `at` of `bytes` on, the lowest first. Bytes past the end count as zero. */
@@ -12,7 +12,7 @@ export function bitsAt(bytes: Buffer, at: number, count: number): number {
   return (word >>> (at & 7)) & ((1 << count) - 1)
 }
 
-/** Place of the highest bit that is set. */
+/** Index of the highest set bit. */
 export const highestBit = (value: number): number => 31 - Math.clz32(value)
 
 /** A stream that is read from its end, where the highest bit that is set marks the beginning. Past the other end it gives zeros. */

@@ -3,14 +3,14 @@
 import { requireBytes, undecodable } from '#base/compression/output'
 import { type BackwardBits, bitsAt, highestBit } from './zstd-bits.ts'
 
-/** A symbol that is rarer than one state in the table, and gets one. */
+/** The RFC's "less than 1" probability, which gets one state. */
 const RARE = -1
 const ACCURACY_MIN = 5
 
 export class FseTable {
   /** There are 2^accuracy states. */
   readonly accuracy: number
-  /** Of each state: symbol << 24 | bits to read << 16 | what they are added to. */
+  /** Per state: symbol << 24 | bit count << 16 | baseline. */
   readonly #states: Uint32Array
 
   /** `counts`: how many states each symbol has, or RARE; together 2^accuracy. */

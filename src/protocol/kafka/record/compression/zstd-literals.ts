@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The literals of a Zstandard block (RFC 8878 sections 3.1.1.3.1 and 4.2): as they are, one byte repeated, or in a Huffman code.
+// The literals section of a Zstandard block (RFC 8878 sections 3.1.1.3.1 and 4.2): raw, RLE or Huffman-coded.
 import { requireBytes, undecodable } from '#base/compression/output'
 import { BackwardBits, bitsAt, highestBit } from './zstd-bits.ts'
 import { readFseTable } from './zstd-fse.ts'
@@ -11,9 +11,9 @@ const WEIGHTS_MAX = 255
 const WEIGHT_TABLE = { accuracyMax: 6, symbolMax: CODE_BITS_MAX } as const
 
 export interface HuffmanTable {
-  /** Of the longest code. */
+  /** Length of the longest code. */
   readonly bits: number
-  /** For each value of so many bits: the symbol whose code they begin with << 8 | the length of that code. */
+  /** Indexed by the next `bits` bits: symbol << 8 | code length. */
   readonly entries: Uint16Array
 }
 

@@ -13,11 +13,11 @@ import { type FseLimits, FseTable, readFseTable, tableOfOne } from './zstd-fse.t
 import { BLOCK_BYTES_MAX, type HuffmanTable, readLiterals } from './zstd-literals.ts'
 
 const MAGIC = 0xfd2fb528
-/** Of frames that hold no content; the low four bits are free. */
+/** The low four bits may have any value. */
 const SKIPPABLE_MAGIC = 0x184d2a50
 const BLOCK = { raw: 0, repeated: 1, compressed: 2 } as const
 const MODE = { predefined: 0, oneSymbol: 1, described: 2, asBefore: 3 } as const
-/** Each may describe four tables in a few bytes. Encoders fill blocks of 128 KiB, or flush one for each of some hundred records. */
+/** Bounds CPU time: a tiny block can define four tables. Real encoders emit far fewer blocks. */
 const COMPRESSED_BLOCKS_MAX = 8192
 /** 128 MiB: the reference library refuses larger windows by default. */
 const WINDOW_DESCRIPTOR_MAX = 17 << 3
@@ -31,7 +31,7 @@ interface Alphabet extends FseLimits {
 
 const times = (count: number, value: number): number[] => new Array<number>(count).fill(value)
 
-/** Each symbol goes on where the values of the one before it end. */
+/** Each symbol's range starts where the previous one ends. */
 function alphabet(accuracyMax: number, predefined: FseTable, firstValue: number, bits: readonly number[]): Alphabet {
   const bases = bits.map((_, symbol) => bits.slice(0, symbol).reduce((base, count) => base + 2 ** count, firstValue))
   return { accuracyMax, symbolMax: bits.length - 1, predefined, bits, bases }
@@ -84,7 +84,7 @@ class ZstdDecoder {
   readonly #output: Output
   #at = 0
   #blocksLeft = COMPRESSED_BLOCKS_MAX
-  // What a block takes over from the earlier ones of its frame.
+  // State carried between the blocks of a frame.
   #code: HuffmanTable | undefined
   readonly #tables = new Map<Alphabet, FseTable>()
   #recent: [number, number, number] = [1, 4, 8]
@@ -160,7 +160,7 @@ class ZstdDecoder {
     this.#at = end
   }
 
-  /** Writes `count` times some literals and a repetition. Returns how many literals that took. */
+  /** Executes `count` sequences. Returns the number of literals consumed. */
   #sequences(count: number, literals: Buffer, end: number): number {
     const modes = this.#number(1)
     const literalTable = this.#table(LITERAL_LENGTHS, modes >>> 6, end)
@@ -213,7 +213,7 @@ class ZstdDecoder {
       table = read.table
       this.#at = read.end
     }
-    if (table === undefined) throw undecodable('a Zstandard block names a table that there is not')
+    if (table === undefined) throw undecodable('a Zstandard block refers to a missing table')
     this.#tables.set(alphabet, table)
     return table
   }

@@ -29,7 +29,7 @@ export const INCREMENTAL_ALTER_CONFIGS = api(
   RESPONSE,
 )
 
-/** By their numbers. */
+/** Indexed by wire value. */
 const OPERATIONS = ['set', 'delete', 'append', 'subtract'] as const
 
 interface Alteration extends Resource {
@@ -82,7 +82,7 @@ async function alterAll(
   return { resources: outcomes.map(([{ type, name }, outcome]) => ({ ...errorOf(outcome), type, name })) }
 }
 
-/** Brokers are not changed this way. A tool that declares what holds already, under the name for brokers or for topics, is not refused. */
+/** Broker configs are read-only, but no-op changes succeed so that declarative tools work. */
 function checkBrokerHas(side: TopicSide, caller: Caller, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
   const settings = brokerSettings(side, caller, broker)
   if (settings instanceof Refusal) return settings

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Replicas that a client assigns by hand. The cluster places logs by itself, so only their number is taken (D-824); what Kafka refuses as malformed is refused here too.
+// Validates manual replica assignments as Kafka does. Only their counts are used, since the cluster places logs itself (D-824).
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { Refusal } from '../refusal.ts'
 

@@ -12,7 +12,7 @@ import type { TopicSide } from '../topic-side.ts'
 import { checkAssignments, invalidAssignment } from './assignments.ts'
 import { checkManager, eachOnce, errorOf } from './outcomes.ts'
 
-/** In place of a number of partitions or replicas. */
+/** Requests the default partition count or replication factor. */
 const USUAL = -1
 
 export const CREATE_TOPICS = api(
@@ -61,7 +61,7 @@ export const createTopicsService = ({ context, topics, places, settings }: Topic
     const outcomes = await eachOnce(
       wanted,
       ({ name }) => name,
-      // Rights are rules about valid names.
+      // ACL checks need a valid name.
       async (one) =>
         checkName(one.name) ??
         (caller.rights.mayWrite(one.name) ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota }) : notAuthorized()),

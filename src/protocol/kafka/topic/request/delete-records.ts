@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// DeleteRecords: moves the beginning of partitions forward.
+// DeleteRecords: advances the log start offset of partitions.
 import { api } from '../../codec/api.ts'
 import { int16, int32, int64, list, string } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
@@ -16,7 +16,7 @@ export const DELETE_RECORDS = api(
   { throttleMs: int32.or(0), topics: list({ name: string, partitions: list({ index: int32, firstOffset: int64, error: int16 }) }) },
 )
 
-/** In place of an offset: all that there is. */
+/** Sentinel for the high watermark. */
 const END = -1
 
 interface Trimmed {

@@ -39,7 +39,7 @@ export const deleteTopicsService = ({ topics }: TopicSide): Service =>
     return { topics: outcomes.map(([wanted, outcome]) => ({ ...(outcome instanceof Refusal ? wanted : outcome), ...errorOf(outcome) })) }
   })
 
-/** Resolves with both names of the topic that is gone. */
+/** Resolves with the deleted topic's name and id. */
 async function remove(topics: Topics, rights: Rights, { name, id }: Named): Promise<Named | Refusal> {
   if ((name === null) === (id === NO_UUID))
     return new Refusal(KAFKA_ERROR.invalidRequest, 'Exactly one of topic name and id must be given.')

@@ -81,7 +81,7 @@ export const describeClusterService = ({ brokers }: TopicSide): Service =>
     if (endpointType !== BROKER_ENDPOINTS) {
       return { error: KAFKA_ERROR.mismatchedEndpointType, message: 'This is the endpoint of a broker.', clusterId, brokers: [] }
     }
-    // Tools go on to ask each broker of the list (D-884).
+    // Tools contact every listed broker next (D-884).
     await brokers.check(brokers.live)
     const operations = wantsOperations ? CLUSTER_OPERATIONS : OPERATIONS_OMITTED
     return { clusterId, controllerId: controllerOf(brokers), brokers: brokers.addressesFor(caller), operations }
@@ -105,11 +105,11 @@ export const describeLogDirsService = ({ context, topics, brokers, places }: Top
     return { directories: [{ path: context.config().dataPath, topics: shown, ...(space instanceof Refusal ? {} : space) }] }
   })
 
-/** Kafka clients can't start one. kafka-topics asks whenever it describes a topic. */
+/** Always empty; kafka-topics calls this whenever it describes a topic. */
 export const listPartitionReassignmentsService = (): Service => serve(LIST_PARTITION_REASSIGNMENTS, () => ({ topics: [] }))
 
-/** Nobody can set a quota. kafka-configs and consoles list them, and show an error where the request is unknown. */
+/** Always empty; kafka-configs and consoles show an error if the API is missing. */
 export const describeClientQuotasService = (): Service => serve(DESCRIBE_CLIENT_QUOTAS, () => ({ quotas: [] }))
 
-/** Nobody can begin a transaction. */
+/** Always empty: transactions are not supported. */
 export const listTransactionsService = (): Service => serve(LIST_TRANSACTIONS, () => ({ transactions: [] }))

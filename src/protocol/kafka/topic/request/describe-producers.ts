@@ -38,7 +38,7 @@ export const DESCRIBE_PRODUCERS = api(
 type TopicAnswer = ResponseOf<typeof DESCRIBE_PRODUCERS>['topics'][number]
 type Producers = TopicAnswer['partitions'][number]['producers']
 
-/** In one response. A partition remembers up to 10,000. */
+/** Limit per response. A partition tracks up to 10,000. */
 const PRODUCERS_MAX = 20_000
 const TOO_MANY = new Refusal(KAFKA_ERROR.policyViolation, `The response has ${PRODUCERS_MAX} producers; ask for fewer partitions.`)
 

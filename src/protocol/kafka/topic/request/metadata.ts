@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metadata: the brokers, and for each partition the one to go to. Creates the topics that are asked for, where client and setting allow that.
+// Metadata: lists brokers and partition leaders, and auto-creates topics if both client and configuration allow it.
 
 import { sleep } from '#base/pace/sleep'
 import { inTurns, mapInTurns } from '#base/pace/turns'
@@ -52,10 +52,10 @@ type Response = ResponseOf<typeof METADATA>
 type Wanted = NonNullable<Request['topics']>[number]
 type TopicAnswer = Response['topics'][number]
 
-/** Kafka's own, which tools ask for. Offsets are kept elsewhere here, and an empty topic of that name would mislead them. */
+/** Kafka's internal topics. They do not exist here, and empty ones would mislead tools. */
 const NEVER_AUTO_CREATED: ReadonlySet<string> = new Set(['__consumer_offsets', '__transaction_state', '__cluster_metadata'])
 const NULL_NAMES_FROM = 12
-/** kafkajs asks at the moment at which it loses a broker, and each try of a dead one that it is then told of costs it five seconds (D-881). */
+/** kafkajs refreshes metadata as soon as it loses a broker, and spends five seconds on each dead one listed (D-881). */
 const KAFKAJS_VERSION = 6
 
 export const metadataService = (side: TopicSide): Service =>
@@ -108,7 +108,7 @@ const isById = ({ id, name }: Wanted): boolean => name === null || id !== NO_UUI
 const find = ({ topics }: TopicSide, wanted: Wanted): KnownTopic | undefined =>
   isById(wanted) ? topics.byId(wanted.id) : topics.byName(wanted.name ?? '')
 
-/** For a topic that is not there. A client without rights does not learn that. */
+/** The error for a missing topic, if its name is invalid or the client is unauthorized. */
 function refusalOf({ caller }: Call, wanted: Wanted): KafkaError | undefined {
   if (isById(wanted)) return undefined
   const name = wanted.name ?? ''

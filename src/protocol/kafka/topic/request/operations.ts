@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// "Authorized operations": what a client may do, as a set of bits that are numbered like the operations of Kafka's access rules.
+// Authorized operations (KIP-430): bit sets indexed by Kafka's ACL operation codes.
 import type { Rights } from '../../service.ts'
 
 /** The client has not asked. */
@@ -15,13 +15,13 @@ const DESCRIBE_CONFIGS = 1 << 10
 const ALTER_CONFIGS = 1 << 11
 const IDEMPOTENT_WRITE = 1 << 12
 
-/** Of every client that is let in. Whether it may create a topic depends on the name, and brokers are not changed through this protocol. */
+/** Granted to every client. Topic creation is authorized by name, and broker configs are read-only. */
 export const CLUSTER_OPERATIONS = CREATE | DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE
 
-/** Of a consumer group that the client may use. */
+/** Granted on any group that the client may use. */
 export const GROUP_OPERATIONS = READ | DELETE | DESCRIBE
 
-/** Of a topic that the client sees, or would see if it were there. */
+/** Operations on a topic that the client may describe, whether or not it exists. */
 export function topicOperations(rights: Rights, { name, filter }: { readonly name: string; readonly filter?: string | undefined }): number {
   const { read, write } = rights.grants(name, filter)
   const managing = read && write ? DELETE | ALTER | ALTER_CONFIGS : 0

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the requests that change topics have in common: each topic has an outcome of its own.
+// Per-topic results of the requests that modify topics.
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { Rights } from '../../service.ts'
 import { notAuthorized, orTimeout, Refusal } from '../refusal.ts'
 import type { KafkaTopics } from '../topic.ts'
 
-/** Does `work` for all items at once, so that they share commits. Items with the same key get one answer, a refusal. */
+/** Runs `work` on all items concurrently, so that they share commits. Duplicates get a single error. */
 export function eachOnce<Item, Done>(
   items: readonly Item[],
   keyOf: (item: Item) => string,
@@ -23,6 +23,6 @@ export function eachOnce<Item, Done>(
 export const errorOf = (outcome: unknown): { readonly error: KafkaError; readonly message: string | null } =>
   outcome instanceof Refusal ? { error: outcome.error, message: outcome.message } : { error: KAFKA_ERROR.none, message: null }
 
-/** Holds for topics that do not exist too: who may not manage one does not learn whether it is there. */
+/** Also applies to missing topics, so an unauthorized client does not learn whether one exists. */
 export const checkManager = (rights: Rights, topics: KafkaTopics, name: string): Refusal | undefined =>
   rights.mayManage(name, topics.byName(name)?.filter) ? undefined : notAuthorized()

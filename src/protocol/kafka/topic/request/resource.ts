@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What has settings: a topic, a broker or a consumer group.
+// Config resources: topics, brokers and consumer groups.
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { Caller } from '../../service.ts'
 import { excerpt, Refusal } from '../refusal.ts'
@@ -30,7 +30,7 @@ export function brokerSettings({ brokers, places, settings }: TopicSide, caller:
   )
 }
 
-/** All groups have the same, also those that do not exist yet. */
+/** The same for all groups, including those that do not exist yet. */
 export function groupSettings({ settings }: TopicSide, { rights }: Caller, name: string): readonly ShownSetting[] | Refusal {
   if (name === '') return new Refusal(KAFKA_ERROR.invalidRequest, 'The name of a group must not be empty.')
   return rights.seesGroup(name) ? settings.ofGroup() : new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')

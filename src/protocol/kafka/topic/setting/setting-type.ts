@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The types of Kafka's settings, and which texts are values of them.
+// Types and parsers of Kafka config values.
 
 /** As DescribeConfigs numbers them. */
 export const SETTING_TYPE = Object.freeze({ boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const)
@@ -8,7 +8,7 @@ export interface SettingType {
   readonly code: (typeof SETTING_TYPE)[keyof typeof SETTING_TYPE]
   /** Ends the sentence "It must be …". */
   readonly expected: string
-  /** The value as it is kept and shown; undefined when `text` is none. */
+  /** Returns the normalized value, or undefined if invalid. */
   read(text: string): string | undefined
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The settings of topics, groups and brokers as clients are told them, each with where its value comes from.
+// Topic, group and broker configs as DescribeConfigs reports them, each with its source.
 
 import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
@@ -19,14 +19,14 @@ export interface SettingValue {
 export interface ShownSetting extends SettingValue {
   readonly type: SettingType['code']
   readonly isReadOnly: boolean
-  /** The value that holds, then those that would hold without it. */
+  /** The effective value and its fallbacks, in order of precedence. */
   readonly synonyms: readonly SettingValue[]
   readonly documentation: string | null
 }
 
 /** What only the running node knows. */
 export interface BrokerFacts {
-  /** What a topic gets whose creator names no number. */
+  /** The default replication factor. */
   readonly replicationFactor: number
   /** Absent for the settings that all brokers share. */
   readonly node?: { readonly id: number; readonly localHost: string }
@@ -52,7 +52,7 @@ export class ShownSettings {
     this.#config = config
   }
 
-  /** By name. */
+  /** Sorted by name. */
   ofTopic(own: OwnSettings, isReadOnly: boolean): readonly ShownSetting[] {
     return [...TOPIC_SETTINGS].map(([name, { type, usual, brokerName, effect }]) => {
       const inherited = this.#inherited(brokerName ?? name, usual)
@@ -63,7 +63,7 @@ export class ShownSettings {
     })
   }
 
-  /** By name. Those that tools are known to ask for, and the usual values of topics. */
+  /** The configs that tools are known to request, plus topic defaults, sorted by name. */
   ofBroker({ replicationFactor, node }: BrokerFacts): readonly ShownSetting[] {
     const { boolean, string, int, long } = SETTING_TYPE
     const shown = this.#readOnly.bind(this)
@@ -92,7 +92,7 @@ export class ShownSettings {
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** By name. They hold for groups of the consumer protocol. */
+  /** Configs of KIP-848 groups, sorted by name. */
   ofGroup(): readonly ShownSetting[] {
     return [
       this.#readOnly('consumer.heartbeat.interval.ms', SETTING_TYPE.int, ({ kafka }) => heartbeatIntervalOf(kafka)),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Kafka's settings of a topic. All are known by name and type, since tools set and read them; those with an `effect` act here.
+// Kafka's topic configs. All are validated and stored for tool compatibility; only those with an `effect` change behaviour.
 import type { Config } from '#base/config/schema'
 import type { PartitionKeeping } from '#contract/client/partition-client'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
@@ -7,14 +7,13 @@ import { excerpt, Refusal } from '../refusal.ts'
 import type { ProduceRules } from '../topic.ts'
 import { flag, int, itemsOf, LONG_MAX, listLike, long, oneOf, ratio, SETTING_TYPE, type SettingType, textLike } from './setting-type.ts'
 
-/** What was set for a topic, by the names of TOPIC_SETTINGS. */
+/** A topic's overrides, by config name. */
 export type OwnSettings = Readonly<Record<string, string>>
 
 export interface TopicSetting {
   readonly type: SettingType
-  /** For a topic that does not set it. */
   readonly usual: (config: Config) => string
-  /** What the usual value is called among the settings of a broker. */
+  /** The broker config that supplies the default. */
   readonly brokerName: string | undefined
   /** Undefined for one that is only kept and shown. */
   readonly effect: string | undefined
@@ -27,7 +26,7 @@ export interface SettingChange {
   readonly value: string | null
 }
 
-/** Of all settings of a topic as JSON. Only lists of throttled replicas can be long. */
+/** Limit on a topic's overrides as JSON. Only throttled replica lists can be long. */
 export const SETTINGS_LENGTH_MAX = 8192
 
 const DAY_MS = 86_400_000
@@ -47,13 +46,13 @@ const ACTING = {
     listLike(/^(compact|delete)$/, 'compact, delete or both'),
     'delete',
     'log.cleanup.policy',
-    '"delete": messages go by retention.ms and retention.bytes. "compact": the latest message of each key stays.',
+    '"delete": messages expire by retention.ms and retention.bytes. "compact": the latest message of each key stays.',
   ),
   'delete.retention.ms': setting(
     long(0n),
     DAY_MS,
     'log.cleaner.delete.retention.ms',
-    'How long a compacted topic keeps a message without a value.',
+    'How long a compacted topic keeps a tombstone.',
   ),
   'max.compaction.lag.ms': setting(
     long(1n),
@@ -121,10 +120,10 @@ const KEPT_ONLY = {
 
 const ALL = { ...ACTING, ...KEPT_ONLY }
 
-/** By name. */
+/** Sorted by name. */
 export const TOPIC_SETTINGS: ReadonlyMap<string, TopicSetting> = new Map(Object.entries(ALL).sort(([a], [b]) => (a < b ? -1 : 1)))
 
-/** All of `changes` or none. */
+/** Applies all of `changes` or none. */
 export function changeSettings(own: OwnSettings, changes: readonly SettingChange[], config: Config): OwnSettings | Refusal {
   const changed = new Map(Object.entries(own))
   const named = new Set<string>()
@@ -157,7 +156,7 @@ export function produceRulesOf(own: OwnSettings, config: Config): ProduceRules {
   }
 }
 
-/** Without the policy "delete" nothing goes for its age or size: Kafka Connect and Schema Registry keep their state in such topics. */
+/** Time and size retention apply only with the "delete" policy: Kafka Connect and Schema Registry keep their state in compacted topics. */
 export function keepingOf(own: OwnSettings, config: Config): PartitionKeeping {
   const numberOf = (name: keyof typeof ACTING): number => Math.min(Number(inForce(own, name, config)), Number.MAX_SAFE_INTEGER)
   // To Kafka a limit of 0 keeps nothing; to the logs it is no limit.
