@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts together what serves producers and consumers. Names every part and decides nothing.
+// Wires up the produce, fetch and offset lookup handlers.
 
 import { LoopShare } from '#base/pace/loop-share'
 import { Slicer } from '#base/pace/slicer'

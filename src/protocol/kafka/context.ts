@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What all parts of the Kafka protocol on a node are given.
+// Dependencies shared by a node's Kafka components.
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { SharedParts } from '#broker'
@@ -11,18 +11,18 @@ import type { KvClient } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 
 export interface KafkaContext {
-  /** Its logger has the scope of Kafka. */
+  /** The logger is scoped to Kafka. */
   readonly ports: Ports
-  /** In force now. */
+  /** The current configuration. */
   readonly config: () => Config
-  /** With the other protocols: logs, security, limits, alarms. */
+  /** Services shared with other protocols: logs, security, limits, alarms. */
   readonly shared: SharedParts
   readonly partitions: PartitionClient
   readonly kv: KvClient
   readonly tables: ClusterTables
   readonly nodes: EveryNode
-  /** Undefined on a node without others. */
+  /** Undefined on a standalone node. */
   readonly standing: ClusterStanding | undefined
-  /** Undefined on a node without others. */
+  /** Undefined on a standalone node. */
   readonly roster?: ClusterRoster | undefined
 }

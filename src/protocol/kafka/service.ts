@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// What answers one kind of request, and what it is told of the client that asks.
+// The interface of a request handler, and its view of the client.
 import type { Api } from './codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from './codec/field.ts'
 
-/** What a client may do now. A refusal is counted and logged by the methods that begin with `may`. */
+/** A client's current permissions. The `may` methods count and log denials. */
 export interface Rights {
-  /** Whether it may know that there is such a topic: it may read it or write to it. `filter` as in `mayRead`. Nothing is logged. */
+  /** Whether the client may describe the topic, which read or write permission implies. */
   sees(topic: string, filter?: string): boolean
-  /** `filter`: of a view; then the right to subscribe to the whole filter counts, unless a rule denies the name. */
+  /** For a view, requires permission to subscribe to all of `filter` and no deny rule on the name. */
   mayRead(topic: string, filter?: string): boolean
   /** Whoever may write to a topic may also create it. */
   mayWrite(topic: string): boolean
-  /** To change the settings or partitions of a topic, to remove its records or itself. `filter` as in `mayRead`. */
+  /** Covers altering or deleting the topic, adding partitions and deleting records. */
   mayManage(topic: string, filter?: string): boolean
-  /** What `mayRead` and `mayWrite` would answer, for a client that asks what it may do. Nothing is logged. */
+  /** The results of `mayRead` and `mayWrite`, without logging. */
   grants(topic: string, filter?: string): { readonly read: boolean; readonly write: boolean }
-  /** Whether it may know that there is such a consumer group. Nothing is logged. */
+  /** Whether the client may list the group. */
   seesGroup(group: string): boolean
   mayUseGroup(group: string): boolean
 }
@@ -34,26 +34,26 @@ export interface Caller {
   readonly userName: string | undefined
   readonly isSuperuser?: boolean
   readonly rights: Rights
-  /** Whether it has come in by the listener with TLS: it is told the addresses of that one. */
+  /** Selects which listener is advertised to the client. */
   readonly isTls: boolean
   /** The address of this node to which it has connected, without the port. */
   readonly localHost: string
-  /** The client has left, or the node is stopping: nothing is to be waited for. What the client has sent before is still done. */
+  /** The client disconnected or the node is stopping. Handlers must stop waiting, but still process received requests. */
   readonly isClosed: boolean
   /** `closed` is called when `isClosed` becomes true, or soon if it is, unless the returned function is called before. */
   whenClosed(closed: () => void): () => void
   /** Ends the connection once all earlier answers have left, and logs why. */
   close(why: string): void
-  /** Logs that something was refused, once for each client, sentence and minute. */
+  /** Logs a rejection, at most once a minute per client and message. */
   refused(sentence: string, fields?: Readonly<Record<string, string | number | undefined>>): void
 }
 
 export interface Call {
   readonly caller: Caller
   readonly version: number
-  /** As the request names it. */
+  /** From the request header. */
   readonly clientId: string
-  /** The service looks at no field of bytes of the request any more: another request may be received into that memory. It need not be called. */
+  /** Optionally recycles the request buffer. The request's byte fields are invalid afterwards. */
   readonly releaseBytes: () => void
 }
 
@@ -63,8 +63,8 @@ export type Answer<Response extends Shape> = WrittenShape<Response> | undefined
 export interface Service<Request extends Shape = Shape, Response extends Shape = Shape> {
   readonly api: Api<Request, Response>
   /**
-   * The next requests of the same kind are begun while this one waits for its answer; it has to keep their order by itself. Requests of other kinds are begun
-   * only when all before them are answered.
+   * Allows pipelining: consecutive requests run concurrently, and the handler preserves their order. Other requests wait for all
+   * earlier responses.
    */
   readonly overlaps: boolean
   answer(request: ReadShape<Request>, call: Call): Answer<Response> | Promise<Answer<Response>>

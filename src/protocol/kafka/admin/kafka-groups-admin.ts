@@ -19,9 +19,7 @@ const SUMMARY = z
     coordinator: COUNT.describe('The node that its members talk to.'),
     memberCount: COUNT,
     topics: z.array(z.string()).describe('Topics with committed offsets.'),
-    lag: COUNT.describe(
-      'Consumer lag, summed over all partitions.',
-    ),
+    lag: COUNT.describe('Consumer lag, summed over all partitions.'),
   })
   .meta({ id: 'KafkaGroupSummary' })
 
@@ -96,9 +94,7 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
     .strictObject({
       to: z
         .union([z.enum(['earliest', 'latest']), COUNT.min(0), COUNT_GIVEN, TIME_GIVEN.transform((timeMs) => ({ timeMs }))])
-        .describe(
-          '"earliest", "latest", an offset, or a time (RFC 3339). Out-of-range offsets are clamped.',
-        ),
+        .describe('"earliest", "latest", an offset, or a time (RFC 3339). Out-of-range offsets are clamped.'),
       topic: z
         .string()
         .max(249)

@@ -156,7 +156,10 @@ const changeRoute = ({ topics: { changes } }: TopicSide, show: Show): ApiRoute =
           partitions: PARTITIONS.optional().describe(
             'New partition count, which must be an increase. Changes the mapping of keys to partitions.',
           ),
-          settings: z.record(z.string(), VALUE.nullable()).optional().describe('Null: restore the default. Omitted settings are unchanged.'),
+          settings: z
+            .record(z.string(), VALUE.nullable())
+            .optional()
+            .describe('Null: restore the default. Omitted settings are unchanged.'),
         })
         .meta({ examples: [{ settings: { 'cleanup.policy': 'compact', 'retention.ms': null } }] }),
       reply: TOPIC,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ApiVersions: which requests are served. Clients take the highest version that both know, so nothing is named that is not implemented.
+// ApiVersions. Clients pick the highest common version, so every advertised maximum must be implemented.
 import { API_VERSIONS_KEY, type ApiRange, api, type ResponseOf } from '../codec/api.ts'
 import { int16, int32, list, nullableString } from '../codec/field.ts'
 import type { KafkaError } from '../codec/kafka-error.ts'

@@ -23,8 +23,8 @@ export interface ConnectionGauges {
 export function createConnectionMetrics(metrics: Metrics, gauges: ConnectionGauges): ConnectionMetrics {
   for (const [listener, read] of gauges.connections)
     metrics.gauge('robustmq_kafka_connections', 'Open connections of Kafka clients, by listener.', read, { listener })
-  metrics.gauge('robustmq_kafka_request_memory_bytes', 'Of Kafka requests that are being received or worked on.', gauges.requestBytes)
-  metrics.gauge('robustmq_kafka_response_memory_bytes', 'Of Kafka responses that their clients have not read yet.', gauges.responseBytes)
+  metrics.gauge('robustmq_kafka_request_memory_bytes', 'Memory held by Kafka requests being received or processed.', gauges.requestBytes)
+  metrics.gauge('robustmq_kafka_response_memory_bytes', 'Memory held by Kafka responses not yet read.', gauges.responseBytes)
   return Object.freeze({
     refused: metrics.counter(
       'robustmq_kafka_connections_refused_total',
@@ -36,8 +36,8 @@ export function createConnectionMetrics(metrics: Metrics, gauges: ConnectionGaug
 }
 
 export const createRequestMetrics = (metrics: Metrics, api: string): RequestMetrics => ({
-  count: metrics.counter('robustmq_kafka_requests_total', 'Kafka requests, by kind.', { api }),
-  seconds: metrics.counter('robustmq_kafka_request_seconds_total', 'Time until Kafka requests were answered, waiting included, by kind.', {
+  count: metrics.counter('robustmq_kafka_requests_total', 'Kafka requests, by API.', { api }),
+  seconds: metrics.counter('robustmq_kafka_request_seconds_total', 'Time until Kafka requests were answered, waiting included, by API.', {
     api,
   }),
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connection of a Kafka client: begins its requests in their order, and sends the responses in the same order.
+// A Kafka client connection: starts requests in arrival order and sends responses in the same order.
 import { hostOf, unmapped } from '#base/address'
 import { errorOf, isPlatformError } from '#base/error'
 import type { LoopShare } from '#base/pace/loop-share'
@@ -24,7 +24,7 @@ import { Intake, type IntakeGround, type SideOwner } from './intake.ts'
 import { Outlet, type OutletGround } from './outlet.ts'
 import { objectionToSize } from './request-size.ts'
 
-/** What all connections have in common. */
+/** Dependencies shared by all connections. */
 export interface ConnectionGround extends SaslDeps, IntakeGround, OutletGround {
   readonly dispatcher: Dispatcher
   readonly refusals: RefusalLog
@@ -35,26 +35,25 @@ export interface ConnectionGround extends SaslDeps, IntakeGround, OutletGround {
   readonly crash: (reason: Error) => void
 }
 
-/** A request that was begun. */
 interface Turn {
   readonly overlaps: boolean
   readonly bytes: number
-  /** Undefined while it is worked on. */
+  /** Undefined until the handler completes. */
   response: Response | undefined
 }
 
-/** Requests of one connection that are under way at once, and their bytes beyond which no further one is begun. */
+/** Per-connection limits on in-flight requests. */
 const TURNS_MAX = 64
 const TURNS_BYTES_MAX = 16 * 1024 * 1024
 export const LOGIN_MS_MAX = 30_000
 export const IDLE_MS_MAX = 10 * 60_000
-/** For the requests that a client has left behind. */
+/** Time allowed for the remaining requests after the client's EOF. */
 const LEFT_MS_MAX = 30_000
 /** How long requests in flight may take when the node stops. */
 const SHUTDOWN_MS_MAX = 2_000
 /** The only request whose response is commonly megabytes. */
 const FETCH_KEY = 1
-/** Of texts that a client has chosen, in the log. */
+/** Limit on client-supplied strings in log lines. */
 const LOGGED_LENGTH_MAX = 256
 
 export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCaller, SaslPeer, SideOwner, Expiring {
@@ -73,9 +72,9 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   readonly #turns: Turn[] = []
   readonly #onClosed = new Set<() => void>()
   readonly #acceptedMs: number
-  /** When a request was last begun or answered. */
+  /** When a request last started or completed. */
   #activeMs: number
-  /** When the client has said that it sends no more; Infinity before. */
+  /** Time of the client's EOF; Infinity until then. */
   #leftMs = Number.POSITIVE_INFINITY
   #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
@@ -83,7 +82,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   #onShutDown: (() => void) | undefined
   #isSizeChecked = false
   #isYielding = false
-  /** No further request is begun. */
+  /** Set once no more requests will be started. */
   #isEnding = false
   #isClosed = false
   #isChannelClosed = false
@@ -108,7 +107,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     return this.login.account?.userName
   }
 
-  /** As its last request has named it. */
+  /** The client id of the latest request. */
   get clientId(): string | undefined {
     return this.#clientId
   }
@@ -149,7 +148,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
       typeof value === 'string' ? value.slice(0, LOGGED_LENGTH_MAX) : value,
     ])
     const clientId = this.#clientId?.slice(0, LOGGED_LENGTH_MAX)
-    // Many clients have the id that their library gives them.
+    // Deduplicate by address too, since many clients use their library's default id.
     this.#ground.refusals.refused({ clientId, address: this.address }, sentence, Object.fromEntries(cut), `${this.address} ${clientId}`)
   }
 
@@ -194,7 +193,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   get deadlineMs(): number {
     const { clock } = this.#ground
     const nowMs = clock.monotonic()
-    // A member of a group may wait for the others as long as it has asked to.
+    // A connection with a pending request, such as JoinGroup, is not idle.
     const idleMs = (this.#turns.length > 0 ? nowMs : this.#activeMs) + IDLE_MS_MAX
     const loginMs = this.login.isAdmissible ? nowMs + this.login.expiresAtMs - clock.realtime() : this.#acceptedMs + LOGIN_MS_MAX
     return Math.min(idleMs, loginMs, this.#leftMs + LEFT_MS_MAX)
@@ -206,7 +205,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     else if (!this.login.isAdmissible) this.expel('its client has not logged in within 30 seconds')
     else if (this.#intake.frames.bytes > 0 || this.#outlet.unreadBytes > 0)
       this.expel('its client has stopped in the middle of a request or response')
-    // Clients keep connections that they do not need, and open them again when they do: that is no refusal.
+    // Closing an idle connection is routine and not logged.
     else this.destroy()
   }
 
@@ -224,7 +223,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     this.proceed()
   }
 
-  /** What the client has sent is still done: a producer that wants no acknowledgements closes right behind its last request. */
+  /** Requests already received are still processed: an acks=0 producer closes right after its last one. */
   onEnd(): void {
     this.#leftMs = Math.min(this.#leftMs, this.#ground.clock.monotonic())
     this.#watch()
@@ -243,7 +242,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     this.#work(false)
   }
 
-  /** `hasTurn`: one request may be begun without asking for a share of the loop. */
+  /** `hasTurn` lets the first request start without yielding to the event loop. */
   #work(hasTurn: boolean): void {
     for (let isDue = hasTurn; this.#mayBegin() && (isDue || this.#getsShare()); isDue = false) this.#begin()
     if (this.#isEnding) return
@@ -330,7 +329,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     turn.response = response
     this.#intake.answered(turn.bytes)
     this.#activeMs = this.#ground.clock.monotonic()
-    // A step of logging in may have brought the deadline closer.
+    // Authentication may have brought the deadline forward.
     if (!turn.overlaps) this.#watch()
     this.#send()
   }
@@ -350,7 +349,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     this.#releaseIfOver()
   }
 
-  /** Until then the connection counts against the limits: one that is gone must not hold memory beside them. */
+  /** The connection counts against the limits for as long as it holds buffered requests. */
   #releaseIfOver(): void {
     if (!this.#isEnding || !this.#isChannelClosed) return
     this.#ground.deadlines.remove(this)
@@ -371,7 +370,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     this.refused(`a Kafka connection was closed: ${why}`)
   }
 
-  /** The wheel notices by itself when a deadline has moved away, but not when it has come closer. */
+  /** The deadline wheel handles extended deadlines itself; shortened ones must be re-added. */
   #watch(): void {
     const { deadlineMs } = this
     const isCloser = deadlineMs < this.#watchedMs - 1

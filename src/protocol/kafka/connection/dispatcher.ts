@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hands a request to the service of its kind, if its client may ask, and writes the response.
+// Checks a request's version and authentication, routes it to its handler and encodes the response.
+import { sleep } from '#base/pace/sleep'
 import { Slicer } from '#base/pace/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
@@ -51,7 +52,7 @@ export class Dispatcher {
     return this.#entries.get(key)?.service.overlaps === true
   }
 
-  /** `reader` stands behind the header. Throws, or rejects, with what the service does, and with invalid or tooLarge for a request that cannot be read. */
+  /** `reader` is positioned after the header. Propagates handler errors, and throws invalid or tooLarge for an undecodable request. */
   respond(caller: SaslCaller, header: RequestHeader, reader: WireReader, releaseBytes: Call['releaseBytes']): Response | Promise<Response> {
     const { key, version, clientId } = header
     const entry = this.#entries.get(key)
@@ -80,7 +81,7 @@ export class Dispatcher {
   /** A large request waits for the next turn. Requests that overlap it wait behind it, so that their service gets them in order. */
   async #postpone(service: Service, request: ReadShape<Shape>, call: Call, isLarge: boolean): Promise<Answer<Shape>> {
     const earlier = this.#postponed.get(call.caller) ?? Promise.resolve()
-    const due = earlier.then(() => (isLarge ? new Promise<void>((resolve) => this.#clock.after(0, resolve)) : undefined))
+    const due = earlier.then(() => (isLarge ? sleep(this.#clock, 0) : undefined))
     this.#postponed.set(call.caller, due)
     await due
     if (this.#postponed.get(call.caller) === due) this.#postponed.delete(call.caller)

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Buffers in which large requests are put together, used again and again by all connections. Produce copies its batches at once, and a buffer of its own for
-// each request would be as much garbage again as the batches are (D-837).
+// A pool of request buffers shared by all connections. Produce copies its batches at once, so allocating per request would double the
+// garbage (D-837).
 
 /** Smaller buffers are cheap to make, and many of them are cut from one slab. */
 const KEPT_BYTES_MIN = 8 * 1024
-/** Of the buffers that wait for their next use. */
+/** Limits on idle buffers. */
 const SPARE = { countMax: 16, bytesMax: 8 * 1024 * 1024 } as const
 
 export class FrameMemory {
-  /** The one that was used last is at the end: it is still in the processor's cache. */
+  /** Most recently used last, as that buffer is still in the CPU cache. */
   readonly #spare: ArrayBufferLike[] = []
   #spareBytes = 0
 
-  /** Its content is undefined. It holds at most twice its length. */
+  /** Returns an uninitialized buffer, backed by at most twice `length`. */
   take(length: number): Buffer {
     if (!isKept(length)) return Buffer.allocUnsafe(length)
     for (let at = this.#spare.length - 1; at >= 0; at--) {
@@ -21,11 +21,11 @@ export class FrameMemory {
       this.#remove(at)
       return Buffer.from(memory, 0, length)
     }
-    // The requests of a producer are about as large as each other, not exactly.
+    // Headroom lets the buffer fit the producer's next, similar request.
     return Buffer.allocUnsafeSlow(length + (length >>> 3)).subarray(0, length)
   }
 
-  /** `bytes`: all of a buffer that `take` has returned, or all but its first few bytes. Nobody may look at that buffer any more. */
+  /** Recycles a buffer from `take`, with or without its size prefix. The buffer must not be used afterwards. */
   giveBack(bytes: Buffer): void {
     if (!isKept(bytes.length)) return
     this.#spare.push(bytes.buffer)
@@ -33,7 +33,7 @@ export class FrameMemory {
     while (this.#spare.length > SPARE.countMax || this.#spareBytes > SPARE.bytesMax) this.#remove(0)
   }
 
-  /** What gives `bytes` back, when it is first called. It does not hold them after that. */
+  /** Returns an idempotent function that recycles `bytes` and drops its reference. */
   lend(bytes: Buffer): () => void {
     let lent: Buffer | undefined = bytes
     return () => {

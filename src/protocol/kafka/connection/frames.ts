@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cuts what a connection receives into frames. Chunks are only borrowed, and a large frame is copied straight to where it is read. Memory is taken in
-// steps, as bytes come, never for a size that is only announced.
+// Splits a byte stream into size-prefixed frames, copying out of borrowed chunks. Buffers grow with the bytes received, never to a
+// merely declared size.
 import { FrameMemory } from './frame-memory.ts'
 
 const SIZE_BYTES = 4
-/** Frames that are smaller together share a buffer: thousands of tiny frames must not cost an object each. */
+/** Small frames share a buffer of up to this size, to avoid an object for each. */
 const JOINED_BYTES_MAX = 4096
-/** A frame that is not whole has room for so many bytes, and for 32 times more whenever that is used up: 4 KiB, 128 KiB, 4 MiB. */
+/** Capacity steps of a partial frame's buffer: 4 KiB, 128 KiB, 4 MiB. */
 const ROOM = { bytesFirst: 4096, growth: 32 } as const
 const EMPTY: Buffer = Buffer.alloc(0)
 
@@ -14,7 +14,7 @@ export class Frames {
   readonly #memory: FrameMemory
   /** Whole frames with their sizes: one in a buffer, or several small ones. */
   readonly #whole: Buffer[] = []
-  /** The frame that follows them, of which `#openBytes` have come. */
+  /** The partial frame, of which `#openBytes` have arrived. */
   #open = EMPTY
   #openBytes = 0
   #bytes = 0
@@ -33,7 +33,7 @@ export class Frames {
     return this.#bytes < SIZE_BYTES ? undefined : (this.#whole[0] ?? this.#open).readInt32BE(0)
   }
 
-  /** The key of the request in the next frame, when all of that has come. */
+  /** The API key of the next frame, once the frame is complete. */
   get nextKey(): number | undefined {
     const first = this.#whole[0]
     if (first === undefined) return undefined
@@ -50,7 +50,7 @@ export class Frames {
     }
   }
 
-  /** The next frame without its size. All of it has come. Who is done with it may give it back to the memory. */
+  /** Removes the next frame, which must be complete, and strips its size. The caller may recycle it. */
   take(): Buffer {
     const first = this.#whole[0] as Buffer
     const length = lengthAt(first, 0)
@@ -66,7 +66,7 @@ export class Frames {
     this.#bytes = this.#openBytes = 0
   }
 
-  /** Adds to the open frame what it lacks, or to its size while that is not known. Returns the place in the chunk after what was taken. */
+  /** Copies bytes into the partial frame or its size prefix. Returns the new offset in the chunk. */
   #fill(chunk: Buffer, at: number): number {
     const had = this.#openBytes
     let length = SIZE_BYTES
@@ -98,10 +98,10 @@ export class Frames {
   }
 }
 
-/** Of the frame that begins there, with its size. One with a negative size is never whole. */
+/** Frame length including the prefix. A frame with a negative size never completes. */
 const lengthAt = (bytes: Buffer, at: number): number => SIZE_BYTES + bytes.readUInt32BE(at)
 
-/** Of those from `start` on that are whole in the chunk, and fit into one shared buffer. */
+/** The end of the run of complete frames that fits one shared buffer. */
 function endOfSmallFrames(chunk: Buffer, start: number): number {
   const limit = Math.min(chunk.length, start + JOINED_BYTES_MAX)
   let end = start

@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// The receiving side of a connection: reads as far ahead as it needs to, and takes a large request only when there is room for all of it.
+// The receiving half of a connection. Applies backpressure, and reads a large request only after reserving memory for all of it.
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import type { MemoryPool, PoolUser } from '#broker'
 import type { FrameMemory } from './frame-memory.ts'
 import { Frames } from './frames.ts'
 
-/** What a connection and its two sides tell each other. */
+/** The connection, as seen by its receiver and sender. */
 export interface SideOwner {
-  /** Something that held the connection up is over. */
+  /** Resumes processing after backpressure. */
   proceed(): void
   /** Closes the connection at once, and logs why. */
   expel(why: string): void
 }
 
-/** Every connection may hold so much without asking. Reading goes on up to it behind a request that waits, so that the end of the connection is seen. */
+/** Bytes a connection may buffer without a reservation. Reading this far past a pending request lets it detect EOF. */
 export const SMALL_BYTES = 64 * 1024
 
 export interface IntakeGround {
@@ -32,9 +32,9 @@ export class Intake implements PoolUser {
   /** For the request that is being received. */
   #reservedBytes = 0
   #underWayBytes = 0
-  /** When it last took room for a large request, or began one. */
+  /** When a large request was last reserved or started. */
   #sinceMs = 0
-  /** The requests under way wait for this node, not for anything that their client has chosen. */
+  /** Whether the in-flight requests wait on this node rather than on a client-chosen timeout. */
   #waitsForNode = false
   #isPaused = false
 
@@ -47,7 +47,6 @@ export class Intake implements PoolUser {
     requestPool.register(this)
   }
 
-  /** Of the requests that were taken and are not answered yet. */
   get underWayBytes(): number {
     return this.#underWayBytes
   }
@@ -97,7 +96,7 @@ export class Intake implements PoolUser {
     this.#owner.proceed()
   }
 
-  /** For the whole request at once: requests that each had a part of their room could wait for each other for ever. */
+  /** Reserves the whole request at once, since partial reservations could deadlock. */
   #reserve(): boolean {
     if (this.#reservedBytes > 0) return true
     const bytes = this.frames.nextSize ?? 0

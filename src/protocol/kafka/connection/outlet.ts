@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The sending side of a connection: responses that are ready at one moment leave together, and what the client has not read yet is counted.
+// The sending half of a connection. Coalesces responses into one write and accounts for unread bytes.
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
 import type { MemoryPool, PoolUser } from '#broker'
 import type { SideOwner } from './intake.ts'
 
-/** With more than this unread, no request of the connection is begun. */
+/** No request starts while more than this is unread. */
 const UNREAD_BYTES_MAX = 256 * 1024
 const CLOSE_GRACE_MS = 5_000
 
@@ -39,13 +39,13 @@ export class Outlet implements PoolUser {
     return this.#piecesBytes + this.#queuedBytes
   }
 
-  /** A client that reads slowly is not stalled: it shows as a queue that has got shorter since the last look. */
+  /** A slow reader is not stalled as long as its queue shrinks. */
   get stalledSinceMs(): number {
     this.measure()
     return this.#queuedBytes > 0 ? this.#progressMs : Number.POSITIVE_INFINITY
   }
 
-  /** Whether a request may be begun. `mayBeLarge`: its response needs room that all connections share. The owner is told when it may proceed. */
+  /** Whether a request may start; if not, the owner is resumed later. `mayBeLarge` requires space in the shared response pool. */
   hasRoom(mayBeLarge: boolean): boolean {
     if (this.#isClosed) return true
     const { responsePool } = this.#ground
@@ -66,7 +66,7 @@ export class Outlet implements PoolUser {
     this.#ground.metrics.bytesSent.add(bytes)
   }
 
-  /** Looks at what the channel still has queued. `handedBytes` were given to it since the last look. */
+  /** Updates the accounting from the channel's queue. `handedBytes` were written since the last call. */
   measure(handedBytes = 0): void {
     if (this.#isClosed) return
     const queuedBytes = this.#channel.queuedBytes()
@@ -76,7 +76,7 @@ export class Outlet implements PoolUser {
     this.#ground.responsePool.change(-goneBytes)
   }
 
-  /** Sends what there is, and closes the channel after it. */
+  /** Flushes, then closes the channel. */
   end(): void {
     this.#flush()
     this.#channel.end(CLOSE_GRACE_MS)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the size that a request announces is acceptable. A client of another protocol shows here too: its first four bytes are taken for a size.
+// Validates a request's size prefix, and recognizes clients of other protocols by those four bytes.
 import { resemblesProxyHeader } from '#base/proxy/proxy-header'
 import { SMALL_BYTES } from './intake.ts'
 
 const HTTP_BEGINNINGS = ['GET ', 'POST', 'PUT ', 'HEAD', 'DELE', 'OPTI', 'PRI ']
 
-/** Why the connection is closed; undefined when the request may come. */
+/** Returns the reason to close the connection, if any. */
 export function objectionToSize(
   size: number,
   bytesMax: number,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// DescribeAcls: shows superusers the access rules that can be said in Kafka's terms. Their order, and rules with other conditions, are lost in it (D-855).
+// DescribeAcls: shows superusers the ACL rules that Kafka's model can express. Rule order and rules with other conditions are omitted
+// (D-855).
 
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { RuleRow } from '#base/config/security-table'
@@ -55,13 +56,12 @@ interface Acl extends Resource {
   readonly permission: number
 }
 
-/** `rules`: in force now. */
 export const describeAcls = (clock: Clock, rules: () => readonly RuleRow[]): Service =>
   serve(DESCRIBE_ACLS, async (wanted, { caller }) => {
-    if (rules().length === 0) return { error: KAFKA_ERROR.securityDisabled, errorMessage: 'there are no access rules', resources: [] }
+    if (rules().length === 0) return { error: KAFKA_ERROR.securityDisabled, errorMessage: 'there are no ACL rules', resources: [] }
     if (caller.isSuperuser !== true) {
-      caller.refused('a Kafka request is refused: only superusers see the access rules')
-      return { error: KAFKA_ERROR.clusterAuthorizationFailed, errorMessage: 'only superusers see the access rules', resources: [] }
+      caller.refused('a Kafka request is refused: only superusers see the ACL rules')
+      return { error: KAFKA_ERROR.clusterAuthorizationFailed, errorMessage: 'only superusers see the ACL rules', resources: [] }
     }
     const resources = new Map<string, Resource & { readonly acls: Acl[] }>()
     let count = 0

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the access rules mean for a Kafka client: to read a topic is to subscribe to its name, to write is to publish there (D-853, D-854).
+// Applies ACL rules to Kafka clients: reading a topic needs subscribe permission on its name, and writing needs publish (D-853,
+// D-854).
 import { type Access, authorize, IMPLIED_QOS, type ResourceKind, type Security } from '#broker'
 import type { Caller, Rights } from '../service.ts'
 
 export const CONSUMER_GROUP: ResourceKind = { prefix: '$kafka/group/', ignoresAclDefault: true }
 
-/** Decisions remembered for one connection; beyond it the memory is emptied and fills again. */
+/** Size of the per-connection decision cache, which is cleared when full. */
 const REMEMBERED_MAX = 1024
-/** Longer names are decided each time: a client could fill the memory with them. */
+/** Longer names are not cached, to bound memory. */
 const REMEMBERED_LENGTH_MAX = 256
 
-/** Of a client that has not been let in. */
+/** The permissions of a client that has not been admitted. */
 export const NO_RIGHTS: Rights = Object.freeze({
   sees: () => false,
   mayRead: () => false,
@@ -82,7 +83,7 @@ export class RuleRights implements Rights {
   }
 
   #writes(topic: string): boolean {
-    // Access remembers names, and no topic has one that is longer.
+    // Truncate because Access caches names; no valid topic name is longer.
     return authorize(this.#access, 'write', { kind: 'topic', name: topic.slice(0, REMEMBERED_LENGTH_MAX) })
   }
 

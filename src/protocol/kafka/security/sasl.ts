@@ -52,7 +52,7 @@ export function saslServices(clock: Clock): readonly Service[] {
     const outcome = await login.respond(message)
     if (outcome.kind === 'refused') {
       caller.close(outcome.why)
-      // Clients give up for good when they are told that a login has failed. They try again when the connection just ends.
+      // Clients treat an authentication error as fatal, but retry after a plain disconnect.
       return outcome.isRetriable === true
         ? undefined
         : { error, errorMessage: `the connection is closed: ${outcome.why}`, message: NOTHING }
@@ -64,7 +64,7 @@ export function saslServices(clock: Clock): readonly Service[] {
   return [handshake, authenticate]
 }
 
-/** The frame that answers a message without a header, in pieces. Such a client is told of a refusal only by the end of its connection. */
+/** Handles a headerless SASL message. Failure is signalled only by closing the connection. */
 export async function respondRaw(caller: SaslCaller, message: Buffer): Promise<readonly Buffer[]> {
   const outcome = await caller.login.respond(message)
   if (outcome.kind === 'refused') {

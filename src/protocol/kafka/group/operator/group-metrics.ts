@@ -32,11 +32,7 @@ export class GroupMetrics implements Component {
     metrics.gauge('robustmq_kafka_group_members', 'Members of the consumer groups that this node coordinates.', () =>
       [...groups.values()].reduce((sum, { members }) => sum + members.size, 0),
     )
-    metrics.gauge(
-      'robustmq_kafka_lag',
-      'Total lag of the consumer groups that this node coordinates.',
-      () => this.#lagSum,
-    )
+    metrics.gauge('robustmq_kafka_lag', 'Total lag of the consumer groups that this node coordinates.', () => this.#lagSum)
     metrics.gauges?.(
       'robustmq_kafka_group_lag',
       `Lag of a consumer group on a topic; the ${LAG_SERIES_MAX} largest of this node.`,

@@ -52,9 +52,7 @@ function check({ topics }: GroupSide, request: Request, { caller, version }: Cal
       'the regular expression is malformed, too large, or uses flags, look-around or references',
     )
   const denied = topicNames?.find((name) => !caller.rights.mayRead(name, topics.byName(name)?.filter))
-  return denied === undefined
-    ? undefined
-    : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the ACL rules do not allow reading '${denied}'`)
+  return denied === undefined ? undefined : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the ACL rules do not allow reading '${denied}'`)
 }
 
 async function answer(side: GroupSide, group: HeldGroup, request: Request, { caller, clientId }: Call): Promise<Response> {

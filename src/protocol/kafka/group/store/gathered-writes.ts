@@ -3,6 +3,7 @@
 // watcher must read.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import {
   KV_LIMITS,
@@ -72,7 +73,8 @@ export class GatheredWrites {
   async #run(): Promise<void> {
     while (this.#waiting.length > 0) {
       const pauseMs = this.#nextRoundMs - this.#clock.monotonic()
-      await new Promise<void>((resolve) => (pauseMs > 0 ? this.#clock.after(pauseMs, resolve) : this.#clock.endOfTurn(resolve)))
+      if (pauseMs > 0) await sleep(this.#clock, pauseMs)
+      else await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
       this.#nextRoundMs = this.#clock.monotonic() + ROUND_MS_MIN
       const batches: (readonly Waiting[])[] = []
       while (this.#waiting.length > 0 && batches.length < ROUND_TRANSACTIONS_MAX) batches.push(this.#takeBatch())

@@ -9,7 +9,6 @@ import { isRestricted, type Service, serve } from '../../service.ts'
 import { notAuthorized, Refusal } from '../refusal.ts'
 import { checkName, type NewTopic } from '../topic-changes.ts'
 import type { TopicSide } from '../topic-side.ts'
-import { checkAssignments, invalidAssignment } from './assignments.ts'
 import { checkManager, eachOnce, errorOf } from './outcomes.ts'
 
 /** Requests the default partition count or replication factor. */
@@ -117,4 +116,18 @@ function newTopicOf(wanted: RequestOf<typeof CREATE_TOPICS>['topics'][number]): 
     ? checkAssignments(assignments.map(({ brokers }) => brokers))
     : invalidAssignment('The partitions of a manual assignment must be numbered from 0, each once.')
   return { name, settings, flaw, partitionCount: assignments.length, replicationFactor: assignments[0]?.brokers.length }
+}
+
+const invalidAssignment = (message: string): Refusal => new Refusal(KAFKA_ERROR.invalidReplicaAssignment, message)
+
+/** Validates the replica list of each partition as Kafka does. Only the counts are used: the cluster places logs itself (D-824). */
+function checkAssignments(assignments: readonly (readonly number[])[]): Refusal | undefined {
+  for (const brokers of assignments) {
+    if (brokers.length === 0) return invalidAssignment('The manual partition assignment includes an empty replica list.')
+    if (brokers.some((broker) => broker < 0)) return invalidAssignment('The manual partition assignment includes a negative broker id.')
+    if (new Set(brokers).size < brokers.length)
+      return invalidAssignment('The manual partition assignment includes a broker more than once.')
+    if (brokers.length !== assignments[0]?.length) return invalidAssignment('All partitions must have the same number of replicas.')
+  }
+  return undefined
 }

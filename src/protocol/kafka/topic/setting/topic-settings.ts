@@ -48,12 +48,7 @@ const ACTING = {
     'log.cleanup.policy',
     '"delete": messages expire by retention.ms and retention.bytes. "compact": the latest message of each key stays.',
   ),
-  'delete.retention.ms': setting(
-    long(0n),
-    DAY_MS,
-    'log.cleaner.delete.retention.ms',
-    'How long a compacted topic keeps a tombstone.',
-  ),
+  'delete.retention.ms': setting(long(0n), DAY_MS, 'log.cleaner.delete.retention.ms', 'How long a compacted topic keeps a tombstone.'),
   'max.compaction.lag.ms': setting(
     long(1n),
     LONG_MAX,
