@@ -13,11 +13,14 @@ const UNTRACKED_STEPS = 2000
 const NUMBER = /[-+.\deE]+/y
 /** Common numbers that a double certainly writes back unchanged: at most 15 digits, no trailing zero in the fraction, no exponent. */
 const PLAIN_NUMBER = /(?:0|-?[1-9]\d{0,14}|-?\d{1,9}\.\d{0,5}[1-9])(?![-+.\deE])/y
+/** A double never writes a trailing zero in the fraction. */
+const PADDED_FRACTION = /\.\d*0$/
 const FILLER = /[^"[\]{},:\d-]*/y
 /** The repetition is bounded because each one takes space on the backtracking stack. */
 const STRING_PART = /[^"\\]*(?:\\[\s\S][^"\\]*){0,1000}/y
 
 export function parseNumber(text: string): number | ExactNumber {
+  if (PADDED_FRACTION.test(text)) return new ExactNumber(text)
   const number = Number(text)
   return Math.abs(number) <= Number.MAX_SAFE_INTEGER && String(number) === text ? number : new ExactNumber(text)
 }

@@ -3,7 +3,7 @@
 import { isNumber, parse } from 'lossless-json'
 import { messageOf } from '../error.ts'
 import { JsonScan, parseNumber } from './json-scan.ts'
-import { isExactNumber, isValueObject, type Value } from './value.ts'
+import { type ExactNumber, isExactNumber, isValueObject, type Value } from './value.ts'
 
 /** Valid JSON text, which `stringifyValue` embeds verbatim. */
 export class RawJson {
@@ -16,6 +16,8 @@ export class RawJson {
 
 /** lossless-json builds strings by the character, which takes some 30 bytes of heap for each. */
 const LIBRARY_LENGTH_MAX = 64 * 1024
+/** Short strings are joined in groups, so that the garbage collector does not have to move them all. */
+const PIECES_MAX = 1024
 
 /** Tolerates a byte order mark, padding and trailing NULs. Of duplicate keys the last one wins. */
 export function parseValue(
@@ -71,11 +73,16 @@ const isPadding = (code: number): boolean => code === 0 || code === 0x20 || code
 /** Parses natively, with the n-th exact number replaced by n * 10^16. No other number is that large, or it would be an exact one. */
 function parseLarge(text: string, { exactNumbers, offsets }: JsonScan): Value {
   let marked = ''
+  let pieces: string[] = []
   let end = 0
-  for (const [index, number] of exactNumbers.entries()) {
+  for (let index = 0; index < exactNumbers.length; index++) {
+    const number = exactNumbers[index] as ExactNumber
     const offset = offsets[index] as number
     if (!isNumber(number.text)) throw new SyntaxError(`Invalid number at position ${offset}`)
-    marked += `${text.slice(end, offset)}${index + 1}e16`
+    if (pieces.push(`${text.slice(end, offset)}${index + 1}e16`) === PIECES_MAX) {
+      marked += pieces.join('')
+      pieces = []
+    }
     end = offset + number.text.length
   }
   const restore = (value: unknown): unknown => {
@@ -84,5 +91,5 @@ function parseLarge(text: string, { exactNumbers, offsets }: JsonScan): Value {
     if (isValueObject(value)) for (const key of Object.keys(value)) (value as Record<string, unknown>)[key] = restore(value[key])
     return value
   }
-  return restore(JSON.parse(marked + text.slice(end))) as Value
+  return restore(JSON.parse(marked + pieces.join('') + text.slice(end))) as Value
 }
