@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Expressions over a message, in the Common Expression Language: payload.temp > 30 && topic.startsWith('plant/'). What one costs is bounded, whatever the message holds.
+// CEL expressions over a message, such as payload.temp > 30 && topic.startsWith('plant/'). The cost of evaluation is bounded for any
+// message.
 
 import type { ASTNode, Compiled, Environment, Timestamp } from '@marcbachmann/cel-js'
 import { messageOf, PlatformError } from '#base/error'
@@ -17,7 +18,7 @@ export interface ExpressionInput {
   readonly id: string
   readonly topic: string
   readonly payload: Buffer
-  /** The payload as JSON; undefined when it is none. */
+  /** The parsed payload; undefined when it is not JSON. */
   readonly json: unknown
   readonly properties: MessageProperties
   readonly timeMs: number
@@ -44,12 +45,12 @@ export interface Expression {
   readonly type: string
   /** Why the expression, although well-typed, can never work. */
   readonly defects: readonly string[]
-  /** Names that stand in it. */
+  /** The identifiers that the expression references. */
   readonly variables: ReadonlySet<string>
 }
 
 export interface ExpressionOptions {
-  /** Refuses what can make values many times as large as the message: for expressions of those who may only look (D-942). */
+  /** Rejects expressions that can build values far larger than the message. Set for searches, which viewers may run (D-942). */
   readonly isFrugal?: boolean
 }
 
@@ -63,22 +64,22 @@ const VARIABLES: readonly (readonly [name: string, type: string, read: (message:
   ['qos', 'int', ({ qos }) => BigInt(qos)],
   ['retain', 'bool', ({ retain }) => retain],
 ]
-/** They go through a list: one in another would cost the square of its length. */
+/** Macros that iterate over a list. Nesting them has quadratic cost. */
 const MACROS: readonly unknown[] = ['all', 'exists', 'exists_one', 'map', 'filter']
-/** What they make can be the square of what they are given, or more. */
+/** Functions whose output can be quadratic in their input, or worse. */
 const MULTIPLYING: readonly unknown[] = ['map', 'join', 'bind']
-/** What they make is up to twice as long. */
+/** Functions whose output is up to twice their input. */
 const DOUBLING: readonly unknown[] = ['hex', 'base64']
 /** Operators that are done with one operand before they evaluate the next. All others hold their operands at the same time. */
 const ONE_BY_ONE: readonly string[] = ['||', '&&', '?:']
-/** Copies of a message that a frugal expression may hold at a time. */
+/** Copies of a message that a memory-bounded expression may hold at a time. */
 const COPIES_MAX = 16
 /** A literal is short beside the largest payload, but it can be doubled as well. */
 const LITERAL_COPIES = 0.01
 const PATTERNS_MAX = 100
 const PATTERN_COMPILE_STEPS = 200_000
 
-/** Rejects with configInvalid when `text` is none, and with platformUnsupported without the package. */
+/** Rejects with configInvalid for an invalid expression, and with platformUnsupported without the CEL package. */
 export async function compileExpression(text: string, { isFrugal = false }: ExpressionOptions = {}): Promise<Expression> {
   const { Environment, parse } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
   const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }), parse)
@@ -175,7 +176,7 @@ function refuseCostly(node: ASTNode, text: string, isInMacro: boolean): void {
   const name = calledBy(node)
   if (name === 'matches') throw refusal(text, 'use like() in place of matches(), whose time has no bound')
   const isMacro = node.op === 'rcall' && MACROS.includes(name)
-  if (isMacro && isInMacro) throw refusal(text, `${name}() can't stand in another one of its kind`)
+  if (isMacro && isInMacro) throw refusal(text, `${name}() cannot be nested in another list macro`)
   for (const inner of nodesIn(node.args)) refuseCostly(inner, text, isInMacro || isMacro)
 }
 

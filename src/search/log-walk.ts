@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goes through the part of one log that a question is about, slice by slice, forwards or backwards.
+// Iterates over a query's range of one log in slices, forwards or backwards.
 import type { EngineClient, LogDescription, Position } from '#contract/client/engine-client'
 import type { SearchRange } from '#contract/client/search-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
 export type LogSource = Pick<EngineClient, 'read' | 'positionAt' | 'extent'>
 
-/** The records of the topics that lie between the place of a walk and `place`. */
+/** The matching topics' records between the walk's current and next offset. */
 export interface Slice {
   /** In the order of the log, whichever way the walk goes. */
   readonly batches: readonly RecordBatch[]
   /** Records from this position on are not part of the slice. */
   readonly end: Position
-  /** Where the walk stands once the slice has been looked at. */
+  /** The walk's offset after this slice. */
   readonly place: Position
 }
 
-/** Reading and copying so much holds the event loop for a few milliseconds. */
+/** Reading and copying a slice blocks the event loop for a few milliseconds. */
 const SLICE_BYTES = 128 * 1024
-/** A stored record may have the time of a neighbour, which is up to so much earlier. */
+/** A stored record may take a neighbour's timestamp, which is at most this much earlier. */
 const TIME_EARLY_MS_MAX = 100
-/** The end is looked for so much later, so that the first guess is mostly right. The sieve leaves out what is too late. */
+/** Added when looking up the end, so that the first guess is usually right. The evaluator drops records past the range. */
 const END_MARGIN_MS = 1000
 /** Positions of the first slice of a backward walk. */
 const SPAN_FIRST = 256
@@ -29,12 +29,12 @@ const READS_MAX = 8
 
 export class LogWalk {
   readonly log: LogDescription
-  /** Forwards the first position that was not looked at, backwards the last one that was. Undefined until the walk has begun. */
+  /** Forwards, the first unscanned offset; backwards, the last scanned one. Undefined before the first read. */
   place: Position | undefined
   readonly #source: LogSource
   readonly #filter: string
   readonly #range: SearchRange
-  /** The place at which the walk is done. Undefined until it has been looked up. */
+  /** The offset at which the walk ends, once looked up. */
   #goal: Position | undefined
   #span = SPAN_FIRST
 
@@ -51,7 +51,7 @@ export class LogWalk {
     return this.#range.isNewestFirst ? this.place <= this.#goal : this.place >= this.#goal
   }
 
-  /** The next slice, which may be empty. The caller moves `place`, so a read that it has given up on passes nothing over. */
+  /** The next slice, possibly empty. The caller advances `offset`, so an abandoned read skips nothing. */
   async peek(): Promise<Slice> {
     const { isNewestFirst } = this.#range
     this.place ??= await (isNewestFirst ? this.#end() : this.#start())
@@ -66,7 +66,7 @@ export class LogWalk {
     return Math.max(fromOffset, this.#source.extent(id).first, fromMs === 0 ? 0 : await this.#source.positionAt(id, fromMs))
   }
 
-  /** `positionAt` is made for where to begin, and being early does no harm there. As an end it is checked, and corrected by halving. */
+  /** `positionAt` may return an early offset, which is harmless for a start. An end is verified and corrected by binary search. */
   async #end(): Promise<Position> {
     const { toMs } = this.#range
     let late = this.#source.extent(this.log.id).end

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the first or the last messages that meet a condition, in the order of time over all logs. Always the log that lags furthest is read next.
+// Finds the oldest or newest matching messages by merging all logs in time order. The log that lags furthest is read next.
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -16,17 +16,17 @@ export const PAGE_BYTES_MAX = 2 * 1024 * 1024
 /** How far the search has got in one log. */
 interface Lane {
   readonly walk: LogWalk
-  /** No message that the walk has still before it has a lower rank. */
+  /** A lower bound on the rank of the walk's unread messages. */
   rank: number
   tally: Tally
 }
 
 interface Match {
   readonly lane: Lane
-  /** Its time, negative when the newest come first. Never lower than that of an earlier match of the lane. */
+  /** The message time, negated for newest-first order. Never decreases within a lane. */
   rank: number
   readonly position: Position
-  /** The tally of the lane before it. */
+  /** The lane's tally before this match. */
   readonly before: Tally
   readonly sizeBytes: number
   readonly message: FoundMessage
@@ -102,7 +102,7 @@ export class MessageSearch {
     lane.tally = before
   }
 
-  /** In the order of the search, and one more than a page takes at most: that one is put back, and with it all that follow. */
+  /** Returns matches in search order, at most one more than a page. Putting the extra match back rewinds the walk to it. */
   #matchesIn(lane: Lane, { batches }: Slice, matches: Matches): Match[] {
     const { positions } = matches
     const count = Math.min(positions.length, this.#question.limit + 1)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One request of a question: its walks through the logs, its budget, and its jobs for the thread.
+// The state of one search request: its log walks, its budget and its worker jobs.
 
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -20,17 +20,17 @@ export interface ScanGround {
   readonly thread: Pick<SieveThread, 'run'>
 }
 
-/** A request ends with the slice that uses up either. */
+/** A request ends with the slice that exhausts either limit. */
 export interface Budget {
   readonly timeMs: number
   readonly bytes: number
-  /** The caller takes a part of the answer, so what was found before a read failed is worth giving. */
+  /** The caller accepts partial results, so a failed read returns what was found so far. */
   readonly isOfPart: boolean
 }
 
 /** How long a read is waited for after the time of the budget is over. */
 export const READ_GRACE_MS = 8000
-/** Reads from memory do not give way to other work by themselves. */
+/** Reads from memory do not yield to the event loop by themselves. */
 const TURN_MS_MAX = 2
 
 export class Scan {
@@ -46,7 +46,7 @@ export class Scan {
   #endsMs: number | undefined
   #turnEndsMs = 0
   #bytes = 0
-  /** A request that has not got anywhere is never cut short: its caller would ask the same for ever. */
+  /** A request is never cut short before it makes progress, or its caller would repeat it forever. */
   #hasAdvanced = false
 
   constructor(
@@ -80,7 +80,10 @@ export class Scan {
     return await this.#run({ kind: 'check', criteria })
   }
 
-  /** The next slice of a walk, which moves on behind it. Undefined when the request is cut short. Rejects with notReady when not even the first can be read. */
+  /**
+   * Reads the next slice and advances the walk. Returns undefined when the request is cut short. Rejects with notReady when the first
+   * read fails.
+   */
   async read(walk: LogWalk): Promise<Slice | undefined> {
     const { clock } = this.#ground
     if (clock.monotonic() >= this.#turnEndsMs) {
@@ -129,13 +132,13 @@ export class Scan {
   }
 
   #requireCaller(): void {
-    if (this.#question.isAbandoned()) throw new PlatformError(ERROR_CODES.stopping, 'the search was given up')
+    if (this.#question.isAbandoned()) throw new PlatformError(ERROR_CODES.stopping, 'the search was aborted')
   }
 }
 
 const slowRead = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'a read of a log or of its archive takes too long')
 
-/** A copy in memory of its own, which can be handed to the thread. */
+/** Copies a slice into its own buffer, which can be transferred to the worker. */
 function recordsOf({ log }: LogWalk, { batches, end }: Slice): JobRecords {
   const copy = Buffer.allocUnsafeSlow(bytesOf(batches))
   let at = 0

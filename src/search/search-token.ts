@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where a question goes on, as text for the caller. A node keeps nothing between two requests, so any node takes the next one.
+// The continuation token of a search. Nodes keep no state between requests, so any node can serve the next page.
 //
 //   token := ('a' | 'd') '_' from time '_' [to time] '_' from offset '_' place ('.' place)*        'd': newest first; numbers in base 36
 //   place := log ['-' position]                                                                   logs that are done have none
@@ -8,7 +8,7 @@ import type { SearchRange } from '#contract/client/search-client'
 
 export interface Bookmark {
   readonly range: SearchRange
-  /** The edge of what has been looked at, for each log that is not done; undefined for one that was not begun. */
+  /** The resume offset of each unfinished log; undefined for a log not yet started. */
   readonly places: ReadonlyMap<LogId, Position | undefined>
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The searches of a node: admits questions, gives each request its budget, and owns the thread.
+// A node's search service: admits queries, assigns budgets and owns the worker thread.
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -21,21 +21,21 @@ import { buildSeries } from './series.ts'
 import { SieveThread } from './sieve-thread.ts'
 
 export interface Budgets {
-  /** Of a request whose caller goes on with the next one. */
+  /** For a paginated request. */
   readonly part: Budget
-  /** Of a series that is wanted whole. */
+  /** For a series that must be complete. */
   readonly whole: Budget
 }
 
 /** A dashboard asks for all its panels at once. */
 export const REQUESTS_MAX = 32
 const MIB = 1024 * 1024
-/** Grafana gives up after 30 s: a refusal that says why comes before. */
+/** Grafana times out after 30 s, so an error that names the cause must arrive sooner. */
 const BUDGETS: Budgets = {
   part: { timeMs: 3000, bytes: 256 * MIB, isOfPart: true },
   whole: { timeMs: 20_000, bytes: 2048 * MIB, isOfPart: false },
 }
-const NO_TOKEN: Mistake = { mistakeIn: 'after', message: 'expected the `next` of an earlier answer to the same question' }
+const NO_TOKEN: Mistake = { mistakeIn: 'after', message: 'expected the `next` of an earlier response to the same query' }
 
 export class Searches implements SearchClient, Component {
   readonly name = 'searches'

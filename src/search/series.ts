@@ -17,7 +17,7 @@ export const TOPICS_MAX = 200
 export const POINTS_MAX = 50_000
 /** Characters of the topics of all points. */
 const TOPIC_TEXT_MAX = 4 * 1024 * 1024
-/** An interval that is chosen here gives at most so many, which `TOPICS_MAX` topics have room for. */
+/** An automatic interval yields at most this many points per topic, so that `TOPICS_MAX` topics fit. */
 const INTERVALS_CHOSEN_MAX = 240
 const DAY_MS = 86_400_000
 const ROUND_SECONDS: readonly number[] = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200]
@@ -103,7 +103,7 @@ async function pointsOf(
   const times: number[] = []
   for (let timeMs = fromMs - (fromMs % everyMs); timeMs < toMs; timeMs += everyMs) times.push(timeMs)
   const topics = isByTopic ? [...cells.keys()].sort() : ['']
-  // No message is a count of 0, but no average of 0.
+  // An empty interval has a count of 0, but no other aggregate.
   const hasZeros = aggregate === 'count'
   const size = new AnswerSize()
   if (hasZeros) for (const topic of topics) size.add(topic, times.length)

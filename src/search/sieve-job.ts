@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the event loop gives to the thread of searches, and what it gets back. A job holds all that is needed, so the thread keeps nothing of a question.
+// Jobs and results exchanged with the search worker. Jobs are self-contained, so the worker keeps no query state.
 import type { Operand } from '#base/value/operand'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Mistake } from '#contract/client/search-client'
@@ -15,7 +15,7 @@ export interface Criteria {
 /** Records of one log. */
 export interface JobRecords {
   readonly log: LogId
-  /** Whole batches, one after the other. */
+  /** Concatenated record batches. */
   readonly batches: Uint8Array
   /** Records from this position on are left out. */
   readonly end: Position

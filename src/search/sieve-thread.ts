@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The one thread that all searches of a node share. It has one job at a time, so when it dies or overruns, only the request of that job fails (D-941).
+// The worker thread shared by a node's searches. It runs one job at a time, so a crash or timeout fails only that job's request
+// (D-941).
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -21,7 +22,7 @@ export class SieveThread {
   readonly #threads: Threads | undefined
   #thread: Thread | undefined
   #idle: Timer | undefined
-  /** Settles when all jobs that were given so far are over. A request gives one job at a time, so requests take turns. */
+  /** The tail of the job queue. Each request submits one job at a time, so requests are served round-robin. */
   #queue: Promise<unknown> = Promise.resolve()
   #isStopped = false
 
@@ -30,7 +31,7 @@ export class SieveThread {
     this.#threads = threads
   }
 
-  /** `requireWanted` is called when the turn of the job has come, and throws if it is not to be done any more. */
+  /** `requireWanted` runs just before the job and throws to cancel it. */
   run<J extends SieveJob>(job: J, requireWanted: () => void): Promise<SieveResults[J['kind']]> {
     const result = this.#queue.then(() => {
       requireWanted()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs in the thread of searches: parses payloads, evaluates expressions, and adds up values.
+// Runs in the search worker: parses payloads, evaluates expressions and aggregates values.
 
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,7 +14,7 @@ import type { Cell, Criteria, Grouping, JobRecords, Matches, SieveJob, Sums, Tal
 
 type DecodeProperties = (headers: Buffer) => MessageProperties
 
-/** Expressions skip a message with a larger payload, if they ask for it: with `isFrugal` this bounds the memory that one can take. */
+/** Expressions that read the payload skip larger messages. Together with `isMemoryBounded`, this limits their memory. */
 export const PAYLOAD_BYTES_MAX = 1024 * 1024
 const EXPRESSIONS_KEPT_MAX = 256
 const UNPARSED = Symbol('unparsed')

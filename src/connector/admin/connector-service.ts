@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What can be done with connectors, on whichever node they run.
+// Admin operations on connectors, routed to the node that runs each one.
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { valueOrUndefined } from '#base/value/json'
@@ -35,7 +37,7 @@ export interface Preview {
   readonly result?: unknown
 }
 
-/** Of one node. */
+/** The connector status that one node reports. */
 interface NodeConnectors {
   readonly running: readonly (readonly [name: string, KeeperFigures])[]
   readonly problems: readonly (readonly [name: string, string])[]
@@ -49,9 +51,8 @@ type ConnectorQuestions = {
   readonly replay: (name: string, id: string | undefined) => Promise<number | undefined>
 }
 
-/** Connectors that there can be. */
 const CONNECTORS_MAX = 1000
-/** For a node to look through the dead letters of a connector. */
+/** Timeout for a node to scan a connector's dead letters. */
 const REPLAY_MS = 30_000
 
 export class ConnectorService {
@@ -94,7 +95,7 @@ export class ConnectorService {
     return { connectors: await Promise.all(connectors), missing }
   }
 
-  /** Rejects with configInvalid when the table is none, and with quotaExceeded. */
+  /** Creates or updates a connector. Rejects with configInvalid or quotaExceeded. */
   async set(name: string, given: ConnectorTable): Promise<void> {
     const { entries, known, secrets } = this.#connectors
     const before = known.get(name)
@@ -103,14 +104,14 @@ export class ConnectorService {
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
     const nested = nest(given)
     const table = keepSecrets(nested, before?.table ?? {}, secretsOf(String(nested['type'])))
-    const definition = await readDefinition(name, table, secrets)
+    const definition = await readDefinition(name, table, secrets, new LoopShare(this.#clock))
     // Tools that apply an existing definition again keep working.
     if (JSON.stringify(table) !== JSON.stringify(before?.table)) refuseDefects(definition)
     if (before === undefined) await this.#connectors.begin(definition)
     await entries.put(name, { table, isPaused: before?.isPaused ?? false })
   }
 
-  /** False when there is none. */
+  /** Returns false when the connector does not exist. */
   async setPaused(name: string, isPaused: boolean): Promise<boolean> {
     const { entries, known } = this.#connectors
     const entry = known.get(name)
@@ -155,7 +156,7 @@ export class ConnectorService {
   async preview(given: ConnectorTable, topic: string, payload: Buffer): Promise<Preview> {
     const table = nest(given)
     const { secrets } = this.#connectors
-    const definition = await readDefinition('preview', table, secrets)
+    const definition = await readDefinition('preview', table, secrets, new LoopShare(this.#clock))
     refuseDefects(definition)
     const { filters, accepts, compute } = definition
     if (!filters.some((filter) => matches(filter, topic))) return { isCarried: false }
@@ -191,7 +192,7 @@ function runningState(figures: KeeperFigures, clock: Clock): Pick<ConnectorState
   return { state: trouble ?? 'running', ...(lastError && { lastError }), lag: { records: buffered + unread, seconds }, rate, ...totals }
 }
 
-/** 'headers.accept' = … is what a file would call headers = { accept = … }. */
+/** Expands dotted keys: 'headers.accept' = … becomes headers = { accept = … }. */
 function nest(table: ConnectorTable): ConnectorTable {
   const nested: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(table)) {

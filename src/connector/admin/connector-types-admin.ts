@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that says which types there are, and what each wants to know: forms are made from it.
+// The route that lists connector types with their settings schemas, from which the console builds forms.
 import { z } from 'zod'
 import { type ApiRoute, JSON_VALUE, route } from '#contract/http/route'
 import { CONNECTOR_TYPES } from './connector-types.ts'
@@ -7,9 +7,9 @@ import { CONNECTOR_TYPES } from './connector-types.ts'
 const TYPE = z
   .object({
     type: z.string(),
-    direction: z.enum(['out', 'in']).describe('out: carries messages to another system. in: brings them from there.'),
+    direction: z.enum(['out', 'in']).describe('out: a sink. in: a source.'),
     summary: z.string(),
-    settings: z.record(z.string(), JSON_VALUE).describe('JSON Schema of the keys that a connector of this type has besides those of all.'),
+    settings: z.record(z.string(), JSON_VALUE).describe('JSON Schema of the settings specific to this type.'),
     secrets: z.array(z.string()).describe('Keys whose values are never shown.'),
   })
   .meta({ id: 'ConnectorType' })
@@ -20,7 +20,7 @@ export const connectorTypeRoutes = (): readonly ApiRoute[] => [
       method: 'get',
       path: '/connector-types',
       tag: 'Connectors',
-      summary: 'List the systems that messages can be carried to, or come from',
+      summary: 'List sink and source types',
       role: 'viewer',
       reply: z.object({ data: z.array(TYPE) }),
     },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All values of `type`, whichever way messages go.
+// All sink and source types.
 import type { z } from 'zod'
 import { SINK_TYPES } from '../sink/sink-types.ts'
 import { SOURCE_TYPES } from '../source/source-types.ts'
@@ -17,5 +17,5 @@ export const CONNECTOR_TYPES: readonly ConnectorType[] = Object.freeze([
   ...SOURCE_TYPES.map((source) => ({ ...source, direction: 'in' as const })),
 ])
 
-/** Keys whose values are shown to nobody. */
+/** The settings of a type whose values are masked. */
 export const secretsOf = (type: string): readonly string[] => CONNECTOR_TYPES.find((known) => known.type === type)?.secrets ?? []

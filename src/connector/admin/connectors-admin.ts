@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about connectors. Administrators create them: a connector reads all topics that it names, and reaches whatever the node can reach.
+// Connector routes. Creating a connector needs the admin role, because it can read any topic and reach any host that the node can.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -20,19 +20,19 @@ const CONNECTOR = z
     type: z.string(),
     state: z
       .enum(['running', 'retrying', 'blocked', 'paused', 'starting'])
-      .describe('retrying: the target is down or out of reach. blocked: the set-up has to be mended. Nothing is lost meanwhile.'),
+      .describe('retrying: the remote system is unavailable. blocked: the configuration must be fixed. Nothing is lost meanwhile.'),
     node: z.number().int().optional().describe('Where it runs.'),
     lastError: z.object({ message: z.string(), at: TIME.optional() }).optional(),
     lag: z
       .object({
-        records: z.number().int().describe('Messages still to be carried. Those of other topics that lie between them are counted, too.'),
-        seconds: z.number().describe('Age of the oldest one that has been read and not carried.'),
+        records: z.number().int().describe('Backlog in messages, including other topics in the same logs.'),
+        seconds: z.number().describe('Age of the oldest buffered message.'),
       })
       .optional(),
-    rate: z.number().optional().describe('Messages carried in the last second.'),
-    written: z.number().int().describe('Messages carried so far.'),
-    deadLetters: z.number().int().describe('Messages that the target refused.'),
-    lost: z.number().int().describe('Messages that retention removed before they could be carried.'),
+    rate: z.number().optional().describe('Messages forwarded in the last second.'),
+    written: z.number().int().describe('Messages forwarded so far.'),
+    deadLetters: z.number().int().describe('Messages that the sink refused.'),
+    lost: z.number().int().describe('Messages that retention removed before they could be forwarded.'),
     settings: SETTINGS.describe('As it was created. Secrets are left out.'),
   })
   .meta({ id: 'Connector' })
@@ -65,7 +65,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
         method: 'get',
         path: '/connectors',
         tag: 'Connectors',
-        summary: 'List connectors: their state, and how far they have got',
+        summary: 'List connectors with their state and progress',
         role: 'viewer',
         reply: z.object({ data: z.array(CONNECTOR), meta: z.object(MISSING_NODES) }),
       },
@@ -84,7 +84,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
         path: '/connectors/{name}',
         tag: 'Connectors',
         params: z.object({ name: NAME }),
-        summary: 'Create or change a connector; it goes on from where it was',
+        summary: 'Create or change a connector; it keeps its offsets',
         role: 'admin',
         body: z.strictObject({ settings: SETTINGS }),
         reply: CONNECTOR,
@@ -118,7 +118,7 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
       body: PREVIEW,
       reply: z.object({
         isCarried: z.boolean().describe('Whether the connector takes the message.'),
-        result: JSON_VALUE.optional().describe('What the target would be sent.'),
+        result: JSON_VALUE.optional().describe('What the sink would be sent.'),
       }),
     },
     async ({ body: { settings, topic, payload } }) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about messages that the target of a connector has refused: what they are, and sending them once more.
+// Routes that list and replay a connector's dead letters.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,15 +11,15 @@ import { NAME } from './connector-name.ts'
 import type { ConnectorService } from './connector-service.ts'
 
 const LIMIT_MAX = 1000
-/** Of a payload. */
+/** Listed payloads are truncated to this size. */
 const SHOWN_BYTES_MAX = 4096
 
 const DEAD_LETTER = z
   .object({
-    id: z.string().describe('Of the message, as the target gets it.'),
+    id: z.string().describe('The message id that the sink receives.'),
     topic: z.string(),
     refusedAt: TIME,
-    reason: z.string().describe('What the target said.'),
+    reason: z.string().describe('Why the message was rejected.'),
     payload: z.string().describe(`No more than its first ${SHOWN_BYTES_MAX} bytes.`),
     payloadEncoding: z.enum(['text', 'base64']),
     payloadBytes: z.number().int(),
@@ -34,7 +34,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         ...common,
         method: 'get',
         path: '/connectors/{name}/dead-letters',
-        summary: 'List messages that the target has refused, the newest first',
+        summary: 'List dead letters, newest first',
         role: 'viewer',
         query: z.object({ limit: z.coerce.number().int().min(1).max(LIMIT_MAX).default(100) }),
         reply: z.object({ data: z.array(DEAD_LETTER) }),
@@ -51,10 +51,10 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         ...common,
         method: 'post',
         path: '/connectors/{name}/replay',
-        summary: 'Send refused messages through the connector again: one, or all',
+        summary: 'Replay one dead letter, or all',
         role: 'operator',
-        body: z.strictObject({ id: z.string().max(200).optional().describe('Of the message. Without it, all.') }),
-        reply: z.object({ count: z.number().int().describe('Messages on their way. What the target refuses again is listed again.') }),
+        body: z.strictObject({ id: z.string().max(200).optional().describe('The message id. Omit it to replay all.') }),
+        reply: z.object({ count: z.number().int().describe('Messages queued for replay. Those rejected again remain dead letters.') }),
         failures: [ERROR_CODES.notReady, ERROR_CODES.conflict],
       },
       async ({ params: { name }, body: { id } }) => ({ count: await service.replay(name, id) }),

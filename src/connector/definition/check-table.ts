@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Looks into the table of a connector before anybody runs it.
+// Validates a connector's table without running the connector.
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { compileExpression } from '#search'
@@ -8,8 +8,8 @@ import { type Mistake, mistakesIn } from './mistake.ts'
 import { misnamedIn, resolveSecrets, type SecretPlaces } from './secrets.ts'
 
 /**
- * Everything that is wrong with it. `environment`: of this process. Other secrets may be where the connector will run: what stands beside them in a key is not
- * looked at.
+ * Returns all errors in the table. A key whose secret is not in this process's `environment` is skipped, because the secret may exist
+ * where the connector runs.
  */
 export async function checkTable(table: ConnectorTable, environment: SecretPlaces['environment']): Promise<readonly Mistake[]> {
   const schema = schemaOf(table)
@@ -42,7 +42,7 @@ async function checkExpressions({ where, set }: ConnectorTable): Promise<readonl
       await compileExpression(text)
     } catch (error) {
       if (isPlatformError(error, ERROR_CODES.configInvalid)) mistakes.push({ key, problem: `: ${messageOf(error)}` })
-      // Without the package for them nobody can tell, and the connector will say that it is missing.
+      // Without the CEL package, expressions cannot be checked. The connector reports the missing package when it starts.
       else if (!isPlatformError(error, ERROR_CODES.platformUnsupported)) throw error
     }
   }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a connector is told: a table of keys as the configuration file, the API and the cluster have it, and what follows from it.
+// Parses a connector's table of settings, from the configuration file or the API, into a runnable definition.
 
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { LoopShare } from '#base/pace/loop-share'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { DURATION } from '../sink/setting.ts'
@@ -30,33 +31,31 @@ const EXPRESSION = z.string().max(10_000)
 
 /** Keys of connectors of all types. */
 const COMMON_SCHEMA = z.strictObject({
-  type: z.string().describe('The kind of system that messages are carried to, or come from.'),
+  type: z.string().describe('The sink or source type.'),
   filter: z.union([FILTER, z.array(FILTER).min(1).max(100)]).describe('Which topics: a topic filter, or a list of them.'),
-  where: EXPRESSION.optional().describe('Only messages for which this expression of CEL is true: payload.temp > 30.'),
+  where: EXPRESSION.optional().describe('Only messages for which this CEL expression is true: payload.temp > 30.'),
   set: z
     .record(z.string().regex(/^\w{1,64}$/, 'expected a name of letters, digits and "_"'), EXPRESSION)
     .optional()
-    .describe('Values that expressions of CEL compute, for ${fields.NAME}: { fahrenheit = "payload.temp * 1.8 + 32" }.'),
+    .describe('Values that CEL expressions compute, for ${fields.NAME}: { fahrenheit = "payload.temp * 1.8 + 32" }.'),
 })
 
-/** Of connectors that bring messages in. */
 const SOURCE_SCHEMA = z.strictObject({
   ...COMMON_SCHEMA.shape,
-  filter: COMMON_SCHEMA.shape.filter.default('#').describe('Which topics there: a topic filter, or a list of them. By default all.'),
+  filter: COMMON_SCHEMA.shape.filter.default('#').describe('Remote topics: a topic filter, or a list of them. By default all.'),
 })
 
-/** Those of connectors that carry messages to another system have these, too. */
 const SINK_SCHEMA = z.strictObject({
   ...COMMON_SCHEMA.shape,
-  key: TEMPLATE.optional().describe('Messages with the same key are carried one after the other. By default their topic.'),
+  key: TEMPLATE.optional().describe('Messages with the same key are forwarded in order. Defaults to the topic.'),
   start: z
     .enum(['latest', 'earliest'])
     .default('latest')
     .describe('Where a new connector begins: with what is published from now on, or with all that is stored.'),
-  store_qos0: z.boolean().default(true).describe('Messages of QoS 0 are stored for the connector. Without it they are not carried.'),
-  rate: z.number().positive().max(1_000_000).optional().describe('Messages in a second at most.'),
-  batch_records: z.number().int().min(1).max(10_000).optional().describe('Messages in one write at most.'),
-  batch_time: DURATION.optional().describe('So long a batch that is not full waits for more messages, as "1s".'),
+  store_qos0: z.boolean().default(true).describe('Store QoS 0 messages for the connector. Otherwise they are not forwarded.'),
+  rate: z.number().positive().max(1_000_000).optional().describe('Maximum messages per second.'),
+  batch_records: z.number().int().min(1).max(10_000).optional().describe('Maximum messages per write.'),
+  batch_time: DURATION.optional().describe('How long a partial batch waits for more messages, such as "1s".'),
 })
 
 interface CommonDefinition extends Expressions {
@@ -66,11 +65,10 @@ interface CommonDefinition extends Expressions {
   readonly redact: Redact
   /** Settings that parse but can never work, each as 'key: reason'. Refused for a new connector; an existing one runs and raises an alarm. */
   readonly defects: readonly string[]
-  /** Of topics here; of those at the other system where messages come from there. */
+  /** Local topic filters for a sink, remote ones for a source. */
   readonly filters: readonly string[]
 }
 
-/** Brings messages in. */
 export interface SourceDefinition extends CommonDefinition {
   readonly source: SourceType
 }
@@ -78,7 +76,7 @@ export interface SourceDefinition extends CommonDefinition {
 export interface SinkDefinition extends CommonDefinition {
   readonly source?: undefined
   readonly sink: SinkType
-  /** Undefined for the topic. */
+  /** The ordering key; undefined orders by topic. */
   readonly key: Template | undefined
   readonly start: 'latest' | 'earliest'
   /** Infinity for no limit. */
@@ -88,7 +86,7 @@ export interface SinkDefinition extends CommonDefinition {
 
 export type Definition = SinkDefinition | SourceDefinition
 
-/** For messages: what `type` can be. */
+/** The valid values of `type`, for error messages. */
 export const TYPES = [...SINK_TYPES, ...SOURCE_TYPES].map(({ type }) => type).join(', ')
 
 /** All keys that a connector of the type has; undefined when there is no such type. */
@@ -99,8 +97,8 @@ export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   return sink && z.strictObject({ ...SINK_SCHEMA.shape, ...sink.schema.shape })
 }
 
-/** Rejects with configInvalid, naming every mistake. `places`: where this node has the secrets. */
-export async function readDefinition(name: string, table: ConnectorTable, places: SecretPlaces): Promise<Definition> {
+/** Rejects with configInvalid, listing every error. With `share`, compilation yields to the event loop between expressions. */
+export async function readDefinition(name: string, table: ConnectorTable, places: SecretPlaces, share?: LoopShare): Promise<Definition> {
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   if (schema === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
@@ -110,7 +108,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
   const own = (source ?? sink)?.schema.shape ?? {}
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
   const { filter, where, set = {} } = data as z.output<typeof COMMON_SCHEMA>
-  const compiled = await compileExpressions(where, set).catch((cause: unknown) => {
+  const compiled = await compileExpressions(where, set, share).catch((cause: unknown) => {
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
   const defects = [...compiled.defects, ...templateDefects(data, Object.keys(set))]
@@ -161,6 +159,6 @@ function filterDefects(filters: readonly string[]): readonly string[] {
   })
 }
 
-/** Topics that a connector reads here. Of a table that was accepted. */
+/** The local topic filters of a validated table. A source has none. */
 export const filtersOf = ({ type, filter }: ConnectorTable): readonly string[] =>
   sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []

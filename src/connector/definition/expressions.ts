@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `where` and `set` of a connector.
+import type { LoopShare } from '#base/pace/loop-share'
 import { compileExpression, type Expression, ExpressionFailure, WorkBudget } from '#search'
 import { RecordError, requireJson, requireWithinLimits } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
@@ -13,9 +14,17 @@ export interface Expressions {
   readonly defects: readonly string[]
 }
 
-export async function compileExpressions(where: string | undefined, set: Readonly<Record<string, string>> = {}): Promise<Expressions> {
+export async function compileExpressions(
+  where: string | undefined,
+  set: Readonly<Record<string, string>> = {},
+  share?: LoopShare,
+): Promise<Expressions> {
   const condition = where === undefined ? undefined : await compileExpression(where)
-  const fields = await Promise.all(Object.entries(set).map(async ([name, text]) => [name, await compileExpression(text)] as const))
+  const fields: (readonly [string, Expression])[] = []
+  for (const [name, text] of Object.entries(set)) {
+    await share?.enter()
+    fields.push([name, await compileExpression(text)])
+  }
   const compute = (record: SinkRecord): Readonly<Record<string, unknown>> => {
     const budget = new WorkBudget()
     return Object.fromEntries(fields.map(([name, expression]) => [name, fieldOf(name, expression, record, budget)]))

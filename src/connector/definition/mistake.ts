@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is wrong with the table of a connector, key by key, in the words that the rest of the configuration has for it.
+// Per-key validation errors of a connector's table, worded like other configuration errors.
 import type { z } from 'zod'
 import { nearest, SUGGESTIONS_MAX } from '#base/config/text/nearest'
 
 export interface Mistake {
-  /** 'headers.accept' */
+  /** A dotted path, such as 'headers.accept'. */
   readonly key: string
   /** What follows the name of the key: ' is missing', ': expected …'. */
   readonly problem: string

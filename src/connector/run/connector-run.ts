@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connector at work on this node: reads the logs, hands the records to its lanes, and knows how far it has got.
+// A sink connector running on this node: reads the logs, dispatches records to lanes and tracks the delivered offsets.
 
 import { waitAtMost } from '#base/pace/deadline'
 import type { Slots } from '#base/pace/slots'
@@ -22,12 +22,12 @@ import type { Run, RunFigures } from './run.ts'
 import { Standing } from './standing.ts'
 import type { RecordFrame, StoredRecord } from './stored-record.ts'
 
-/** Writes under way at the same time. */
+/** Maximum concurrent writes. */
 const LANES = 4
-/** A write that is under way when the connector stops has so long to end. What it has written then comes again. */
+/** How long stopping waits for in-flight writes. Records of a slower write are redelivered. */
 const STOP_MS_MAX = 5_000
 const CLOSE_MS_MAX = 1_000
-/** Part of the time for which messages are kept. */
+/** A backlog older than this fraction of the retention period is at risk. */
 const AT_RISK = 0.8
 
 export interface RunCounters {
@@ -36,7 +36,7 @@ export interface RunCounters {
   readonly lost: Counter
 }
 
-/** Publishes as for a client: `owner` is told under `tag` when the message is stored. Returns the log that it goes to. */
+/** Publishes like a client and notifies `owner` with `tag` once the message is stored. Returns the destination log. */
 export type PublishMessage = (message: OutgoingMessage, owner: PublishOwner, tag: number) => LogId
 
 export interface RunServices {
@@ -47,7 +47,7 @@ export interface RunServices {
   /** Where dead letters are stored. */
   readonly storage: StorageType
   readonly mayWrite: () => boolean
-  /** So long messages are kept. */
+  /** The retention period. */
   readonly keptMs: number
   readonly counters: RunCounters
   /** Memory for records that each connector may have now. */
@@ -70,7 +70,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   readonly #reader: LogReader
   readonly #replay: Replay
   readonly #close: () => Promise<void>
-  /** Resolves when the target was reached for the first time, or written to. */
+  /** Resolves after the first successful connection check or the first write. */
   #reaching: Promise<void> | undefined
   #buffered = 0
   #bufferedBytes = 0
@@ -78,7 +78,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   #lost = 0
   #deadLettersInARow = 0
 
-  /** `places`: where to go on. Begins with `start`. */
+  /** `offsets`: where to resume in each log. */
   constructor(definition: SinkDefinition, places: Iterable<readonly [LogId, Position]>, services: RunServices) {
     const { ports, logger, store, frame, storage, mayWrite } = services
     const { name, filters, rate, batch } = definition
@@ -174,7 +174,7 @@ export class ConnectorRun implements Run, ReaderOwner {
     }
   }
 
-  // ---- what the reader asks and tells
+  // ---- ReaderOwner
 
   get roomBytes(): number {
     return this.#services.bufferBytes() - this.#bufferedBytes
@@ -206,7 +206,7 @@ export class ConnectorRun implements Run, ReaderOwner {
     this.#lost += count
     this.#services.counters.lost.add(count)
     const { name } = this.#definition
-    this.#services.logger.log('error', 'retention removed messages before a connector could carry them', { connector: name, log, count })
+    this.#services.logger.log('error', 'retention removed messages before a connector could forward them', { connector: name, log, count })
   }
 
   #finished(records: readonly StoredRecord[]): void {

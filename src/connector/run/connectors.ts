@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The connectors of the cluster, as this node has its part in them: each runs on one node, and the next one takes it over when that node dies.
+// This node's view of the cluster's connectors. Each runs on one node and fails over when that node dies.
 
 import { type Alarms, summarize } from '#base/alarms'
 import type { Component } from '#base/component'
@@ -31,7 +31,7 @@ import { LetterBox } from './letter/letter-box.ts'
 import { NO_TOTALS, ProgressStore } from './progress-store.ts'
 import { startPlaces } from './start-places.ts'
 
-/** What the cluster keeps of a connector. */
+/** A connector's entry in the cluster metadata. */
 export interface ConnectorEntry {
   /** Absent for a connector of the configuration file. */
   readonly table?: ConnectorTable
@@ -42,11 +42,11 @@ export interface ConnectorEntry {
 export interface KnownConnector {
   readonly table: ConnectorTable
   readonly isPaused: boolean
-  /** It is in the configuration file, and is changed there. */
+  /** Defined in the configuration file, so the API cannot change it. */
   readonly isOfFile: boolean
 }
 
-/** What connectors ask of the node. */
+/** The node services that connectors depend on. */
 export interface ConnectorHost {
   readonly store: ShardStore
   readonly kv: KvClient
@@ -64,10 +64,10 @@ export interface ConnectorHost {
 }
 
 const REVIEW_MS = 1_000
-/** Memory of all connectors of a node for records that were read, and of one of them. */
+/** Record buffer limits, per node and per connector. */
 const BUFFERS_BYTES = 64 * 1024 * 1024
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024
-/** A node that runs many connectors leaves one that nobody runs to the others for so many reviews. */
+/** A busy node waits up to this many reconciliations before acquiring an unowned connector, so that idle nodes go first. */
 const PATIENCE_MAX = 3
 
 export class Connectors implements Component {
@@ -82,7 +82,7 @@ export class Connectors implements Component {
   readonly #storage: StorageType
   readonly #runsHere: boolean
   readonly #keepers = new Map<string, Keeper>()
-  /** Of a single node: one for each start. */
+  /** The incarnation of a standalone node. */
   readonly #ownLife: BrokerIdentity
   readonly #keptMs: number
   readonly #messageBytesMax: number
@@ -110,12 +110,12 @@ export class Connectors implements Component {
     this.#messageBytesMax = config.mqtt.maxPacketSize
     const { metrics } = ports
     this.#counters = {
-      written: metrics.counter('robustmq_connector_messages_total', 'Messages that connectors on this node have carried.'),
-      deadLetters: metrics.counter('robustmq_connector_dead_letters_total', 'Messages that targets of connectors have refused.'),
-      lost: metrics.counter('robustmq_connector_lost_total', 'Messages that retention removed before connectors could carry them.'),
+      written: metrics.counter('robustmq_connector_messages_total', 'Messages that connectors on this node have forwarded.'),
+      deadLetters: metrics.counter('robustmq_connector_dead_letters_total', 'Messages that connectors have dead-lettered.'),
+      lost: metrics.counter('robustmq_connector_lost_total', 'Messages that retention removed before connectors could forward them.'),
     }
     metrics.gauge('robustmq_connectors', 'Connectors that run on this node.', () => this.#runningCount)
-    metrics.gauge('robustmq_connector_lag_seconds', 'Age of the oldest message that a connector on this node has still to carry.', () =>
+    metrics.gauge('robustmq_connector_lag_seconds', 'Age of the oldest message that a connector on this node has yet to forward.', () =>
       this.#lagSeconds(),
     )
     this.secrets = { disk: ports.disk, environment: ports.environment ?? {} }
@@ -136,19 +136,19 @@ export class Connectors implements Component {
     this.#changed()
   }
 
-  /** All connectors, by name. One of the cluster comes before one of the same name in the file. */
+  /** All connectors by name. A definition in the cluster metadata overrides one in the file. */
   get known(): ReadonlyMap<string, KnownConnector> {
     return this.#known
   }
 
-  /** Gives its connectors to the other nodes. */
+  /** Releases this node's connectors to the other nodes. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
     await Promise.all([...this.#keepers.values()].map((keeper) => keeper.stop()))
   }
 
-  /** Gives requests to the connectors that they name. */
+  /** Routes ingest requests to the named connector. */
   get ingest(): Ingest {
     const of = ({ name, caller }: IngestRequest): Ingest => {
       const found = this.#keepers.get(name)?.ingest
@@ -177,7 +177,7 @@ export class Connectors implements Component {
     return [...this.#keepers].flatMap(([name, keeper]) => find(name, keeper, nowMs))
   }
 
-  /** What connectors have still to get of the logs. */
+  /** Reports retention holds for the records that connectors have not yet forwarded. */
   async tellClaims(sink: ClaimSink): Promise<void> {
     for (const [name, { table }] of this.#known) {
       if (filtersOf(table).length === 0) continue
@@ -187,7 +187,7 @@ export class Connectors implements Component {
     }
   }
 
-  /** Notes where a new connector begins, before it is known to anybody: it gets all that is published from now on. */
+  /** Saves a new connector's start offsets before its definition is visible, so that it misses nothing published afterwards. */
   async begin(definition: Definition): Promise<void> {
     const { name, filters, source } = definition
     if (source?.isEverywhere === true) return
@@ -196,13 +196,12 @@ export class Connectors implements Component {
     await this.progress.save(name, 0, progress, this.#ownLife)
   }
 
-  /** What the target of a connector has refused. */
   letterBox(name: string): LetterBox {
     const { store, properties } = this.#host
     return new LetterBox(store, (headers) => properties.decode(headers), name)
   }
 
-  /** Those that run on this node, and those that can't. */
+  /** One supervisor per connector, wherever the connector runs. */
   get keepers(): ReadonlyMap<string, Keeper> {
     return this.#keepers
   }
@@ -224,7 +223,7 @@ export class Connectors implements Component {
     if (this.#keepers.size > 0) this.#reviewSoon(0)
   }
 
-  /** A connector whose table is another object is started again. */
+  /** Preserves the identity of an unchanged table, because a new object restarts the connector. */
   #sameTable(name: string, table: ConnectorTable): ConnectorTable {
     const before = this.#known.get(name)?.table
     return JSON.stringify(before) === JSON.stringify(table) ? (before as ConnectorTable) : table
@@ -243,7 +242,7 @@ export class Connectors implements Component {
     if (!this.#isStopped && this.#keepers.size > 0) this.#reviewSoon(REVIEW_MS)
   }
 
-  /** '' when the metadata can't be reached: it is tried again. */
+  /** Returns '' when the metadata is unavailable; the next reconciliation retries. */
   async #drawIds(): Promise<string> {
     try {
       this.#idHistory = await this.progress.idHistory()

@@ -11,7 +11,7 @@ import { BLOCKED_MS, RetryWaits, thrownBy } from './retry-waits.ts'
 import type { Standing } from './standing.ts'
 import type { StoredRecord } from './stored-record.ts'
 
-/** When the target has refused so many records and taken none, it is the set-up that is wrong, and not the records. */
+/** After this many consecutive rejections, the configuration is presumed wrong rather than the records. */
 const REFUSED_MAX = 100
 /** A suspect record is retried this often before other records are compared with it, so that brief errors reorder nothing. */
 const GRACE_RETRIES = 3
@@ -43,7 +43,7 @@ export interface DeliveryParts {
   readonly mayWrite: () => boolean
   /** Records in a second; Infinity for no limit. */
   readonly rate: number
-  /** The records are done with. */
+  /** Called once the records are written or dead-lettered. */
   readonly finished: (records: readonly StoredRecord[]) => void
 }
 
@@ -57,7 +57,7 @@ export class Delivery {
   readonly #writtenAhead = new Set<StoredRecord>()
   /** When the rate allows the next record. */
   #nextMs = 0
-  /** Records that went to the dead letters since the target has taken one, or somebody has resumed the connector. */
+  /** Records dead-lettered since the last successful write or resume. */
   #refused = 0
   #hasWritten = false
 
@@ -72,27 +72,27 @@ export class Delivery {
     return this.#waits.isStopped
   }
 
-  /** Whoever waits to try again does so now. */
+  /** Runs pending retries now. */
   wake(): void {
     this.#refused = 0
     this.#waits.wake()
     this.#isolationWaits.wake()
   }
 
-  /** What is being written is brought to its end; nothing is tried again. */
+  /** Lets in-flight writes finish and cancels retries. */
   stop(): void {
     this.#refused = 0
     this.#waits.stop()
     this.#isolationWaits.stop()
   }
 
-  /** Says how the target is before there are records. Resolves when it is in reach, with the first record, or when it was stopped. Never rejects. */
+  /** Checks connectivity while there are no records. Resolves on success, at the first write or when stopped. Never rejects. */
   async reach(): Promise<void> {
     const { sink, standing, mayWrite } = this.#parts
     if (sink.reach === undefined) return
     for (let attempt = 0; (await this.#waits.until(mayWrite)) && !this.#hasWritten; attempt++) {
       const outcome = await sink.reach().catch(thrownBy)
-      // The write knows better.
+      // The outcome of a write takes precedence.
       if (this.#hasWritten) return
       if (outcome.kind === 'done' || outcome.kind === 'refused') {
         standing.worked()
@@ -207,7 +207,7 @@ export class Delivery {
     return false
   }
 
-  /** Says what is in the way, and waits until the next attempt. */
+  /** Reports the failure and waits until the next attempt. */
   async #wait(outcome: Extract<WriteOutcome, { readonly kind: 'suspect' | 'blocked' | 'retry' }>, attempt: number): Promise<void> {
     const isBlocked = outcome.kind === 'blocked'
     this.#parts.standing.failed(isBlocked ? 'blocked' : 'retrying', outcome.reason)
@@ -266,7 +266,7 @@ export class Delivery {
     this.#parts.finished(records)
   }
 
-  /** False when it was stopped before the dead letters had the record. */
+  /** Returns false when delivery stopped before the dead letter was stored. */
   async #bury(record: StoredRecord, { reason, isUnsent }: Refusal): Promise<boolean> {
     // Replayed and unsent records say nothing new about the target.
     const isNew = record.origin.isReplay !== true && isUnsent !== true

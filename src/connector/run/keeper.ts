@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps one connector running: on one node at a time, with its newest definition, from where it had got to. All nodes have a keeper for each connector; the one that is first to write itself
-// into the progress runs it.
+// Keeps one connector running on one node at a time, with its latest definition and from its saved offsets. Every node has a
+// supervisor per connector; the first to write itself into the progress record becomes the owner.
+
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { LoopShare } from '#base/pace/loop-share'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { KvRevision } from '#contract/client/kv-client'
 import type { Ingest } from '#contract/http/ingest'
@@ -16,22 +18,22 @@ import type { Run, RunFigures } from './run.ts'
 import { type SourceIdentity, SourceRun } from './source-run.ts'
 import { type StartStore, startPlaces } from './start-places.ts'
 
-/** A node that could not make sure for so long that the connector is its own writes nothing more: soon another one may take it over. */
+/** The ownership lease. A node that cannot confirm ownership for this long stops writing, because failover may follow. */
 const CONFIRMED_MS_MAX = 5_000
-/** Places that move without records of the connector are saved that often: if not, retention would seem to have taken something from it. */
+/** An idle connector still saves its offsets at this interval. Otherwise retention of unrelated records would count as loss. */
 const PLACES_MS = 60_000
-/** What connectors publish is known by numbers from here on: the revision of the metadata in which each was created. Sessions have lower ones. */
+/** A source's publisher id is this base plus the metadata revision that created it. Sessions have lower ids. */
 const PUBLISHERS_FIRST = 2 ** 52
 
 export interface KeeperParts {
   readonly progress: ProgressStore
   readonly secrets: SecretPlaces
   readonly store: StartStore
-  /** This life of the node. */
+  /** This node's current incarnation. */
   readonly life: () => BrokerIdentity
-  /** Whether nobody runs what this life had. */
+  /** Whether the owner's incarnation has ended. */
   readonly isDead: (owner: BrokerIdentity) => boolean
-  /** So many reviews a connector that nobody runs is left to other nodes. */
+  /** How many reconciliations to leave an unowned connector to other nodes. */
   readonly patience: () => number
   readonly services: Omit<RunServices, 'mayWrite'>
 }
@@ -41,31 +43,31 @@ interface Held {
   readonly run: Run
   readonly table: ConnectorTable
   readonly life: BrokerIdentity
-  /** Before the connector ran here. */
+  /** The totals when this node acquired the connector. */
   readonly before: Totals
   revision: KvRevision
   saved: Progress
   savedAtMs: number
   confirmedAtMs: number
   rate: number
-  /** What the rate goes by. */
+  /** The previous sample for `rate`. */
   counted: { readonly atMs: number; readonly written: number }
 }
 
 export interface KeeperFigures extends RunFigures {
   readonly totals: Totals
-  /** Records written in a second, as of the last one. */
+  /** Records per second over the last interval. */
   readonly rate: number
 }
 
 export class Keeper {
   readonly #name: string
   readonly #parts: KeeperParts
-  /** As it should run; undefined: it should not. */
+  /** The desired definition; undefined when the connector should not run. */
   #table: ConnectorTable | undefined
   #held: Held | undefined
   #problem: string | undefined
-  /** Reviews in a row that found the connector with nobody. */
+  /** Consecutive reconciliations that found the connector unowned. */
   #freeCount = 0
   #reviewing: Promise<void> | undefined
 
@@ -74,7 +76,7 @@ export class Keeper {
     this.#parts = parts
   }
 
-  /** Why it does not run here though it should, and no other node may either. */
+  /** The configuration error that prevents the connector from starting. */
   get problem(): string | undefined {
     return this.#problem
   }
@@ -88,7 +90,7 @@ export class Keeper {
     return this.#held !== undefined
   }
 
-  /** Of a connector that is called; undefined while it does not run here. */
+  /** The request handler of an HTTP source that runs on this node. */
   get ingest(): Ingest | undefined {
     return this.#held?.run.ingest
   }
@@ -98,7 +100,7 @@ export class Keeper {
     return { ...this.#held.run.figures(), totals: totalsOf(this.#held), rate: this.#held.rate }
   }
 
-  /** Takes effect with the next review. */
+  /** Takes effect at the next reconciliation. */
   set(table: ConnectorTable | undefined): void {
     if (table !== this.#table) this.#problem = undefined
     this.#table = table
@@ -108,12 +110,12 @@ export class Keeper {
     this.#held?.run.wake()
   }
 
-  /** As of the run. Undefined when the connector does not run here, or brings messages in. */
+  /** Replays dead letters. Returns undefined unless the connector is a sink running on this node. */
   async replay(id: string | undefined): Promise<number | undefined> {
     return await this.#held?.run.replay?.(id)
   }
 
-  /** Brings what is to be and what is closer together. Calls while one is under way share it. Never rejects. */
+  /** Moves the actual state toward the desired state. Concurrent calls share one pass. Never rejects. */
   review(): Promise<void> {
     this.#reviewing ??= this.#review().finally(() => {
       this.#reviewing = undefined
@@ -121,7 +123,7 @@ export class Keeper {
     return this.#reviewing
   }
 
-  /** Gives the connector up, so that another node takes it over at once. */
+  /** Releases ownership, so that failover is immediate. */
   async stop(): Promise<void> {
     this.#table = undefined
     await this.#reviewing
@@ -138,7 +140,7 @@ export class Keeper {
       if (!isPlatformError(error)) throw error
       const needsOperator = error.code === ERROR_CODES.configInvalid || error.code === ERROR_CODES.platformUnsupported
       this.#problem = needsOperator ? messageOf(error) : undefined
-      this.#log('debug', 'a connector is looked at again later', error)
+      this.#log('debug', 'connector reconciliation failed, retrying', error)
     }
   }
 
@@ -154,14 +156,14 @@ export class Keeper {
     if (!isFree) this.#problem = undefined
     this.#freeCount = isFree ? this.#freeCount + 1 : 0
     if (this.#freeCount <= (isFree ? this.#parts.patience() : 0)) return
-    const definition = await readDefinition(this.#name, table, this.#parts.secrets)
+    const definition = await readDefinition(this.#name, table, this.#parts.secrets, new LoopShare(this.#parts.services.ports.clock))
     this.#problem = undefined
     const found = await progress.read(key)
     if (found !== undefined && !this.#isFree(found.progress)) return
     const life = this.#parts.life()
     const { filters } = definition
     const before = found?.progress ?? { places: await startPlaces(store, definition), totals: NO_TOTALS, filters }
-    // Logs that only the new filters concern have no place yet, and begin now.
+    // Logs that only the new filters match have no offset yet and start at their end.
     const isSame = before.filters.join('\0') === filters.join('\0')
     const places = isSame ? before.places : merged(await startPlaces(store, definition, 'latest'), before.places)
     const next: Progress = { owner: life, filters, places, totals: before.totals }
@@ -172,7 +174,7 @@ export class Keeper {
     this.#start(definition, identity, table, life, next, revision, askedAtMs)
   }
 
-  /** Nodes that have progress of their own all run the connector. */
+  /** A connector that runs on every node has a progress record per node. */
   #progressKey({ type }: ConnectorTable): string {
     const isEverywhere = sourceTypeOf(String(type))?.isEverywhere === true
     return isEverywhere ? `${this.#name}/${this.#parts.life().node}` : this.#name
@@ -213,7 +215,7 @@ export class Keeper {
     this.#log('info', 'a connector runs on this node')
   }
 
-  /** Saves what has moved, and makes sure that the connector is still this node's. */
+  /** Saves changed progress and renews the ownership lease. */
   async #save(held: Held, owner: BrokerIdentity | undefined = held.life): Promise<void> {
     const next: Progress = { owner, filters: held.definition.filters, places: held.run.places(), totals: totalsOf(held) }
     const key = this.#progressKey(held.table)
@@ -239,7 +241,7 @@ export class Keeper {
     await this.#save(held, undefined)
   }
 
-  /** Another node has it, or it was removed. */
+  /** Stops a connector that was deleted or acquired by another node. */
   async #lose(held: Held): Promise<void> {
     if (this.#held !== held) return
     this.#held = undefined

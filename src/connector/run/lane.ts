@@ -1,18 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// Records whose keys fall on the same lane are written one batch after the other, so that those of a key keep their order.
+// A queue with one batch in flight at a time. Records with the same key share a lane, which preserves their order.
 
+import { LoopShare } from '#base/pace/loop-share'
 import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
+import { hasJsonPayload } from '../sink/record-json.ts'
 import type { Delivery } from './delivery.ts'
 import type { StoredRecord } from './stored-record.ts'
 
-/** A larger record is not encoded in the event-loop turn that read it and evaluated its expressions. */
+/** A larger record is validated in slices and encoded in a later event-loop turn than the one that read it. */
 const LARGE_RECORD_BYTES = 256 * 1024
 
 export interface BatchLimits {
   readonly records: number
   readonly bytes: number
-  /** So long a batch that is not full waits for more. */
+  /** How long a partial batch waits for more records. */
   readonly waitMs: number
 }
 
@@ -56,7 +58,7 @@ export class Lane {
       })
   }
 
-  /** Begins nothing new. */
+  /** Starts no further writes. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -64,7 +66,11 @@ export class Lane {
 
   async #write(): Promise<void> {
     const batch = this.#take()
-    if (batch.some(({ sizeBytes }) => sizeBytes > LARGE_RECORD_BYTES)) await sleep(this.#clock, 1)
+    for (const record of batch) {
+      if (record.sizeBytes <= LARGE_RECORD_BYTES) continue
+      await sleep(this.#clock, 1)
+      record.isJson = await hasJsonPayload(record, new LoopShare(this.#clock))
+    }
     await this.#delivery.deliver(batch, () => this.#waiting)
     this.#writing = undefined
     this.review()

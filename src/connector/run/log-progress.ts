@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// How far a connector has got in one log: records are finished in any order, and the place to go on from is before the first that is not.
+// A connector's progress in one log. Records finish in any order; the resume offset is that of the first unfinished record.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Origin, StoredRecord } from './stored-record.ts'
 
 export class LogProgress implements Origin {
   readonly log: LogId
-  /** Everything before it has been read. */
+  /** The next offset to read. */
   next: Position
-  /** Read and not finished, by position, from `#head` on; some behind the first may be finished. */
+  /** Buffered records in offset order. The one at `#head` is the first unfinished. */
   #open: StoredRecord[] = []
   #head = 0
 
@@ -28,7 +28,7 @@ export class LogProgress implements Origin {
     this.#head = 0
   }
 
-  /** Everything before it is finished, or not for this connector. */
+  /** All matching records before this offset are finished. */
   get finishedUpTo(): Position {
     return this.#open[this.#head]?.position ?? this.next
   }

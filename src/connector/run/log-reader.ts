@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads the logs for a connector, as fast as its lanes have room. It looks for news by itself and asks nobody to tell it, so publishing costs the same with and without connectors.
+// Reads the logs for a sink connector, with backpressure from its buffer. The reader polls instead of subscribing, so connectors add
+// no cost to publishing.
+
 import { isPlatformError, messageOf } from '#base/error'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { matches } from '#base/topic-filter'
@@ -13,31 +16,31 @@ import { type RecordFrame, StoredRecord } from './stored-record.ts'
 export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read'>
 
 export interface ReaderOwner {
-  /** Bytes of records that there is room for now. */
+  /** Free buffer capacity. */
   readonly roomBytes: number
   /** The next record of a log that matches the filters. */
   take(record: StoredRecord): void
-  /** Everything that was read is taken. */
+  /** Called after the last record of a page. */
   taken(): void
-  /** Retention has removed so many records before they were read. */
+  /** Retention removed `count` unread records. */
   lost(count: number, log: LogId): void
 }
 
-/** Between two looks for news. */
 const LOOK_MS = 50
 const RETRY_MS = 1_000
 const PAGE_BYTES_MAX = 256 * 1024
 
-/** Logs in which the records are that a connector can come back to. */
+/** Connectors read only durable logs, in which they can resume. */
 export const isDurable = ({ storage }: LogDescription): boolean => storage !== 'memory'
 
-/** Whether a log may hold what the filters match. Shared logs may always. */
+/** Whether a log may hold matching topics. Always true for a shared log. */
 export const mayHold = ({ topic }: LogDescription, filters: readonly string[]): boolean =>
   topic === undefined || filters.some((filter) => matches(filter, topic))
 
 export class LogReader {
   readonly #store: ReadStore
   readonly #clock: Clock
+  readonly #share: LoopShare
   readonly #logger: Logger
   readonly #name: string
   readonly #filters: readonly string[]
@@ -48,7 +51,7 @@ export class LogReader {
   #isReading = false
   #isStopped = false
 
-  /** `places`: where to go on in each log. Logs that are not there came later, and are read from their beginning. */
+  /** `offsets`: where to resume. Unlisted logs were created later and are read from the start. */
   constructor(
     store: ReadStore,
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
@@ -58,6 +61,7 @@ export class LogReader {
   ) {
     this.#store = store
     this.#clock = clock
+    this.#share = new LoopShare(clock)
     this.#logger = logger
     this.#name = name
     this.#filters = filters
@@ -66,7 +70,7 @@ export class LogReader {
     for (const [log, next] of places) this.#progress.set(log, new LogProgress(log, next))
   }
 
-  /** In the logs that there are. */
+  /** Excludes deleted logs. */
   get progress(): readonly LogProgress[] {
     return [...this.#progress.values()].filter(({ log }) => this.#store.describe(log) !== undefined)
   }
@@ -78,7 +82,7 @@ export class LogReader {
     return count
   }
 
-  /** Whether a log is about to lose what was not carried: it has lost its beginning before, and the place is in the oldest fifth of what is left. */
+  /** Whether retention threatens the backlog: a log has been trimmed, and the offset is in its oldest fifth. */
   get isAtRisk(): boolean {
     return this.progress.some(({ log, finishedUpTo }) => {
       const { first, end } = this.#store.extent(log)
@@ -86,7 +90,7 @@ export class LogReader {
     })
   }
 
-  /** Reads on, if there is room. */
+  /** Continues reading if the buffer has capacity. */
   resume(): void {
     if (this.#isReading || this.#isStopped) return
     this.#timer?.cancel()
@@ -113,7 +117,7 @@ export class LogReader {
     if (!this.#isStopped) this.#timer = this.#clock.after(waitMs, () => this.resume())
   }
 
-  /** A page of each log that has news. False when there was none, or no room. */
+  /** Reads one page of each log with new records. Returns false when there are none or the buffer is full. */
   async #readRound(): Promise<boolean> {
     let hasRead = false
     for (const description of this.#store.logs()) {
@@ -140,7 +144,12 @@ export class LogReader {
     const gone = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
     if (gone > 0) this.#owner.lost(gone, log)
     const page = new PageReader(result.batches)
-    while (page.next(progress.next)) this.#take(progress, page)
+    while (page.next(progress.next)) {
+      const turn = this.#share.enter()
+      if (turn !== undefined) await turn
+      if (this.#isStopped) return
+      this.#take(progress, page)
+    }
     progress.next = result.next
     this.#owner.taken()
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How far each connector has got, and which node runs it. Every change is a compare-and-set on the one before: who has lost a connector to another node can save nothing any more.
+// Stores each connector's offsets and owner. Every update is a compare-and-set, which fences a former owner.
 //
 //   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "places": [[log, next]…], "totals"}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
@@ -14,7 +14,7 @@ import { decodeIdHistory, ID_HISTORY_KEY, ID_PREFIX_KEY, type IdHistory } from '
 
 /** Since the connector was created. */
 export interface Totals {
-  /** Records that the target has taken. */
+  /** Records delivered. */
   readonly written: number
   readonly deadLetters: number
   /** Removed by retention before they were read. */
@@ -22,11 +22,11 @@ export interface Totals {
 }
 
 export interface Progress {
-  /** The life of the node that runs it; undefined while none does. */
+  /** The incarnation of the owning node, if any. */
   readonly owner: BrokerIdentity | undefined
-  /** Those that `places` are for. */
+  /** The filters that the offsets apply to. */
   readonly filters: readonly string[]
-  /** Where to go on in each log. */
+  /** The resume offset in each log. */
   readonly places: readonly (readonly [LogId, Position])[]
   readonly totals: Totals
 }
@@ -34,7 +34,7 @@ export interface Progress {
 export interface SavedProgress {
   readonly progress: Progress
   readonly revision: KvRevision
-  /** Of the first progress: no other connector has the same, nor one of this name that was deleted. */
+  /** The creation revision, which is unique even among deleted connectors of the same name. */
   readonly created: KvRevision
 }
 
@@ -50,12 +50,12 @@ export class ProgressStore {
     this.#kv = kv
   }
 
-  /** What this node knows now; another one may have changed it. */
+  /** Reads the local replica, which may be stale. */
   async glance(name: string): Promise<SavedProgress | undefined> {
     return decode((await this.#kv.get(keyOf(name), { consistency: 'stale' })).item)
   }
 
-  /** Also of one that runs at all nodes. As this node knows them. */
+  /** Possibly stale totals, summed over nodes for a connector that runs on all of them. */
   async totals(name: string): Promise<Totals> {
     const one = await this.glance(name)
     if (one !== undefined) return one.progress.totals
@@ -70,8 +70,8 @@ export class ProgressStore {
   }
 
   /**
-   * Undefined when somebody else has changed it after `revision` (0: there was none): that stays. What `life` itself has saved meanwhile, by a call whose answer was
-   * lost, is replaced.
+   * Returns undefined when another node has written since `revision` (0 for a new record). Overwrites this incarnation's own write
+   * whose response was lost.
    */
   async save(name: string, revision: KvRevision, progress: Progress, life: BrokerIdentity): Promise<KvRevision | undefined> {
     const reply = await this.#kv.compareAndSet(keyOf(name), revision, encode(progress))
@@ -90,7 +90,7 @@ export class ProgressStore {
     return decodeIdHistory((await this.#kv.get(ID_HISTORY_KEY)).item?.value)
   }
 
-  /** What ids begin with: whoever asks first draws it. */
+  /** The cluster's record id prefix, which the first caller generates. */
   async cluster(random: Random): Promise<string> {
     const drawn = random.bytes(ID_BYTES).toString('hex')
     const reply = await this.#kv.compareAndSet(ID_PREFIX_KEY, 0, Buffer.from(drawn)).catch((error: unknown) => {
@@ -115,12 +115,12 @@ export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, posit
 
 const keyOf = (name: string): Buffer => Buffer.from(`connector/${name}`)
 
-/** The progress of each node. */
+/** The key range of a connector's per-node progress. */
 const spanOf = (name: string): KvSpan => ({ gte: keyOf(`${name}/`), lt: keyOf(`${name}0`) })
 
 const encode = (progress: Progress): Buffer => Buffer.from(JSON.stringify({ version: VERSION, ...progress }))
 
-/** A newer version is taken as it is: it has at least these fields. */
+/** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
   const { owner, filters, places, totals } = JSON.parse(item.value.toString()) as Progress

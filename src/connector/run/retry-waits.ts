@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Waits between attempts, which somebody may cut short.
+// Interruptible delays between attempts.
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { backoffMs } from '#base/pace/backoff'
@@ -8,13 +8,13 @@ import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 
 const RETRY_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
-/** So often a connector that is blocked looks whether somebody has mended the set-up. */
+/** The retry interval of a blocked connector. */
 export const BLOCKED_MS = 60_000
 
-/** Between two looks whether this node may run the connector again. */
+/** The poll interval while the ownership lease has lapsed. */
 const LOOK_MS = 200
 
-/** What to wait for after an attempt that threw an error: people, or only time. */
+/** Classifies a thrown error: a missing package needs an operator, and anything else is retried. */
 export const thrownBy = (error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } => ({
   kind: isPlatformError(error, ERROR_CODES.platformUnsupported) ? 'blocked' : 'retry',
   reason: messageOf(error),
@@ -49,13 +49,13 @@ export class RetryWaits {
     return this.#isStopped ? Promise.resolve() : this.#sleeper.sleep(ms)
   }
 
-  /** False when it was stopped before. */
+  /** Polls until the condition holds. Returns false when stopped first. */
   async until(mayGoOn: () => boolean): Promise<boolean> {
     while (!this.#isStopped && !mayGoOn()) await this.sleep(LOOK_MS)
     return !this.#isStopped
   }
 
-  /** After so many attempts before. */
+  /** `attempt` counts from 0. */
   async backOff(attempt: number): Promise<void> {
     await this.sleep(backoffMs(RETRY_BACKOFF, attempt, this.#random))
   }

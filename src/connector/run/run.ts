@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A connector at work on this node, whichever way its messages go.
+// The common interface of running sink and source connectors.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
 import type { LastError, Trouble } from './standing.ts'
@@ -7,7 +7,7 @@ import type { LastError, Trouble } from './standing.ts'
 export interface RunFigures {
   readonly trouble: Trouble | undefined
   readonly lastError: LastError | undefined
-  /** Since the connector runs on this node. */
+  /** The counters start when the connector starts on this node. */
   readonly written: number
   readonly deadLetters: number
   /** Since the last record that was written. Absent for sources. */
@@ -19,21 +19,21 @@ export interface RunFigures {
   readonly unread: number
   /** When the oldest message that is not written was stored, ms since 1970. Undefined when there is none. */
   readonly oldestMs: number | undefined
-  /** Retention will soon remove messages that were not carried. */
+  /** Retention will soon remove messages that were not forwarded. */
   readonly isAtRisk: boolean
 }
 
 export interface Run {
   start(): void
-  /** Tries again now what waits to be tried again. */
+  /** Runs pending retries now. */
   wake(): void
-  /** Sends the dead letter of a record through the connector again, or all. Resolves with their number; some may be refused again. Rejects with conflict while others are under way. */
+  /** Replays one dead letter or all, and resolves with the count. Rejects with conflict during another replay. */
   replay?(id: string | undefined): Promise<number>
-  /** Resolves when nothing of it runs any more; `places` is final then. */
+  /** Resolves once the run has stopped and its offsets are final. */
   stop(): Promise<void>
-  /** Where to go on in each log: everything before is written, or was not to be. */
+  /** The resume offset in each log. All earlier records are finished or filtered out. */
   places(): readonly (readonly [LogId, Position])[]
   figures(): RunFigures
-  /** Of a connector that is called. */
+  /** The request handler of an HTTP source. */
   readonly ingest?: Ingest | undefined
 }

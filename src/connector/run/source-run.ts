@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A connector that brings messages in, at work on this node: keeps its source connected, and stores what comes.
+// A source connector running on this node: keeps the source connected and publishes the messages it receives.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
@@ -14,15 +14,15 @@ import { BLOCKED_MS, RetryWaits, thrownBy } from './retry-waits.ts'
 import type { Run, RunFigures } from './run.ts'
 import { Standing } from './standing.ts'
 
-/** Reasons for which a message is not stored now, and may be later. */
+/** Append rejections that a retry may overcome. */
 const PASSING: readonly string[] = ['busy', 'stopping', 'removed']
 
-/** By what the logs know the messages of a connector. */
+/** The producer identity by which the logs deduplicate a source's messages. */
 export interface SourceIdentity {
   readonly publisher: number
-  /** Grows whenever another node takes the connector over. */
+  /** Increases at every failover. */
   readonly epoch: number
-  /** When it ran last. */
+  /** The filters of the previous run. */
   readonly filtersBefore: readonly string[]
 }
 
@@ -177,7 +177,7 @@ export class SourceRun implements Run {
     }
   }
 
-  /** Resolves with false when the message has to come again. */
+  /** Resolves with false when the message must be redelivered. */
   async #refuse(message: ReceivedMessage, { code, message: reason }: PlatformError): Promise<boolean> {
     if (code !== ERROR_CODES.tooLarge) return await this.#deadLetters.add(message, reason)
     this.#standing.refused(reason)
@@ -186,7 +186,7 @@ export class SourceRun implements Run {
     return true
   }
 
-  /** What the logs will never take does not come again. */
+  /** Whether to acknowledge the message: it is stored, or permanently rejected. */
   #isSafe(outcome: AppendOutcome): boolean {
     const { written, lost } = this.#services.counters
     if (outcome.kind === 'appended') {
@@ -203,7 +203,7 @@ export class SourceRun implements Run {
   }
 }
 
-/** Undefined for a message that is stored, or may be when it comes again. */
+/** The error of a permanent rejection; otherwise undefined. */
 function refusalOf(outcome: AppendOutcome): PlatformError | undefined {
   if (outcome.kind !== 'rejected' || PASSING.includes(outcome.reason)) return undefined
   const reason = outcome.reason === 'invalid' ? outcome.problem : outcome.reason

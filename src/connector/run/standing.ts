@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a connector is doing, as the other system has answered last.
+// A connector's status, based on the remote system's latest response.
 
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Redact } from '#base/secret/redaction'
 
-/** 'starting': nothing is known of the other system yet. */
+/** 'starting': the remote system has not responded yet. */
 export type Trouble = 'starting' | 'retrying' | 'blocked'
 
 export interface LastError {
@@ -34,22 +34,22 @@ export class Standing {
     return this.#trouble
   }
 
-  /** Stays when all is well again. */
+  /** Kept after recovery. */
   get lastError(): LastError | undefined {
     return this.#lastError
   }
 
-  /** Messages get through. */
   worked(): void {
     if (this.#trouble !== undefined && this.#trouble !== 'starting')
-      this.#logger.log('info', 'messages of a connector get through again', { connector: this.#name })
+      this.#logger.log('info', 'a connector has recovered', { connector: this.#name })
     this.#trouble = undefined
   }
 
   failed(trouble: Trouble, answer: string): void {
     const reason = this.redact(answer)
     if (this.#trouble !== trouble) {
-      const sentence = trouble === 'blocked' ? 'a connector waits until its set-up is mended' : 'messages of a connector do not get through'
+      const sentence =
+        trouble === 'blocked' ? 'a connector is blocked until its configuration is fixed' : 'a connector cannot forward messages'
       this.#logger.log('warn', `${sentence}; nothing is lost`, { connector: this.#name, reason })
     }
     this.#trouble = trouble

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where a new connector begins in each log. One that brings messages in reads none.
+// The start offsets of a new sink connector. Sources have none.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ShardStore } from '#messaging'
 import type { Definition } from '../definition/definition.ts'
@@ -7,7 +7,7 @@ import { isDurable, mayHold } from './log-reader.ts'
 
 export type StartStore = Pick<ShardStore, 'logs' | 'extent' | 'register' | 'deregister'>
 
-/** 'latest': every message that is published after this has resolved comes behind these places. */
+/** With 'latest', every message published after this resolves is at or beyond the returned offsets. */
 export async function startPlaces(
   store: StartStore,
   definition: Definition,

@@ -1,33 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
-// A record that was read from a log for a connector. It is in memory until the target has it, so its payload is a copy and holds no page of the log.
+// A record buffered for a sink. The payload is a copy, so that a waiting record does not pin a log page in memory.
 import { valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { SinkRecord } from '../sink/sink.ts'
 
-/** What is the same for all records of a connector. */
+/** Context shared by all records of a connector. */
 export interface RecordFrame {
-  /** What ids begin with: drawn once for each cluster. */
+  /** The record id prefix, generated once per cluster. */
   readonly cluster: string
   /** The id prefix of a record that was stored before a restore. */
   inheritedPrefix?(log: LogId, position: Position): string | undefined
   decode(headers: Buffer): MessageProperties
 }
 
-/** The log that records come from. It is told what becomes of them. */
+/** Tracks the completion of records from one log or replay. */
 export interface Origin {
   readonly log: LogId
-  /** In the order of the log. */
+  /** Called in log order. */
   begin(record: StoredRecord): void
   finish(record: StoredRecord): void
-  /** Its records were dead letters before. */
+  /** The records are replayed dead letters. */
   readonly isReplay?: boolean
 }
 
 const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})
 const UNPARSED = Symbol('unparsed')
-/** What a record takes in memory besides its payload and headers, about. */
+/** Approximate memory per record, excluding payload and headers. */
 const OVERHEAD_BYTES = 400
 
 export class StoredRecord implements SinkRecord {
@@ -39,15 +39,16 @@ export class StoredRecord implements SinkRecord {
   readonly qos: number
   readonly retain: boolean
   fields = NOTHING
+  isJson: boolean | undefined
   /** Hash of the ordering key. */
   keyHash = 0
   /** When the record entered its lane, on the monotonic clock. */
   queuedMs = 0
   /** Why `where`, `set` or `key` could not be evaluated. */
   failure: string | undefined
-  /** The target has it, or the dead letters. */
+  /** Written or dead-lettered. */
   isDone = false
-  /** It is a dead letter. */
+  /** Dead-lettered. */
   isRefused = false
   readonly #frame: RecordFrame
   readonly #headers: Buffer
@@ -87,12 +88,12 @@ export class StoredRecord implements SinkRecord {
     return this.#json
   }
 
-  /** While it waits it takes no more memory than its payload: it is parsed again when it is written. */
+  /** Frees the parsed payload while the record is queued. It is parsed again on demand. */
   forgetJson(): void {
     this.#json = UNPARSED
   }
 
-  /** In memory. */
+  /** Approximate memory use. */
   get sizeBytes(): number {
     return OVERHEAD_BYTES + this.payload.length + this.#headers.length
   }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Marks on messages that go from broker to broker, so that none goes in a circle. They are user properties of MQTT 5:
+// Loop detection for bridges, using these MQTT 5 user properties:
 //
-//   robustmq-hops: N              so many connectors the message has passed
-//   robustmq-via: CLUSTER         a connector of this cluster has sent it away
+//   robustmq-hops: N              how many connectors have forwarded the message
+//   robustmq-via: CLUSTER         a connector of this cluster sent the message out
 //   robustmq-via: CLUSTER/HOST    a connector of this cluster has taken it from the broker at HOST
 import type { MessageProperties } from '#contract/client/message-client'
 
@@ -12,19 +12,19 @@ const HOPS = 'robustmq-hops'
 const VIA = 'robustmq-via'
 
 export interface Passage {
-  /** What the ids of the cluster begin with. */
+  /** The local cluster's id. */
   readonly cluster: string
-  /** Address of the other broker. */
+  /** Address of the remote broker. */
   readonly url: string
-  /** A message that was passed on so often before is not passed on again. */
+  /** Messages with this many hops are not forwarded. */
   readonly hopsMax: number
 }
 
-/** Whether a message may go to the other broker. */
+/** Whether a message may go to the remote broker. */
 export const mayLeave = (properties: MessageProperties, { cluster, url, hopsMax }: Passage): boolean =>
   hopsOf(properties) < hopsMax && !has(properties, `${cluster}/${hostOf(url)}`)
 
-/** Whether a message of the other broker may come in. */
+/** Whether a message of the remote broker may come in. */
 export const mayEnter = (properties: MessageProperties, { cluster, hopsMax }: Passage): boolean =>
   hopsOf(properties) < hopsMax && !has(properties, cluster)
 

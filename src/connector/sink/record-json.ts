@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// A record as a JSON object: what targets get that take JSON and were told nothing else.
+// The default JSON envelope of a record.
 //
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
 
-import { isValidJson } from '#base/text/json-outline'
+import type { LoopShare } from '#base/pace/loop-share'
+import { isValidJson, outlineJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { RawJson, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
@@ -12,7 +13,7 @@ import type { SinkRecord } from './sink.ts'
 
 const EMBEDDED_DEPTH_MAX = 10_000
 
-/** The payload stands in it as JSON when it is JSON, as text when it is text, else in base64. */
+/** Embeds the payload as JSON, as a string, or else in base64. */
 export function recordJson(record: SinkRecord): Readonly<Record<string, unknown>> {
   requireWithinLimits(record)
   return envelope(record, record.json === undefined ? payloadOf(record) : record.json)
@@ -36,8 +37,19 @@ export function recordJsonText(record: SinkRecord): string {
   const payload = payloadOf(record)
   const text = typeof payload === 'string' ? trimJson(payload) : ''
   // Validated but not parsed, so the limits of parsing do not apply.
-  const isJson = isValidJson(text.length === payload.length ? record.payload : Buffer.from(text), EMBEDDED_DEPTH_MAX)
+  const isJson = record.isJson ?? isValidJson(bytesOf(text, record), EMBEDDED_DEPTH_MAX)
   return stringifyValue(envelope(record, isJson ? new RawJson(oneLine(text)) : payload))
 }
+
+/** Computes `SinkRecord.isJson` in slices, yielding to the event loop in between. */
+export async function hasJsonPayload(record: SinkRecord, share: LoopShare): Promise<boolean> {
+  const payload = payloadOf(record)
+  if (typeof payload !== 'string') return false
+  const { kind } = await outlineJson(bytesOf(trimJson(payload), record), { depthMax: EMBEDDED_DEPTH_MAX, membersMax: 0 }, share)
+  return kind === 'valid'
+}
+
+const bytesOf = (trimmed: string, { payload }: SinkRecord): Buffer =>
+  Buffer.byteLength(trimmed) === payload.length ? payload : Buffer.from(trimmed)
 
 const oneLine = (text: string): string => (text.includes('\n') || text.includes('\r') ? text.replaceAll(/[\r\n]+/g, ' ') : text)

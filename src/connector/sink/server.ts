@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What sinks share whose servers speak protocols of their own: settings that say where the server is and whom to trust, and what an error of a connection means.
+// Server URL and CA settings, and connection error classification, shared by sinks.
 import { z } from 'zod'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -17,7 +17,7 @@ export const serverUrl = (schemes: readonly string[], example: string): z.ZodTyp
       const [, scheme = '', hosts = ''] = /^([a-z+]+):\/\/(?:[^/?#]*@)?([^/?#@]+)/.exec(text) ?? []
       if (!schemes.includes(scheme)) check.addIssue(`expected an address such as ${example}`)
       const local = hosts.split(',').find((host) => isLinkLocal(host.replace(/:\d+$/, '')))
-      if (local !== undefined) check.addIssue(`${local} is an address that only this machine and its neighbours know`)
+      if (local !== undefined) check.addIssue(`${local} is a link-local address`)
     })
     .meta({ examples: [example] })
 
@@ -31,9 +31,12 @@ export const AUTHORITY = z
   .string()
   .includes('-----BEGIN CERTIFICATE-----')
   .optional()
-  .describe('The authority that signed the certificate of the server, in PEM: "${file:ca.pem}". Without it, those that Node.js trusts.')
+  .describe('CA certificate for verifying the server, in PEM: "${file:ca.pem}". Without it, those that Node.js trusts.')
 
-/** Only a missing package and a certificate that nobody trusts do not pass by waiting. Clients give the latter codes of their own, but keep the words of OpenSSL. */
+/**
+ * Only a missing package and an untrusted certificate are permanent errors. Clients use different codes for the latter, but keep
+ * OpenSSL's message.
+ */
 export function connectionOutcome(error: unknown): Extract<WriteOutcome, { readonly kind: 'blocked' | 'retry' }> {
   const reason = messageOf(error) || String((error as NodeJS.ErrnoException).code ?? error)
   const isSetUp = isPlatformError(error, ERROR_CODES.platformUnsupported) || /certificate/i.test(reason)

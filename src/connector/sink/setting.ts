@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Kinds of settings that several sinks have, for their schemas.
+// Setting schemas shared by several sinks.
 import { z } from 'zod'
 import { parseDuration } from '#base/config/text/duration'
 import { isLinkLocal } from '#base/ip-network'
@@ -12,7 +12,7 @@ export const DURATION = z.string().transform((text, check): number => {
   return ms ?? z.NEVER
 })
 
-/** An address of HTTP, whose path and query may have places. Values never choose the host. */
+/** An HTTP URL with placeholders in its path or query only, so that a message never chooses the host. */
 export const HTTP_URL = z.string().transform((text, check): Template => {
   const refuse = (message: string): Template => {
     check.addIssue(message)
@@ -28,8 +28,8 @@ export const HTTP_URL = z.string().transform((text, check): Template => {
   const host = hostIn(texts.join('x'))
   if (host === undefined) return refuse('expected an address that begins with http:// or https://')
   if (places.length > 0 && !/^https?:\/\/[^/?#]+[/?#]/.test(texts[0] as string))
-    return refuse('values of messages can stand behind the host only')
-  return isLinkLocal(host) ? refuse(`${host} is an address that only this machine and its neighbours know`) : template
+    return refuse('placeholders are allowed only after the host')
+  return isLinkLocal(host) ? refuse(`${host} is a link-local address`) : template
 })
 
 function hostIn(text: string): string | undefined {

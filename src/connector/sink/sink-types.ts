@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All targets that there are: the values of `type`.
+// The registry of sink types.
 import { CLICKHOUSE_SINK } from './clickhouse/clickhouse-sink.ts'
 import { ELASTICSEARCH_SINK } from './elasticsearch/elasticsearch-sink.ts'
 import { FILE_SINK } from './file/file-sink.ts'
@@ -33,5 +33,4 @@ export const SINK_TYPES: readonly SinkType[] = Object.freeze([
   FILE_SINK,
 ])
 
-/** Undefined when there is none of this name. */
 export const sinkTypeOf = (type: string): SinkType | undefined => SINK_TYPES.find((known) => known.type === type)

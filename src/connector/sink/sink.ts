@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The port of connectors: what a target has to implement. Each has a folder of its own beside this file and a line in `sink-types.ts`; `../README.md` says how to add one.
+// The interface that sinks implement. Each sink has its own folder and an entry in `sink-types.ts`; `../README.md` explains how to add
+// one.
 //
 // The runtime promises:
 //   - `write` gets records in the order of their logs. Records with the same key come in one call or in calls that follow each other, never at the same time.
-//   - Up to `lanes` calls are under way at once, each for other keys.
-//   - A record comes again when its answer was lost, a node has died, or the outcome was 'retry', 'blocked' or 'refused'. It has the same id then.
+//   - Up to `lanes` calls are in flight at once, with disjoint keys.
+//   - A record is redelivered when its acknowledgement was lost, a node has died, or the outcome was 'retry', 'blocked' or 'refused'. It has the same id then.
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
 
 import type { z } from 'zod'
@@ -18,9 +19,9 @@ import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/sour
 import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
 
-/** A message on its way to a target. */
+/** A message to be written to a sink. */
 export interface SinkRecord {
-  /** 'CLUSTER-LOG-POSITION'. The same whenever the record comes again, and never that of another one: a target that knows ids stores each record once. */
+  /** 'CLUSTER-LOG-POSITION': unique and stable across redelivery, so the destination can deduplicate by it. */
   readonly id: string
   readonly topic: string
   readonly payload: Buffer
@@ -29,62 +30,67 @@ export interface SinkRecord {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
-  /** The payload as JSON, parsed once when it is first asked for; undefined when it is none. */
+  /** The lazily parsed payload; undefined when it is not JSON. */
   readonly json: Value | undefined
+  /** Whether the payload is valid JSON. Computed in advance for large payloads only. */
+  readonly isJson?: boolean | undefined
   /** What `set` of the connector has computed, by name. */
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** A record that the target refuses for what is in it. It would never be taken, and goes to the dead letters. */
+/** A record that is permanently rejected for its content, and is dead-lettered. */
 export interface Refusal {
-  /** Its place in the records that were written. */
+  /** The record's index in the batch. */
   readonly index: number
-  /** For people: what the target said. */
+  /** The destination's error message. */
   readonly reason: string
   /** The sink could not encode the record, so the target never saw it. */
   readonly isUnsent?: true
 }
 
-/** The first records of a write, which are safe at the target, except those in `refused`. */
+/** The prefix of a batch that is durably written, except for the records in `refused`. */
 export interface Taken {
   readonly count: number
   readonly refused: readonly Refusal[]
 }
 
-/** Choose by one question: what has to change so that the records can be taken? */
+/** The result of a write, classified by what must change before it can succeed. */
 export type WriteOutcome =
-  /** Nothing. All records are safe at the target, except those in `refused`. */
+  /** All records are durably written, except those in `refused`. */
   | { readonly kind: 'done'; readonly refused?: readonly Refusal[] }
   /**
-   * One of the records, but the target does not say which. None was taken, or taking them again is harmless. The runtime writes halves until the culprit is
-   * alone. Of a single record this means that it is the culprit.
+   * An unidentified record was rejected. Nothing was written, or rewriting is harmless. The runtime bisects the batch and dead-letters
+   * a record that is rejected alone.
    */
   | { readonly kind: 'refused'; readonly reason: string }
   /** Unknown: the target answered with an error that may be due to a record, the configuration or an outage. Writing again is harmless. */
   | { readonly kind: 'suspect'; readonly reason: string }
-  /** The set-up: a login, a missing table, a missing package. Nothing is dropped. It is tried again once a minute, and when somebody resumes the connector. */
+  /**
+   * A configuration error, such as bad credentials or a missing table or package. Nothing is dropped; the runtime retries every minute
+   * and on resume.
+   */
   | { readonly kind: 'blocked'; readonly reason: string }
-  /** Nothing but time: the target is down, busy or out of reach. The same records come again, for as long as it takes, but for those that were `taken` before. */
+  /** A transient failure. The runtime retries indefinitely, without the records in `taken`. */
   | { readonly kind: 'retry'; readonly reason: string; readonly afterMs?: number; readonly taken?: Taken }
 
-/** An open way to one target. */
+/** A client of one destination. */
 export interface Sink {
   /**
-   * Connects, and looks whether records can be written, before there are any: people who set up a connector learn at once what is wrong. May create what `write` would create. Called
-   * until the first write or success, with the same outcomes. Missing where only a write can tell.
+   * Checks the connection before the first record, so that configuration errors show at once. May create what `write` would create.
+   * Retried until it succeeds or a write starts. Omit it when only a write can tell.
    */
   reach?(): Promise<WriteOutcome>
   /** Must settle within some time-out of its own. A rejection counts as 'retry', or as 'blocked' when its code is platformUnsupported. */
   write(records: readonly SinkRecord[]): Promise<WriteOutcome>
-  /** No write is under way, and none will follow. */
+  /** Called once, after the last write. */
   close(): Promise<void>
 }
 
-/** What a sink may use of the node. */
+/** The node services available to a sink. */
 export interface SinkServices {
   /** Name of the connector. */
   readonly name: string
-  /** What ids of records begin with: no other cluster has the same. */
+  /** The cluster's unique record id prefix. */
   readonly cluster: string
   readonly clock: Clock
   readonly hashing: Hashing
@@ -96,29 +102,29 @@ export interface SinkServices {
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
   readonly sql: SourceClients['sqlWriter']
-  /** Requests over HTTP, with connections of their own. */
+  /** Creates an HTTP client with its own connection pool. */
   http(limits: SourceLimits & { readonly answerBytesMax: number; readonly ca?: string | undefined }): ServiceClient
 }
 
-/** How many records go into one write, when the connector does not say. */
+/** A sink's default batching. */
 export interface BatchSize {
-  /** 1: never more, whatever the connector says. */
+  /** 1 disables batching, regardless of `batch_records`. */
   readonly records: number
-  /** So long a batch that is not full waits for more records. */
+  /** How long a partial batch waits for more records. */
   readonly waitMs: number
 }
 
-/** One value of `type` in a connector. */
+/** A sink `type` with its settings schema and factory. */
 export interface SinkType<Settings = unknown> {
   readonly type: string
-  /** One sentence for those who choose. */
+  /** A one-sentence description for the API and console. */
   readonly summary: string
   /**
    * The keys that a connector of this type has besides the common ones, in snake_case, each with `.describe()`. Parsing gives the settings that `open` gets, so a
    * transform may compile templates. Forms and the documentation are made from this schema.
    */
   readonly schema: z.ZodObject
-  /** Keys whose values are shown to nobody, unless they only refer to a secret: `${env:…}`, `${file:…}`. */
+  /** Settings whose values are masked, unless they are references: `${env:…}`, `${file:…}`. */
   readonly secrets: readonly string[]
   /** Why settings that the schema accepts can never work; each entry begins with its key. */
   defects?(settings: Settings): string[]

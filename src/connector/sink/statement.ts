@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// SQL with places for values of a record: 'insert into rooms values (${id}, ${payload.temp})'. The values go to the server beside the statement, never as a part of it.
+// SQL templates, such as 'insert into rooms values (${id}, ${payload.temp})'. Values are always bound as parameters.
 import type { SqlValue } from '#base/port/backends'
 import { stringifyValue } from '#base/value/json'
 import { isExactNumber } from '#base/value/value'
 import type { Encoded } from './record-error.ts'
 import { placeName, TEMPLATE, type Template } from './template.ts'
 
-/** Refuses places between quotes: the server would take the mark that stands for a value as text. */
+/** Rejects quoted placeholders, whose parameter markers the server would read as literal text. */
 export const STATEMENT = TEMPLATE.transform((template, check): Template => {
   let text = ''
   for (const [at, place] of template.places.entries()) {
@@ -16,11 +16,11 @@ export const STATEMENT = TEMPLATE.transform((template, check): Template => {
   return template
 })
 
-/** `mark`: what stands for the value with this number, from 1: '?' or '$1'. */
+/** `mark` returns the marker of a 1-based parameter: '?' or '$1'. */
 export const statementText = ({ texts }: Template, mark: (number: number) => string): string =>
   texts.map((text, at) => (at === 0 ? text : mark(at) + text)).join('')
 
-/** Records in a transaction when a statement takes only one: each needs an answer, and all come again when the connection ends before the last one. */
+/** Batch size for single-row statements. Each costs a round trip, and a lost connection repeats the whole transaction. */
 export const SINGLES_MAX = 100
 
 /** One connection per lane. */
@@ -35,7 +35,7 @@ export function previewValue(value: unknown): unknown {
   return typeof value === 'object' && value !== null && !isExactNumber(value) ? stringifyValue(value) : (value ?? null)
 }
 
-/** An insert whose `row` can stand in it many times, with commas between. */
+/** An insert whose `row` can be repeated to form a multi-row statement. */
 export interface RowInsert {
   readonly before: string
   readonly row: Template
@@ -56,7 +56,7 @@ export function rowInsert({ texts, places }: Template): RowInsert | undefined {
   return { before, row: { texts: row.split(HOLE), places }, after }
 }
 
-/** The place behind the bracket that closes the one at `start`; -1 when there is none, or a quote is in the way. */
+/** The index after the parenthesis that matches the one at `start`; -1 when there is none or a quote comes first. */
 function closing(text: string, start: number): number {
   let depth = 0
   for (let at = start; at < text.length; at++) {

@@ -22,6 +22,11 @@ export function fillBytes(template: Template, record: SinkRecord, write = requir
 /** The payload that a bridge forwards. The deletion of a retained message stays a deletion. */
 export function payloadFor(template: Template | undefined, record: SinkRecord): Buffer {
   if (template === undefined || (record.retain && record.payload.length === 0)) return record.payload
+  return fillPayload(template, record)
+}
+
+/** Throws a RecordError for a missing value. */
+export function fillPayload(template: Template, record: SinkRecord): Buffer {
   const filled = fillBytes(template, record, (value, place) => (value === null ? 'null' : requiredText(value, place)))
   return typeof filled === 'string' ? Buffer.from(filled) : filled
 }

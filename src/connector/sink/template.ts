@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Texts with places for values of a record: 'https://example.org/rooms/${payload.room}'. A template never writes a value itself: each sink says how a value becomes part
-// of its text, so that nothing in a message can change a statement, an address or a command.
+// Strings with placeholders, such as 'https://example.org/rooms/${payload.room}'. Each sink supplies the encoding of values, so that a
+// message cannot inject into a statement, URL or command.
 //
-//   place := '${' name ('.' key | '[' index ']' | '["' key '"]')* '}' name: one of NAMES; a key is the name of a member, or an index from 0
+//   placeholder := '${' name ('.' key | '[' index ']' | '["' key '"]')* '}' name: one of NAMES; a key is the name of a member, or an index from 0
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,7 +13,7 @@ import { payloadOf } from '#contract/record/payload'
 import { RecordError, requireJson } from './record-error.ts'
 import type { SinkRecord } from './sink.ts'
 
-/** What a place can begin with. */
+/** The root names of placeholders. */
 export const NAMES: Readonly<Record<string, string>> = Object.freeze({
   id: 'the id of the record, equal whenever it comes again',
   topic: 'the topic; ${topic.0} is its first level',
@@ -26,10 +26,10 @@ export const NAMES: Readonly<Record<string, string>> = Object.freeze({
   fields: '${fields.NAME} is what `set` has computed',
 })
 
-/** ['payload', 'a', 'b'] */
+/** A placeholder's path, such as ['payload', 'a', 'b']. */
 export type Place = readonly string[]
 
-/** `texts[0]`, the value of `places[0]`, `texts[1]` and so on: there is one text more than places. */
+/** Literal texts alternating with placeholders. There is one more text than placeholders. */
 export interface Template {
   readonly texts: readonly string[]
   readonly places: readonly Place[]
@@ -40,7 +40,7 @@ const SEGMENT = /\[(?:(\d+)|"([^"]*)"|'([^']*)')\]|(?:^|\.)([^.[]*)/gy
 /** How much longer than twice its payload the text for one record may grow. */
 const GROWTH_MAX = 1024 * 1024
 
-/** Throws configInvalid when a place names nothing. */
+/** Throws configInvalid for an unknown placeholder. */
 export function parseTemplate(text: string): Template {
   const texts: string[] = []
   const places: Place[] = []
@@ -49,7 +49,7 @@ export function parseTemplate(text: string): Template {
     const [name = '', ...keys] = pathOf((found[1] as string).trim())
     if (!Object.hasOwn(NAMES, name) || keys.includes('')) {
       const known = Object.keys(NAMES).join(', ')
-      throw new PlatformError(ERROR_CODES.configInvalid, `${found[0]} stands for nothing: a place begins with one of ${known}`)
+      throw new PlatformError(ERROR_CODES.configInvalid, `${found[0]} is unknown: a placeholder begins with one of ${known}`)
     }
     texts.push(text.slice(end, found.index))
     places.push([name, ...keys])
@@ -76,7 +76,7 @@ export const TEMPLATE = z.string().transform((text, check): Template => {
   }
 })
 
-/** What a place stands for in a record; undefined when the record has no such thing. Throws a RecordError for a member of a payload that is not JSON. */
+/** A placeholder's value in a record, or undefined. Throws a RecordError for a member of a payload that is not JSON. */
 export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
   switch (name) {
     case 'id':
@@ -123,7 +123,7 @@ export const textOf = (value: unknown): string =>
           ? stringifyValue(value)
           : String(value)
 
-/** For messages: as it was written. */
+/** Formats a placeholder for error messages. */
 export const placeName = (place: Place): string => `\${${place.join('.')}}`
 
 function memberAt(value: unknown, keys: readonly string[]): unknown {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics made from templates: a value of a message fills one level at most, so that it never chooses another place than the template says.
+// Fills topic templates. A value fills at most one level, so a message cannot escape the template's topic hierarchy.
 import { isValidTopic } from '#base/topic-filter'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'
@@ -8,16 +8,16 @@ import { fillTemplate, type Place, placeName, type Template } from './template.t
 
 const LEVELS_MAX = 256
 
-/** Throws a RecordError when the record makes no topic. */
+/** Throws a RecordError when the result is not a valid topic. */
 export function topicFor(template: Template, record: SinkRecord): string {
   const topic = fillTemplate(template, record, levelText)
-  if (!isValidTopic(topic, LEVELS_MAX) || topic.startsWith('$')) throw new RecordError(`'${topic}' is no topic to publish to`)
+  if (!isValidTopic(topic, LEVELS_MAX) || topic.startsWith('$')) throw new RecordError(`'${topic}' is not a valid topic name`)
   return topic
 }
 
 function levelText(value: unknown, place: Place): string {
   const text = utf8Text(value)
   if (text === '' || (place.join() !== 'topic' && /[/+#]/.test(text)))
-    throw new RecordError(`${placeName(place)} is '${text}', which is no level of a topic`)
+    throw new RecordError(`${placeName(place)} is '${text}', which is not a valid topic level`)
   return text
 }

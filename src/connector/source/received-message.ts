@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A message as it has come from another system. Templates and expressions see it like one that was stored here.
+// A message received from a remote system. Templates and expressions treat it like a stored record.
 import { valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -9,7 +9,7 @@ const NOTHING: Readonly<Record<string, unknown>> = Object.freeze({})
 const UNPARSED = Symbol('unparsed')
 
 export class ReceivedMessage implements SinkRecord {
-  /** It has none before it is stored. */
+  /** Ids are assigned by storage. */
   readonly id = ''
   readonly topic: string
   readonly payload: Buffer

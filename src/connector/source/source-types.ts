@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All systems that messages can come from: further values of `type`.
+// The registry of source types.
 import { HTTP_SOURCE } from './http/http-source.ts'
 import { KAFKA_SOURCE } from './kafka/kafka-source.ts'
 import { MQTT_SOURCE } from './mqtt/mqtt-source.ts'
@@ -7,5 +7,4 @@ import type { SourceType } from './source.ts'
 
 export const SOURCE_TYPES: readonly SourceType[] = Object.freeze([MQTT_SOURCE, KAFKA_SOURCE, HTTP_SOURCE])
 
-/** Undefined when there is none of this name. */
 export const sourceTypeOf = (type: string): SourceType | undefined => SOURCE_TYPES.find((known) => known.type === type)

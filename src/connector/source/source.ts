@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The port of connectors that bring messages in: what another system has to implement. Each has a folder of its own beside this file and a line in `source-types.ts`.
+// The interface that sources implement. Each source has its own folder and an entry in `source-types.ts`.
 //
 // The runtime promises:
-//   - One node of the cluster receives at a time, but for a few seconds in which one takes over from another that does not answer. Types that are called run at all nodes.
-//   - A message of which it says that it is safe is stored, or nobody is to have it. Only then may the other system forget it.
+//   - One node of the cluster receives at a time, except for a few seconds during failover. HTTP sources run at all nodes.
+//   - A message reported as safe is stored, filtered out or permanently rejected. Only then may the source acknowledge it.
 import type { z } from 'zod'
 import type { PlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -14,57 +14,57 @@ import type { Ingest } from '#contract/http/ingest'
 import type { SinkRecord } from '../sink/sink.ts'
 import type { ReceivedMessage } from './received-message.ts'
 
-/** Who waits for messages to be stored: one object for all of a connection. */
+/** Receives the storage outcome of each message of a connection. */
 export interface Receiver {
-  /** In any order. False when the message is perhaps not stored, and has to come again. May be called before `take` has returned. */
+  /** `isSafe` is false when the message must be redelivered. Called in any order, possibly before `take` returns. */
   settled(tag: number, isSafe: boolean): void
-  /** The message can't be published, and never could. Without this method it goes to the dead letters. */
+  /** The message is permanently rejected. Without this method it is dead-lettered. */
   refused?(tag: number, error: PlatformError): void
 }
 
-/** Where a source hands its messages in. */
+/** The interface through which a source publishes. */
 export interface Inlet {
   /**
-   * Stores what becomes of a message. With a `sequence` (else -1) the message is stored once, however often it comes, until the sequence is released.
-   * The receiver is told under `tag`.
+   * Transforms and stores a message, then notifies the receiver with `tag`. A `sequence` other than -1 deduplicates the message until
+   * it is released.
    */
   take(message: ReceivedMessage, sequence: number, tag: number): void
-  /** Sequences that were not released, also of other nodes that ran the connector. */
+  /** Unreleased sequences, including those of previous owners. */
   sequences(): Promise<ReadonlySet<number>>
-  /** Resolves when the sequence may stand for another message. */
+  /** Resolves when the sequence can be reused. */
   release(sequence: number): Promise<void>
   /** Releases all. */
   forget(): Promise<void>
-  /** Messages come: all is well. */
+  /** Reports a healthy connection. */
   worked(): void
 }
 
 /** Called once for each connection. */
 export type OpenInlet = (receiver: Receiver) => Inlet
 
-/** Why nothing comes any more. Choose as for `WriteOutcome` of a target: does it take people to mend it, or only time? */
+/** Why receiving ended: 'blocked' needs an operator, 'retry' is transient. */
 export interface SourceEnd {
   readonly kind: 'blocked' | 'retry'
   readonly reason: string
 }
 
-/** An open way from one system. */
+/** A client of one remote system. */
 export interface Source {
-  /** Hands messages in for as long as it can. Called again some time after it has resolved, and never twice at a time. A rejection counts as 'retry'. */
+  /** Receives until the connection ends. Called again after a backoff, never concurrently. A rejection counts as 'retry'. */
   receive(open: OpenInlet): Promise<SourceEnd>
-  /** Ends `receive`. What is not settled comes again, here or to another node. */
+  /** Ends `receive`. Unsettled messages are redelivered to the next owner. */
   close(): void
-  /** Of a source that is called. */
+  /** The request handler of an HTTP source. */
   readonly ingest?: Ingest
 }
 
-/** What a source may use of the node. */
+/** The node services available to a source. */
 export interface SourceServices {
   /** Name of the connector. */
   readonly name: string
-  /** No other cluster has the same. */
+  /** The unique id of this cluster. */
   readonly cluster: string
-  /** Of the connector, when it ran last: what they brought may still come. */
+  /** The previous run's filters, whose subscriptions may still exist. */
   readonly filtersBefore: readonly string[]
   readonly clock: Clock
   readonly hashing: Pick<Hashing, 'hmac' | 'isEqual'>
@@ -75,21 +75,21 @@ export interface SourceServices {
   readonly messageBytesMax: number
 }
 
-/** One value of `type` in a connector that brings messages in. */
+/** A source `type` with its settings schema and factory. */
 export interface SourceType<Settings = unknown> {
   readonly type: string
-  /** One sentence for those who choose. */
+  /** A one-sentence description for the API and console. */
   readonly summary: string
-  /** As that of a target: the keys besides the common ones, each with `.describe()`. */
+  /** The type-specific settings, each with `.describe()`. */
   readonly schema: z.ZodObject
   readonly secrets: readonly string[]
   /** Why settings that the schema accepts can never work; each entry begins with its key. */
   defects?(settings: Settings): string[]
-  /** Every node runs it, since any of them may be called. */
+  /** The source runs on every node, since any node may receive a request. */
   readonly isEverywhere?: boolean
   /** Connects to nothing: `receive` does. */
   open(settings: Settings, filters: readonly string[], services: SourceServices): Source
-  /** What is published here. Throws a PlatformError when the message can't be. `cluster` is '' for a dry run. */
+  /** Builds the local message, or throws a PlatformError. `cluster` is '' for a preview. */
   publishedAs(settings: Settings, message: SinkRecord, cluster: string): NewMessage
 }
 

@@ -37,8 +37,8 @@ it('a message that lacks what is asked for gives nothing', async () => {
 it('what would cost without bound is refused when it is written', async () => {
   const refused = {
     'payload.name.matches("(a+)+$")': /like/,
-    'payload.list.all(x, payload.list.exists(y, x == y))': /can't stand in/,
-    'payload.list.map(x, [x].map(y, y))': /can't stand in/,
+    'payload.list.all(x, payload.list.exists(y, x == y))': /cannot be nested/,
+    'payload.list.map(x, [x].map(y, y))': /cannot be nested/,
     [`${'('.repeat(40)}1${')'.repeat(40)} + ${Array(600).fill('1').join('+')}`]: /./,
     'payload.temp >': /payload.temp/,
     'unknown > 1': /unknown/i,

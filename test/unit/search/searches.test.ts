@@ -252,7 +252,7 @@ describe('a request', () => {
   it('reads no more when its caller has gone', async () => {
     const { logs, series, fill } = open()
     fill(3000)
-    await assert.rejects(series({ isAbandoned: () => logs.reads === 2 }), /given up/)
+    await assert.rejects(series({ isAbandoned: () => logs.reads === 2 }), /was aborted/)
     assert.equal(logs.reads, 2)
   })
 

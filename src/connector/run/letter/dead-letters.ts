@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Records that a target refuses for themselves. Each becomes a message of the topic '$dlq/NAME', with payload and properties as they were, and user properties of its own:
+// Stores rejected records in the topic '$dlq/NAME', with their original payload and properties plus these user properties:
 //
 //   dlq-reason, dlq-topic, dlq-id, dlq-time, dlq-qos, dlq-retain      why it was refused, and the record as it was
 //   dlq-id, dlq-carried                                               the target has taken it after all: nothing of this id is a dead letter any more
 //
-// So the topic alone says what is still dead, and a crash between the target and the second message costs one more repeat. `letter-box` reads it.
+// The topic alone determines which dead letters remain. A crash between a replay and its marker causes one duplicate.
 import type { Counter } from '#base/port/metrics'
 import type { AppendOutcome, StorageType } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -26,12 +26,11 @@ export const LETTER = Object.freeze({
   carried: 'dlq-carried',
 })
 
-/** Of what a target says. */
 const REASON_CHARACTERS_MAX = 500
 const NOTHING = Buffer.alloc(0)
 
 export class DeadLetters {
-  /** Since the connector runs here. */
+  /** Dead letters stored since the connector started on this node. */
   count = 0
   readonly #store: Pick<ShardStore, 'logOf' | 'append'>
   readonly #storage: StorageType
@@ -40,7 +39,7 @@ export class DeadLetters {
   readonly #standing: Standing
   readonly #counter: Counter
 
-  /** `storage`: a durable one. */
+  /** `storage` must be durable. */
   constructor(
     store: Pick<ShardStore, 'logOf' | 'append'>,
     storage: StorageType,
@@ -79,7 +78,7 @@ export class DeadLetters {
     return true
   }
 
-  /** The target has taken a record that was a dead letter. The same outcomes. */
+  /** Marks a dead letter as replayed. Resolves with false when the append must be retried. */
   carried(id: string): Promise<boolean> {
     return this.#append(NOTHING, {
       userProperties: [

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is in the dead letters of a connector now: the newest letter of each id, unless the target has taken the record since. `dead-letters` says how they are written.
+// Reads a connector's current dead letters: the newest entry per record id, unless the record has since been replayed. `dead-letters`
+// describes the format.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PageReader } from '#contract/client/page-reader'
@@ -8,13 +9,13 @@ import { isDurable, mayHold } from '../log-reader.ts'
 import { deadLetterTopic, LETTER } from './dead-letters.ts'
 
 export interface Letter {
-  /** Of the record. */
+  /** The original record's id. */
   readonly id: string
   readonly topic: string
   readonly reason: string
   readonly refusedMs: number
   readonly payload: Buffer
-  /** As they are stored: `recordProperties` gives those of the record. */
+  /** Includes the dlq-* properties, which `recordProperties` removes. */
   readonly headers: Buffer
   /** When the record was stored, ms since 1970. */
   readonly timeMs: number
@@ -27,7 +28,7 @@ interface Place {
   readonly position: Position
 }
 
-/** Letters that are looked at; when there are more, the oldest are seen once others have gone. */
+/** Only the newest dead letters are indexed. Older ones appear as these are replayed. */
 const LETTERS_MAX = 100_000
 const PAGE_BYTES_MAX = 256 * 1024
 
@@ -42,7 +43,7 @@ export class LetterBox {
     this.#topic = deadLetterTopic(connector)
   }
 
-  /** Where the letters are, by id, the oldest first. */
+  /** The location of each dead letter by id, oldest first. */
   async places(): Promise<ReadonlyMap<string, Place>> {
     const places = new Map<string, Place>()
     for (const { id: log } of this.#store.logs().filter((known) => isDurable(known) && mayHold(known, [this.#topic]))) {
@@ -91,10 +92,10 @@ export class LetterBox {
   }
 }
 
-/** Those of a letter are the last ones: the record may have been a dead letter elsewhere, and have some of its own. */
+/** Our dlq-* properties come last; a record that was dead-lettered elsewhere has earlier ones. */
 const ownIndex = ({ userProperties = [] }: MessageProperties): number => userProperties.findLastIndex(([name]) => name === LETTER.reason)
 
-/** What a letter has besides what the record had. */
+/** The original record's properties, without those added by dead-lettering. */
 export function recordProperties({ userProperties = [], ...others }: MessageProperties): MessageProperties {
   const before = userProperties.slice(0, Math.max(0, ownIndex({ userProperties })))
   return { ...others, ...(before.length > 0 && { userProperties: before }) }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends dead letters through their connector again, with the ids that they had. One stops being a dead letter when the target has taken it; refused again, it is one with the new reason.
+// Replays dead letters under their original ids. A successful write clears the dead letter; another rejection updates its reason.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -14,13 +14,13 @@ export interface ReplayParts {
   readonly box: LetterBox
   readonly deadLetters: Pick<DeadLetters, 'carried'>
   readonly decode: (headers: Buffer) => MessageProperties
-  /** Bytes of records that there is room for now. */
+  /** Free buffer capacity. */
   readonly roomBytes: () => number
   /** Hands a record to the lanes. */
   readonly pass: (record: StoredRecord) => void
 }
 
-/** Between two looks for room, and before a message is stored once more. */
+/** Interval for polling buffer capacity and retrying the replay marker. */
 const WAIT_MS = 200
 
 export class Replay {
@@ -32,10 +32,10 @@ export class Replay {
     this.#parts = parts
   }
 
-  /** Resolves with the number of letters that are on their way from now on: that of one record, or all. Rejects with conflict while others are. */
+  /** Starts replaying one dead letter or all, and resolves with the count. Rejects with conflict during another replay. */
   async begin(id: string | undefined): Promise<number> {
     if (this.#isBusy)
-      throw new PlatformError(ERROR_CODES.conflict, 'dead letters of this connector are on their way already: try again later')
+      throw new PlatformError(ERROR_CODES.conflict, 'dead letters of this connector are already being replayed: try again later')
     this.#isBusy = true
     try {
       const places = [...(await this.#parts.box.places())].filter(([known]) => id === undefined || known === id).map(([, place]) => place)

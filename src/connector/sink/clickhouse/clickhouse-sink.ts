@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages as rows into a table of ClickHouse, by its HTTP interface.
+// Inserts messages into a ClickHouse table through its HTTP interface.
 import { z } from 'zod'
 import { crc32c } from '#base/binary/crc32c'
 import type { HttpAnswer } from '#base/port/http'
@@ -19,10 +19,10 @@ const SCHEMA = z.strictObject({
   ),
   database: NAME.default('default').describe('The database of the table.'),
   table: NAME.default('mqtt_messages').describe(
-    'Gets a row for each message. It is created when it is missing. Members of a payload in JSON go to columns of the same name, where the table has them.',
+    'Destination table, created if missing. Members of a payload in JSON go to columns of the same name, where the table has them.',
   ),
   ca: AUTHORITY,
-  timeout: DURATION.prefault('30s').describe('Messages without an answer are written again after this time.'),
+  timeout: DURATION.prefault('30s').describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
@@ -133,7 +133,7 @@ function open(settings: Settings, services: SinkServices): Sink {
 
 export const CLICKHOUSE_SINK = sinkType({
   type: 'clickhouse',
-  summary: 'Writes messages into a table of ClickHouse.',
+  summary: 'Writes messages into a ClickHouse table.',
   schema: SCHEMA,
   secrets: [],
   // Each insert makes a part, which the server has to merge.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages as documents into an index of Elasticsearch or OpenSearch. The id of a record is the id of its document, so that none is there twice.
+// Indexes messages in Elasticsearch or OpenSearch. The record id is the document id, which makes retries idempotent.
 import { z } from 'zod'
 import type { HttpAnswer } from '#base/port/http'
 import { parseValue, stringifyValue } from '#base/value/json'
@@ -16,7 +16,7 @@ const SCHEMA = z.strictObject({
     'The server: https://user:${env:CONNECTOR_PASSWORD}@host:9200',
   ),
   index: TEMPLATE.prefault('mqtt-messages').describe('The index or data stream. It may depend on the message: mqtt-${topic.0}'),
-  api_key: z.string().min(1).optional().describe('Key of the API, as the server encodes it, instead of a user and password.'),
+  api_key: z.string().min(1).optional().describe('Encoded API key, instead of a user and password.'),
   split_payload: z
     .boolean()
     .default(true)
@@ -24,11 +24,11 @@ const SCHEMA = z.strictObject({
       'Payloads other than JSON objects go to payloadText and payloadNumber, because one field cannot hold objects and scalars. With false, all go to payload.',
     ),
   ca: AUTHORITY,
-  timeout: DURATION.prefault('30s').describe('Messages without an answer are written again after this time.'),
+  timeout: DURATION.prefault('30s').describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-/** Of the answer: what it takes to judge each document, and no more. */
+/** Limits the response to the fields that classify each document's result. */
 const PARTS = 'error,errors,items.*.status,items.*.error.type,items.*.error.reason'
 /** Some hundred bytes for each document that was refused. */
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024
@@ -122,7 +122,7 @@ function defects({ url, index, api_key }: Settings): string[] {
 
 export const ELASTICSEARCH_SINK = sinkType({
   type: 'elasticsearch',
-  summary: 'Writes messages into an index of Elasticsearch or OpenSearch.',
+  summary: 'Writes messages into an Elasticsearch or OpenSearch index.',
   schema: SCHEMA,
   secrets: ['api_key'],
   batch: () => ({ records: 500, waitMs: 1000 }),

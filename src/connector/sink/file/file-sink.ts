@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Appends messages to a file in the data directory, each as a line of JSON. What has been written is synced before it counts as carried.
+// Appends messages as JSON Lines to a file in the data directory. A write succeeds only after fsync.
 import { z } from 'zod'
 import type { Slots } from '#base/pace/slots'
 import type { Disk, DiskFile } from '#base/port/disk'
@@ -10,7 +10,7 @@ const SCHEMA = z.strictObject({
   file: z
     .string()
     .regex(/^[A-Za-z0-9][\w.-]{0,127}$/, 'expected the name of a file, without a directory')
-    .describe('Name of the file. It is in the directory "export" of the data.')
+    .describe('File name, under "export" in the data directory.')
     .meta({ examples: ['readings.jsonl'] }),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -57,7 +57,7 @@ class FileSink implements Sink {
   }
 }
 
-/** Where the last whole line ends: a crash may have left a part of the next one, which comes again. */
+/** Truncates a partial last line left by a crash, and returns the new size. That record is redelivered. */
 async function endOfLines(file: DiskFile): Promise<number> {
   for (let end = await file.size(); end > 0; ) {
     const from = Math.max(0, end - LOOK_BACK_BYTES)

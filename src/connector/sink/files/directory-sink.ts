@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages into files in a directory of the node that runs the connector. A file has its name only when it is whole and safe.
+// Writes each batch to a file on the connector's node. A file gets its final name only once it is complete and synced.
 import { z } from 'zod'
 import type { Disk } from '#base/port/disk'
 import { recordJson } from '../record-json.ts'
@@ -29,7 +29,7 @@ class DirectorySink implements Sink {
     this.#disk = disk
   }
 
-  /** Errors of the disk pass: somebody makes room. */
+  /** Disk errors propagate and are retried, since an operator can free space. */
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const path = `${this.#directory}/${fileName(records, this.#format)}`
     const day = path.slice(0, path.lastIndexOf('/'))

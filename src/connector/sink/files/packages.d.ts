@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What sinks use of packages that are optional: the sources compile without them.
+// Declares the used part of an optional package, so that the project compiles without it.
 declare module 'hyparquet-writer' {
   export function parquetWriteBuffer(table: {
     readonly columnData: readonly {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Many records in one file, and its name. The same records always make the same file, so that writing them again changes nothing.
+// The name and content of a batch file. Both are deterministic, which makes retries idempotent.
 //
 //   name := day '/' id of the first record '_' position of the last one '_' checksum of all ids '.' ending
 import { z } from 'zod'
@@ -9,10 +9,7 @@ import { recordJsonText } from '../record-json.ts'
 import type { SinkRecord } from '../sink.ts'
 import { parquetOf } from './parquet.ts'
 
-export const FORMAT = z
-  .enum(['jsonl', 'parquet'])
-  .default('jsonl')
-  .describe('JSON Lines: a message in each line, as a JSON object. Or Parquet, which tables of analysts read.')
+export const FORMAT = z.enum(['jsonl', 'parquet']).default('jsonl').describe('File format: JSON Lines (one message per line) or Parquet.')
 export type Format = z.output<typeof FORMAT>
 
 /** Few large files are read faster than many small ones. */

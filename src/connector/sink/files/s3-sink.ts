@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages as objects into a bucket of S3, or of a server that speaks its protocol.
+// Writes each batch as an object to an S3-compatible bucket.
 import { z } from 'zod'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,27 +14,23 @@ import { FILE_BATCH, FORMAT, fileContent, fileName } from './record-file.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['http', 'https'], 'https://bucket.s3.eu-central-1.amazonaws.com/mqtt').describe(
-    'The bucket, and the beginning of the names in it: https://bucket.s3.eu-central-1.amazonaws.com/mqtt, or https://host:9000/bucket/mqtt',
+    'Bucket and key prefix: https://bucket.s3.eu-central-1.amazonaws.com/mqtt, or https://host:9000/bucket/mqtt',
   ),
   access_key: z
     .string()
     .min(1)
-    .describe('Name of the key that may write there.')
+    .describe('Access key id.')
     .meta({ examples: ['AKIAEXAMPLE'] }),
   secret_key: z
     .string()
     .min(1)
-    .describe('The key itself: ${env:CONNECTOR_S3_KEY}')
+    .describe('Secret access key: ${env:CONNECTOR_S3_KEY}')
     .meta({ examples: ['${env:CONNECTOR_S3_KEY}'] }),
   session_token: z.string().min(1).optional().describe('Token of a temporary key.'),
-  region: z
-    .string()
-    .min(1)
-    .optional()
-    .describe('Region of the bucket. By default the one that the address of Amazon names, else us-east-1.'),
+  region: z.string().min(1).optional().describe('Region of the bucket. By default taken from an AWS URL, otherwise us-east-1.'),
   format: FORMAT,
   ca: AUTHORITY,
-  timeout: DURATION.default(60_000).describe('An object without an answer is written again after this time.'),
+  timeout: DURATION.default(60_000).describe('Upload timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
@@ -83,7 +79,7 @@ function addressOf({ url, access_key, secret_key, session_token, region, ca }: S
 
 export const S3_SINK = sinkType({
   type: 's3',
-  summary: 'Writes messages into files in a bucket of S3, as JSON Lines or Parquet.',
+  summary: 'Writes messages into files in an S3 bucket, as JSON Lines or Parquet.',
   schema: SCHEMA,
   secrets: ['secret_key', 'session_token'],
   batch: () => FILE_BATCH,

@@ -14,7 +14,7 @@ import { bodyDefects, JSON_TYPE, requestBody } from './request-body.ts'
 
 const SCHEMA = z.strictObject({
   url: HTTP_URL.describe(
-    'Where to send them. Values of a message in the path or query are encoded: https://example.org/rooms/${payload.room}',
+    'Request URL. Placeholders in the path or query are percent-encoded: https://example.org/rooms/${payload.room}',
   ).meta({ examples: ['https://example.org/readings'] }),
   method: z.enum(['POST', 'PUT', 'PATCH']).default('POST').describe('Method of the requests.'),
   headers: z
@@ -26,11 +26,11 @@ const SCHEMA = z.strictObject({
   ),
   array: z.boolean().default(false).describe('Many messages in one request, as a JSON array of whole messages.'),
   ca: AUTHORITY,
-  timeout: DURATION.prefault('10s').describe('A request without an answer is repeated after this time.'),
+  timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-/** The address, a header or the body is another one for each message. */
+/** Whether the URL, a header or the body varies per message, which prevents batching. */
 const needsOne = ({ url, headers, body }: Settings): boolean =>
   body !== undefined || [url, ...Object.values(headers)].some(({ places }) => places.length > 0)
 
@@ -81,13 +81,13 @@ function combine({ array, body }: Settings, first: SinkRecord, requests: readonl
 function urlComponent(value: unknown, place: Place): string {
   const text = utf8Text(value)
   if (text === '' || text === '.' || text === '..')
-    throw new RecordError(`${placeName(place)} is ${text === '' ? 'missing' : `'${text}'`}, and can't stand in an address`)
+    throw new RecordError(`${placeName(place)} is ${text === '' ? 'missing' : `'${text}'`}, and cannot be used in a URL`)
   return encodeURIComponent(text)
 }
 
 function headerText(value: unknown, place: Place): string {
   const text = textOf(value)
-  if (!/^[\t\x20-\x7e]*$/.test(text)) throw new RecordError(`${placeName(place)} has characters that can't stand in a header`)
+  if (!/^[\t\x20-\x7e]*$/.test(text)) throw new RecordError(`${placeName(place)} has characters that are not allowed in a header`)
   return text
 }
 

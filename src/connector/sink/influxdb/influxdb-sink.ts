@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes measurements into InfluxDB (1 to 3), VictoriaMetrics and whatever else takes its line protocol. A point with the same series and time replaces itself, so repeats are harmless.
+// Writes line protocol to InfluxDB 1 to 3, VictoriaMetrics and compatible servers. Retries are idempotent, because a point overwrites
+// one with the same series and time.
 import { z } from 'zod'
 import type { HttpAnswer } from '#base/port/http'
 import { TIME_UNITS } from '../device-time.ts'
@@ -14,23 +15,23 @@ import { lineOf, pointDefects } from './line-protocol.ts'
 const NAMED = z.record(z.string().min(1).max(200), TEMPLATE)
 
 const SCHEMA = z.strictObject({
-  url: HTTP_URL.refine(({ places }) => places.length === 0, 'expected an address without places')
+  url: HTTP_URL.refine(({ places }) => places.length === 0, 'expected a URL without placeholders')
     .describe(
       'Where points are written: http://host:8086/api/v2/write?org=o&bucket=b, http://host:8086/write?db=d, or http://host:8428/write.',
     )
     .meta({ examples: ['http://host:8086/api/v2/write?org=o&bucket=b'] }),
-  token: z.string().optional().describe('Token of InfluxDB, as "${env:CONNECTOR_INFLUX}".'),
+  token: z.string().optional().describe('InfluxDB API token, as "${env:CONNECTOR_INFLUX}".'),
   measurement: TEMPLATE.describe('Name of the measurement, as "plant" or "${topic.0}".').meta({ examples: ['plant'] }),
-  tags: NAMED.default({}).describe('What series are told apart by: { room = "${topic.1}" }.'),
+  tags: NAMED.default({}).describe('Tags of the point: { room = "${topic.1}" }.'),
   fields: NAMED.refine((fields) => Object.keys(fields).length > 0, 'expected at least one field')
-    .describe('What is measured: { temp = "${payload.temp}" }. Numbers are floats; "${payload.count}i" is a 64-bit integer.')
+    .describe('Fields of the point: { temp = "${payload.temp}" }. Numbers are floats; "${payload.count}i" is a 64-bit integer.')
     .meta({ examples: [{ temp: '${payload.temp}' }] }),
   time: TEMPLATE.optional().describe(
     'Timestamp of the point, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.',
   ),
   time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
   ca: AUTHORITY,
-  timeout: DURATION.prefault('10s').describe('A request without an answer is repeated after this time.'),
+  timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the target and the source for Kafka share: settings that say where the cluster is, the client, and what its errors mean.
+// Connection settings, client construction and error classification, shared by the Kafka sink and source.
 import type kafkajs from 'kafkajs'
 import type { Kafka, SASLOptions } from 'kafkajs'
 import { z } from 'zod'
@@ -17,30 +17,33 @@ const BROKERS = z.string().transform((text, check): readonly string[] => {
   for (const broker of brokers) {
     const host = BROKER.exec(broker)?.[1]
     if (host === undefined || !URL.canParse(`kafka://${broker}`)) check.addIssue('expected HOST:PORT, or several with commas between them')
-    else if (isLinkLocal(host)) check.addIssue(`${host} is an address that only this machine and its neighbours know`)
+    else if (isLinkLocal(host)) check.addIssue(`${host} is a link-local address`)
   }
   return brokers
 })
 
-export const TOPIC_NAME = z.string().regex(KAFKA_TOPIC_NAME, 'expected a topic of Kafka: 1 to 249 letters, digits, ".", "_" or "-"')
+export const TOPIC_NAME = z.string().regex(KAFKA_TOPIC_NAME, 'expected a Kafka topic: 1 to 249 letters, digits, ".", "_" or "-"')
 
 export const CLUSTER_SETTINGS = z.strictObject({
-  brokers: BROKERS.describe('Some brokers of the cluster: host1:9092,host2:9092.').meta({ examples: ['host:9092'] }),
+  brokers: BROKERS.describe('Bootstrap brokers: host1:9092,host2:9092.').meta({ examples: ['host:9092'] }),
   username: z.string().optional().describe('User name for SASL.'),
-  password: z.string().optional().describe('Its password, as "${env:CONNECTOR_KAFKA}".'),
-  mechanism: z.enum(['plain', 'scram-sha-256', 'scram-sha-512']).default('plain').describe('Of SASL. "plain" shows the password: use TLS.'),
+  password: z.string().optional().describe('Password, such as "${env:CONNECTOR_KAFKA}".'),
+  mechanism: z
+    .enum(['plain', 'scram-sha-256', 'scram-sha-512'])
+    .default('plain')
+    .describe('SASL mechanism. "plain" sends the password in clear text: use TLS.'),
   tls: z.boolean().default(false).describe('Connects with TLS. So does a connector that has `ca` or `client_cert`.'),
   ca: AUTHORITY,
-  client_cert: z.string().includes('-----BEGIN').optional().describe('Certificate to show to the brokers, in PEM: "${file:client.pem}".'),
-  client_key: z.string().includes('-----BEGIN').optional().describe('Its key, in PEM: "${file:client.key}".'),
-  hops_max: z.number().int().min(1).max(100).default(1).describe('A message that was passed on so often before is left out.'),
-  timeout: DURATION.default(30_000).describe('A request that is not answered in this time has failed.'),
+  client_cert: z.string().includes('-----BEGIN').optional().describe('Client certificate for the brokers, in PEM: "${file:client.pem}".'),
+  client_key: z.string().includes('-----BEGIN').optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
+  hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
+  timeout: DURATION.default(30_000).describe('Request timeout.'),
 })
 export type ClusterSettings = z.output<typeof CLUSTER_SETTINGS>
 
 export const CLUSTER_SECRETS: readonly string[] = ['password', 'client_key']
 
-/** The cluster is known by the first of its brokers. */
+/** Loop detection identifies the remote cluster by its first bootstrap broker. */
 export const passageOf = ({ brokers, hops_max: hopsMax }: ClusterSettings, cluster: string): Passage => ({
   cluster,
   url: `kafka://${brokers[0]}`,
@@ -71,7 +74,10 @@ export async function openClient(settings: ClusterSettings, name: string): Promi
   return { library, kafka }
 }
 
-/** kafkajs 2.2.4 looks into the queue of each connection every millisecond, also when it is empty. A request that has to wait starts the timer again. */
+/**
+ * kafkajs 2.2.4 polls each connection's queue every millisecond, even when it is empty. This patch runs the timer only while requests
+ * are pending.
+ */
 async function calmRequestQueues(): Promise<void> {
   const { prototype } = (await import('kafkajs/src/network/requestQueue/index.js')).default
   const schedule = prototype.scheduleCheckPendingRequests
@@ -97,7 +103,7 @@ export function causeOf(error: unknown): KafkaError {
 const OF_SET_UP =
   /AUTHORIZATION_FAILED|SASL|^UNSUPPORTED_|^INVALID_(TOPIC|GROUP_ID|SESSION_TIMEOUT|REQUIRED_ACKS)|^INCONSISTENT_GROUP|^POLICY/
 
-/** Of an error that is not about a record. */
+/** Classifies an error that no record caused. */
 export function troubleOf(error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } {
   const cause = causeOf(error)
   const isSetUp = OF_SET_UP.test(cause.type ?? '') || /SASL|DoesNotSupport/.test(cause.name) || connectionOutcome(cause).kind === 'blocked'

@@ -26,7 +26,7 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, fu
   return [...further.filter(([name]) => !OWN_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
 }
 
-/** What MQTT can't carry is left out. `place`: user properties that follow the headers. */
+/** Omits headers that MQTT cannot represent. `metadata` is appended as user properties. */
 export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly (readonly [string, string])[]): MessageProperties {
   const userProperties: (readonly [string, string])[] = []
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Produces messages to a Kafka cluster, whose replicas in sync confirm each. The id of a record is a header.
+// Produces messages to a Kafka cluster with acks=all. The record id is sent as a header.
 import type { Message, Producer } from 'kafkajs'
 import { z } from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
@@ -16,14 +16,14 @@ import { type Header, headersOf } from './kafka-headers.ts'
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
 const SCHEMA = z.strictObject({
   brokers,
-  topic: TEMPLATE.refine(({ texts }) => KAFKA_TOPIC_NAME.test(texts.join('x')), 'a topic of Kafka has letters, digits, ".", "_" and "-"')
+  topic: TEMPLATE.refine(({ texts }) => KAFKA_TOPIC_NAME.test(texts.join('x')), 'a Kafka topic has letters, digits, ".", "_" and "-"')
     .prefault('mqtt')
     .describe('Topic in Kafka: readings, or mqtt.${topic.0}.'),
-  // In place of the key that all connectors have, so that the order on the way is that of the partitions.
+  // Overrides the common `key` setting, so that lanes and partitions order by the same key.
   key: TEMPLATE.optional().describe('Key of the record. Messages with one key keep their order. By default their topic.'),
   payload: TEMPLATE.optional().describe('Value of the record. By default the payload as it is.'),
   headers: z.record(z.string().min(1), TEMPLATE).default({}).describe('Further headers: { site = "${topic.1}" }.'),
-  compression: z.enum(['none', 'gzip']).default('none').describe('Of the batches that are sent.'),
+  compression: z.enum(['none', 'gzip']).default('none').describe('Compression of record batches.'),
   ...CONNECTION,
 })
 type Settings = z.output<typeof SCHEMA>
@@ -46,7 +46,7 @@ interface KafkaRecord {
   readonly timeMs: number
 }
 
-/** With its place among the records of a write. */
+/** A record with its index in the batch. */
 type Numbered = KafkaRecord & { readonly index: number }
 
 class KafkaSink implements Sink {
@@ -161,7 +161,7 @@ function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkR
   const name = fillTemplate(topic, record, requiredText)
   // Kafka's own topics begin with two underscores.
   if (!KAFKA_TOPIC_NAME.test(name) || (name.startsWith('__') && topic.places.length > 0))
-    throw new RecordError(`'${name}' is no topic of Kafka to produce to`)
+    throw new RecordError(`'${name}' is not a valid Kafka topic`)
   const value = payloadFor(payload, record)
   const further = Object.entries(headers).map(([header, template]): Header => [header, fillTemplate(template, record, utf8Text)])
   const passedOn = markLeaving(record.properties, passage).filter(([header]) => !Object.hasOwn(headers, header))

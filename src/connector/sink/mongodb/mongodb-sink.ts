@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages as documents into a collection of MongoDB. The id of a record is the id of its document, so that none is there twice.
+// Inserts messages into a MongoDB collection. The record id is the document's `_id`, which makes retries idempotent.
 
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
@@ -15,18 +15,13 @@ const SCHEMA = z.strictObject({
   url: serverUrl(['mongodb', 'mongodb+srv'], 'mongodb://user:password@host:27017/database').describe(
     'The server and database: mongodb://user:${env:CONNECTOR_PASSWORD}@host:27017/database?authSource=admin. With ?tls=true the connection is encrypted.',
   ),
-  collection: z
-    .string()
-    .min(1)
-    .max(200)
-    .default('mqtt_messages')
-    .describe('Gets a document for each message. The server makes it when it is missing.'),
+  collection: z.string().min(1).max(200).default('mqtt_messages').describe('Destination collection, created if missing.'),
   ca: AUTHORITY,
-  timeout: DURATION.default(30_000).describe('Messages without an answer are written again after this time.'),
+  timeout: DURATION.default(30_000).describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-/** What the server says of a document that it does not take. */
+/** The server's error for one rejected document. */
 interface WriteError {
   readonly index: number
   readonly code: number
@@ -39,7 +34,7 @@ const DUPLICATE_KEY = 11000
 const TRANSIENT: readonly unknown[] = [6, 7, 50, 89, 91, 112, 133, 134, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436, 14031, 16500]
 /** A document's values, size or depth, or a validator or index that rejects it. */
 const OF_DOCUMENT: readonly number[] = [2, 14, 15, 52, 53, 121, 171, 10334, DUPLICATE_KEY, 16755, 17262, 17280]
-/** Logins, rights, and names that take no documents. */
+/** Authentication, permissions and unwritable namespaces. */
 const OF_SET_UP: readonly unknown[] = [13, 18, 20, 59, 72, 73, 115, 166, 8000]
 /** BSONObjectTooLarge. */
 const TOO_LARGE = 10334
@@ -75,11 +70,11 @@ class MongodbSink implements Sink {
       const stored = timeField === undefined ? undefined : await storedIds(client.db(), this.#settings, timeField, documents)
       const sent = encoded.filter(({ value }) => stored?.has(value.get('_id')) !== true)
       if (sent.length === 0) return { kind: 'done', refused }
-      // As a command: its answer names each document that is refused, and does not throw it.
+      // A raw command lists rejected documents instead of throwing.
       const answer = await client.db().command({
         insert: collection,
         ordered: false,
-        // A server on its own takes "majority" too, but answers then before it has them in the journal.
+        // A standalone server accepts "majority" but then acknowledges before journaling.
         writeConcern: { w: isAlone ? 1 : 'majority', j: true, wtimeout: timeout },
         // The server gives up before the socket times out, so a retry does not overlap this attempt.
         maxTimeMS: timeout,
@@ -91,7 +86,7 @@ class MongodbSink implements Sink {
     }
   }
 
-  /** The client says goodbye by itself: it would wait for a server that is gone. */
+  /** Not awaited, because closing hangs while the server is unreachable. */
   async close(): Promise<void> {
     void this.#connection?.then(({ client }) => client.close()).catch(() => undefined)
   }
@@ -106,11 +101,11 @@ async function connect({ url, ca, timeout }: Settings) {
     socketTimeoutMS: 2 * timeout,
     ...(ca !== undefined && { tls: true, ca }),
   })
-  // Those who wait for an answer are told.
+  // Pending operations reject with the same error.
   client.on('error', () => undefined)
   try {
     await client.connect()
-    // Members of a replica set name it, and routers of a sharded cluster say what they are.
+    // Replica set members report `setName`, and mongos reports 'isdbgrid'.
     const { setName, msg } = await client.db().command({ hello: 1 })
     return { client, bson: BSON, isAlone: setName === undefined && msg !== 'isdbgrid' }
   } catch (error) {
@@ -129,7 +124,7 @@ function classify(
   sent: readonly Encoded<Document>[],
   unsent: readonly Refusal[],
 ): WriteOutcome {
-  // The primary has them, and may lose them with its life.
+  // Only the primary has the documents, so a failover could lose them.
   if (writeConcernError !== undefined) return { kind: 'retry', reason: writeConcernError.errmsg }
   const refused = [...unsent]
   for (const { index, code, errmsg: reason, keyPattern } of writeErrors) {
@@ -152,7 +147,7 @@ function outcomeOf(error: unknown): WriteOutcome {
 
 export const MONGODB_SINK = sinkType({
   type: 'mongodb',
-  summary: 'Writes messages into a collection of MongoDB.',
+  summary: 'Writes messages into a MongoDB collection.',
   schema: SCHEMA,
   secrets: [],
   batch: () => ({ records: 500, waitMs: 1000 }),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the sink uses of the driver of MongoDB. The package is optional, and the sources compile without it.
+// Declares the used part of the optional MongoDB driver, so that the project compiles without it.
 declare module 'mongodb' {
   type Document = Readonly<Record<string, unknown>>
   export interface Db {
@@ -19,7 +19,7 @@ declare module 'mongodb' {
     readonly Decimal128: { fromString(text: string): unknown }
     readonly EJSON: {
       serialize(value: unknown, options: { readonly relaxed: boolean }): unknown
-      /** Values that JSON does not have stand in it as objects: {"$date": "2026-01-31T09:30:00.000Z"}. */
+      /** Reads Extended JSON, such as {"$date": "2026-01-31T09:30:00.000Z"}. */
       deserialize(value: Document): unknown
     }
   }

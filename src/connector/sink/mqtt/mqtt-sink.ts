@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishes messages at another MQTT broker, and counts how often they were passed on, so that brokers that do so for each other make no loop.
+// Publishes messages to a remote MQTT broker. A hop count prevents loops between bridged brokers.
 import type { IClientPublishOptions, IConnackPacket, MqttClient } from 'mqtt'
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
@@ -20,31 +20,31 @@ const SCHEMA = z.strictObject({
   url: z
     .string()
     .regex(/^(mqtts?|wss?):\/\//, 'expected an address that begins with mqtt:// or mqtts://')
-    .describe('The other broker: mqtt://host:1883, mqtts://host:8883.')
+    .describe('The remote broker: mqtt://host:1883, mqtts://host:8883.')
     .meta({ examples: ['mqtt://host:1883'] }),
-  username: z.string().optional().describe('User name at the other broker.'),
-  password: z.string().optional().describe('Its password, as "${env:CONNECTOR_BRIDGE}".'),
+  username: z.string().optional().describe('User name at the remote broker.'),
+  password: z.string().optional().describe('Password, such as "${env:CONNECTOR_BRIDGE}".'),
   client_id: z
     .string()
     .optional()
-    .describe('Client id at the other broker. By default made from the cluster and the name of the connector.'),
+    .describe('Client id at the remote broker. By default made from the cluster and the name of the connector.'),
   topic: TEMPLATE.prefault('${topic}').describe(
-    'Topic there: site-7/${topic}. Values of a message other than the topic hold no "/", "+" or "#".',
+    'Remote topic: site-7/${topic}. Values other than the topic must not contain "/", "+" or "#".',
   ),
-  payload: TEMPLATE.optional().describe('Payload there. By default as it is.'),
+  payload: TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
   qos: z
     .union([z.literal(0), z.literal(1), z.literal(2)])
     .default(1)
-    .describe('QoS there. At 0, messages that are on their way when the connection breaks are lost.'),
-  retain: z.boolean().default(true).describe('Retained messages are published as retained ones.'),
-  hops_max: z.number().int().min(1).max(100).default(1).describe('A message that was passed on so often before is left out.'),
+    .describe('QoS at the remote broker. At 0, messages in flight when the connection breaks are lost.'),
+  retain: z.boolean().default(true).describe('Preserve the retain flag.'),
+  hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
   ca: AUTHORITY,
   timeout: DURATION.prefault('30s').describe('Messages without an acknowledgement are published again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 interface Message {
-  /** Place of its record in the batch. */
+  /** The record's index in the batch. */
   readonly index: number
   readonly topic: string
   readonly payload: Buffer
@@ -57,11 +57,11 @@ type Trouble = Exclude<WriteOutcome, { readonly kind: 'done' }>
 type Refused = Map<number, Refusal>
 
 interface Published {
-  /** So many, from the first on, need not come again. */
+  /** How many leading messages are finished. */
   readonly count: number
-  /** What is in the way of the others. */
+  /** Why the remaining messages failed. */
   readonly trouble?: Trouble
-  /** The connection may have ended over one of them. */
+  /** One of the messages may have caused the disconnect. */
   readonly isOfMessage?: boolean
 }
 
@@ -70,7 +70,7 @@ interface Connection {
   readonly window: SendWindow
 }
 
-/** Of a broker that names none. */
+/** The default when CONNACK has none. */
 const RECEIVE_MAXIMUM = 65_535
 
 class MqttSink implements Sink {
@@ -79,7 +79,7 @@ class MqttSink implements Sink {
   readonly #passage: Passage
   #connection: Promise<Connection> | undefined
   readonly #turns = new Turns()
-  /** The connection has ended over a message with a payload of this size. */
+  /** The smallest payload size that has caused a disconnect. */
   #refusedBytes = Number.POSITIVE_INFINITY
 
   constructor(settings: Settings, services: Pick<SinkServices, 'name' | 'cluster' | 'clock'>) {
@@ -112,8 +112,8 @@ class MqttSink implements Sink {
   }
 
   /**
-   * All at once, while others write too. When the other broker ends the connection over a message, it does not say which, and may say nothing at all: the rest goes alone on
-   * the connection, and then halves of it, until the culprit is alone. The next message of its size goes alone from the beginning.
+   * Pipelines messages on the shared connection. A broker that disconnects over a message does not name it, so the rest is bisected
+   * with exclusive use of the connection. Later messages of the rejected size are sent alone from the start.
    */
   async #publishAll(messages: readonly Message[], refused: Refused): Promise<Published> {
     let atOnce = Number.POSITIVE_INFINITY
@@ -183,7 +183,10 @@ class MqttSink implements Sink {
     }
   }
 
-  /** The client keeps what was not acknowledged for its next connection, and says nothing. Here the records come again by themselves. */
+  /**
+   * Rejects on disconnect or timeout. MQTT.js would silently keep unacknowledged messages for a reconnect, but retries belong to the
+   * runtime.
+   */
   #whileConnected(client: MqttClient, published: Promise<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const fail = (): void => reject(new Error('the connection was closed'))
@@ -192,9 +195,9 @@ class MqttSink implements Sink {
       )
       client.once('close', fail)
       const say = ({ reasonCode }: { readonly reasonCode?: number }): void =>
-        reject(Object.assign(new Error(`the other broker has ended the connection with the code ${reasonCode}`), { code: reasonCode }))
+        reject(Object.assign(new Error(`the remote broker has ended the connection with the code ${reasonCode}`), { code: reasonCode }))
       client.once('disconnect', say)
-      // The client does not understand the other broker.
+      // A protocol error.
       client.once('error', reject)
       void published.then(resolve, reject).finally(() => {
         timer.cancel()
@@ -206,7 +209,7 @@ class MqttSink implements Sink {
   }
 
   async #connect(lost: () => void): Promise<Connection> {
-    // All that a CommonJS package exports is in `default`, also in the program that is put into few files.
+    // A CommonJS package's exports are under `default`, in the bundle too.
     const { default: mqtt } = await loadOptional('mqtt', () => import('mqtt'))
     const { name, cluster } = this.#services
     const { url, username, password, ca, client_id: clientId = `robustmq-${cluster}-${name}`, timeout } = this.#settings
@@ -223,7 +226,7 @@ class MqttSink implements Sink {
       const { properties } = await new Promise<IConnackPacket>((resolve, reject) => {
         client.once('connect', resolve)
         client.on('error', reject)
-        client.once('close', () => reject(new Error('the other broker can not be reached')))
+        client.once('close', () => reject(new Error('the remote broker can not be reached')))
       })
       return { client, window: new SendWindow(properties?.receiveMaximum ?? RECEIVE_MAXIMUM) }
     } catch (error) {
@@ -233,7 +236,7 @@ class MqttSink implements Sink {
   }
 }
 
-/** Of the first `count` records. */
+/** The rejections among the first `count` records. */
 const refusalsOf = (refused: Refused, count: number): Refusal[] => [...refused.values()].filter(({ index }) => index < count)
 
 /** Throws a RecordError when a template cannot be filled. */
@@ -260,7 +263,7 @@ function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord
 /** Codes of PUBACK and PUBREC for what is wrong with a message: its topic, its size, its payload. */
 const OF_MESSAGE: readonly unknown[] = [0x90, 0x95, 0x99]
 
-/** Codes of CONNACK that only people can change: bad user name or password, not authorized, banned, and the like. */
+/** CONNACK codes that need an operator, such as bad credentials or a ban. */
 const SET_UP: readonly unknown[] = [1, 2, 4, 5, 0x81, 0x82, 0x84, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
 
 const NOT_AUTHORIZED = 0x87
@@ -279,7 +282,7 @@ function publishTrouble({ code, message }: MqttError): Trouble {
   const reason = message || String(code)
   // Mosquitto answers messages that are too large with a code that PUBACK does not have.
   if (OF_MESSAGE.includes(code) || /^Invalid pub(ack|rec) reason code/.test(reason)) return { kind: 'refused', reason }
-  if (code === QOS_NOT_SUPPORTED) return { kind: 'blocked', reason: 'the other broker does not support this QoS: lower `qos`' }
+  if (code === QOS_NOT_SUPPORTED) return { kind: 'blocked', reason: 'the remote broker does not support this QoS: lower `qos`' }
   return { kind: TRANSIENT.includes(code) ? 'retry' : 'suspect', reason }
 }
 

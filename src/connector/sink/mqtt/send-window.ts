@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps to the number of messages that the other broker takes without having acknowledged them. One that gets more ends the connection [MQTT-3.3.4-9].
+// Limits in-flight messages to the remote broker's Receive Maximum [MQTT-3.3.4-9].
 
 export class SendWindow {
   #free: number
@@ -9,7 +9,7 @@ export class SendWindow {
     this.#free = size
   }
 
-  /** Sends when there is room, in the order of the calls. `send` resolves with the acknowledgement. */
+  /** Sends in call order as slots become free. `send` resolves on acknowledgement. */
   async pass(send: () => Promise<unknown>): Promise<void> {
     if (this.#free > 0) this.#free--
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who may use the one connection: several together, or one alone, so that it is known who ended it. All in the order in which they came.
+// A FIFO shared/exclusive lock on the connection. Exclusive use attributes a disconnect to one write.
 
 interface Waiting {
   readonly isAlone: boolean

@@ -18,7 +18,7 @@ export interface Insert {
   readonly rows: { readonly before: string; readonly row: string; readonly after: string } | undefined
   /** Records that one statement takes. */
   readonly rowsMax: number
-  /** Makes the table. Undefined for a table of somebody else. */
+  /** The CREATE TABLE statement; undefined with custom SQL. */
   readonly create: string | undefined
 }
 

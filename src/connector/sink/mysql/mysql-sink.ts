@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages as rows into a table of MySQL or MariaDB: one of its own, or by any statement.
-// Every batch is an explicit transaction, so a statement that outlives its timeout or alters a value can be rolled back.
+// Writes messages to MySQL or MariaDB, into a default table or with custom SQL. Every batch is an explicit transaction, so a statement
+// that outlives its timeout or alters a value can be rolled back.
 import { z } from 'zod'
 import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
@@ -22,7 +22,7 @@ const SCHEMA = z.strictObject({
     .string()
     .regex(/^[\w$]{1,64}$/, 'expected a name of letters, digits, "_" and "$"')
     .default('mqtt_messages')
-    .describe('Gets a row for each message. It is created when it is missing. Not used with `sql`.'),
+    .describe('Destination table, created if missing. Not used with `sql`.'),
   sql: STATEMENT.optional().describe(
     'Statement for each message instead: insert into t (id, temp) values (${id}, ${payload.temp}) on duplicate key update id = id',
   ),
@@ -149,7 +149,7 @@ function bytesOf(rows: readonly EncodedRow[]): number {
 
 export const MYSQL_SINK = sinkType({
   type: 'mysql',
-  summary: 'Writes each message as a row into a table of MySQL or MariaDB: its own, mqtt_messages, or yours.',
+  summary: 'Writes each message as a row into a MySQL or MariaDB table: its own, mqtt_messages, or yours.',
   schema: SCHEMA,
   secrets: [],
   defects: ({ url }) => hostListDefects(url),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The statement that writes a record, and its values: one for a table that the connector makes, or any other.
+// The statement and parameters that write a record, for the default table or custom SQL.
 
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { payloadOf } from '#contract/record/payload'
@@ -17,11 +17,11 @@ export interface Insert {
   readonly target: StatementTarget | undefined
   /** One per placeholder. */
   readonly values: (record: SinkRecord) => readonly unknown[]
-  /** Makes the table. Undefined for a table of somebody else. */
+  /** The CREATE TABLE statement; undefined with custom SQL. */
   readonly create: string | undefined
 }
 
-/** `table`: with its schema, when it is in another one than the user's. */
+/** `table` may be schema-qualified. */
 export const insertOf = (table: string, sql: Template | undefined): Insert => (sql === undefined ? ownInsert(table) : customInsert(sql))
 
 const customInsert = (sql: Template): Insert => ({
@@ -60,7 +60,7 @@ function ownInsert(table: string): Insert {
   }
 }
 
-/** Undefined for a payload that is no text for PostgreSQL, whose texts have no NUL. */
+/** Undefined unless the payload is UTF-8 without NUL, as PostgreSQL's text type requires. */
 function textOf(record: SinkRecord): string | undefined {
   const payload = payloadOf(record)
   return typeof payload === 'string' && !payload.includes('\0') ? payload : undefined

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes messages into tables of PostgreSQL and of what speaks like it, such as TimescaleDB: one statement for a whole batch.
-// Every batch is an explicit transaction, so a statement that outlives its timeout can never commit.
+// Writes messages to PostgreSQL or a compatible server, with one statement per batch. Every batch is an explicit transaction, so a
+// statement that outlives its timeout can never commit.
 import { z } from 'zod'
 import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
@@ -25,13 +25,13 @@ import { valuesText } from './statement-forms.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['postgresql', 'postgres'], 'postgresql://user:password@host:5432/database').describe(
-    'The server and database. To keep it out of the settings: ${env:CONNECTOR_PG}, a variable of the environment of the node',
+    'The server and database. To keep it out of the settings: ${env:CONNECTOR_PG}, an environment variable of the node',
   ),
   table: z
     .string()
-    .regex(/^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/, 'expected a name of small letters, digits and "_"')
+    .regex(/^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/, 'expected a name of lowercase letters, digits and "_"')
     .default('mqtt_messages')
-    .describe('Gets a row for each message. It is created when it is missing. Not used with `sql`.'),
+    .describe('Destination table, created if missing. Not used with `sql`.'),
   sql: STATEMENT.optional().describe(
     'Statement for each message instead: insert into readings (id, temp) values (${id}, ${payload.temp}) on conflict do nothing',
   ),
@@ -42,7 +42,7 @@ type Settings = z.output<typeof SCHEMA>
 
 /** The protocol counts parameters with two bytes. */
 const PARAMETERS_MAX = 65_535
-/** Of one batch; when there are more, the runtime looks for them. */
+/** Beyond this many rejections in a batch, the runtime bisects it. */
 const REFUSED_MAX = 20
 /** Array elements have to be escaped, which for larger batches would block the event loop. */
 const UNNEST_BYTES_MAX = 1024 * 1024
@@ -184,7 +184,7 @@ async function createTable(connection: SqlConnection, statement: string): Promis
 
 export const POSTGRESQL_SINK = sinkType({
   type: 'postgresql',
-  summary: 'Writes each message as a row into a table of PostgreSQL or TimescaleDB: its own, mqtt_messages, or yours.',
+  summary: 'Writes each message as a row into a PostgreSQL or TimescaleDB table: its own, mqtt_messages, or yours.',
   schema: SCHEMA,
   secrets: [],
   defects: ({ url }) => hostListDefects(url),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The ways in which PostgreSQL is given the rows of many records. All have the values beside the statement.
+// The two forms of a multi-row insert. Both use bound parameters.
 //
 //   values     insert into t values ($1, $2), ($3, $4)                        any statement of one row
 //   unnest     insert into t select r.c1, r.c2 from unnest($1::text[], $2::int[]) as r (c1, c2)

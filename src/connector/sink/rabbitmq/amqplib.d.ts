@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the sink and its test use of amqplib. The package is optional, and the sources compile without it.
+// Declares the used part of the optional amqplib package, so that the project compiles without it.
 declare module 'amqplib' {
   interface Emitter {
     on(event: string, listener: (argument: never) => void): this

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishes messages to a queue or an exchange of RabbitMQ, which confirms each when it is safe. The id of a record is the id of its message.
+// Publishes to a RabbitMQ queue or exchange with publisher confirms. The record id is the message id.
 import type { ChannelModel, ConfirmChannel, ReturnedMessage } from 'amqplib'
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
@@ -15,22 +15,17 @@ const SCHEMA = z.strictObject({
   url: serverUrl(['amqp', 'amqps'], 'amqp://user:password@host:5672').describe(
     'The server: amqp://user:${env:CONNECTOR_PASSWORD}@host:5672/vhost, or amqps:// for TLS.',
   ),
-  queue: z.string().min(1).max(255).default('mqtt').describe('Gets the messages. It is made when it is missing. Not used with `exchange`.'),
-  exchange: z
-    .string()
-    .min(1)
-    .max(255)
-    .optional()
-    .describe('Gets the messages instead of a queue, and hands them to the queues that are bound to it.'),
+  queue: z.string().min(1).max(255).default('mqtt').describe('Destination queue, declared if missing. Not used with `exchange`.'),
+  exchange: z.string().min(1).max(255).optional().describe('Exchange to publish to, instead of a queue.'),
   routing_key: TEMPLATE.optional().describe(
-    'For the exchange. By default the topic with "." for "/", as the MQTT plugin of RabbitMQ writes it.',
+    'Routing key. By default the topic with "." for "/", as the MQTT plugin of RabbitMQ writes it.',
   ),
   ca: AUTHORITY,
   timeout: DURATION.default(30_000).describe('Messages that are not confirmed are published again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-/** Closing codes of AMQP 0-9-1: logins, rights, and things that are missing. */
+/** AMQP 0-9-1 close codes for authentication, permissions and missing resources. */
 const OF_SET_UP: readonly unknown[] = [402, 403, 404, 405, 530, 540]
 /** CONNECTION_FORCED, RESOURCE_ERROR and INTERNAL_ERROR. */
 const TRANSIENT: readonly unknown[] = [320, 506, 541]
@@ -132,7 +127,7 @@ function takeReturned({ returned }: Publisher, messages: readonly Encoded<Messag
   return refused
 }
 
-/** Whether the message chooses the queues. */
+/** Whether the routing key depends on the message. */
 const isOfRecord = ({ exchange, routing_key }: Settings): boolean => exchange !== undefined && routing_key?.places.length !== 0
 
 function routeOf({ queue, exchange, routing_key }: Settings, record: SinkRecord): string {
@@ -177,7 +172,7 @@ async function openPublisher(model: ChannelModel): Promise<Publisher> {
   return publisher
 }
 
-/** A queue that is there stays as it is, whatever its options are. */
+/** Declares the queue unless it exists, whatever its options. */
 async function provideQueue(model: ChannelModel, queue: string): Promise<void> {
   // The server closes a channel that asks for a queue that is missing.
   const [asking, making] = [await model.createConfirmChannel(), await model.createConfirmChannel()]
@@ -195,7 +190,7 @@ function outcomeOf(error: unknown): WriteOutcome {
   if (/PRECONDITION_FAILED - message size/.test(reason)) return { kind: 'refused', reason }
   // Topic permissions depend on the routing key.
   if (/access to topic/.test(reason)) return { kind: 'suspect', reason }
-  // All that the client says when the server closes the connection instead of opening the host.
+  // amqplib's only symptom of a refused virtual host.
   if (reason.includes('ConnectionOpenOk'))
     return { kind: 'blocked', reason: 'the server does not open the virtual host that the address names' }
   if (OF_SET_UP.includes(code) || /\b(403|530) \(/.test(reason)) return { kind: 'blocked', reason }
@@ -204,7 +199,7 @@ function outcomeOf(error: unknown): WriteOutcome {
 
 export const RABBITMQ_SINK = sinkType({
   type: 'rabbitmq',
-  summary: 'Publishes messages to a queue or an exchange of RabbitMQ.',
+  summary: 'Publishes messages to a RabbitMQ queue or exchange.',
   schema: SCHEMA,
   secrets: [],
   batch: () => ({ records: 500, waitMs: 50 }),

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands that Redis runs once for each record, however often they are sent, and what its errors mean.
+// The Lua script that deduplicates commands by record id, and the classification of Redis errors.
 import type { WriteOutcome } from '../sink.ts'
 
 /**
- *   KEYS[1]   a sorted set: the ids of the last records by the time when they came
- *   ARGV      how many ids to keep; then for each record its id, a number, and so many words: the command
+ * KEYS[1] is a sorted set of recent record ids by arrival time. ARGV holds how many ids to keep, then for each record its id, its
+ * argument count and its command.
  *
- * Answers how many records are done, and the error that stopped it, or ''. Records behind an error wait, since they may belong behind it.
+ * Returns the number of completed records and the first error, or ''. The script stops at an error to preserve order.
  */
 export const SCRIPT = `
 local ids, at, done = KEYS[1], 2, 0
@@ -37,7 +37,7 @@ const OF_SET_UP =
 const OF_VALUE =
   /^WRONGTYPE|not an? (valid )?(integer|float)|out of range|overflow|NaN|invalid (expire time|longitude|stream ID)|equal or smaller/i
 
-/** Of an answer that begins with a code. `isFixed`: the key is the same for all records. */
+/** Classifies an error reply. `isFixed`: all records use the same key. */
 export function kindOf(error: string, isFixed: boolean): Exclude<WriteOutcome['kind'], 'done'> {
   if (PASSING.test(error)) return 'retry'
   if (OF_SET_UP.test(error) || (isFixed && /^(WRONGTYPE|NOPERM)/.test(error))) return 'blocked'

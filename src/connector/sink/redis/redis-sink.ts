@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hands messages to Redis or Valkey: as entries of a stream, or to any command. The server notes the ids of the last ones, and runs nothing twice.
+// Writes messages to Redis or Valkey, as stream entries or with a custom command. A server-side set of recent ids deduplicates
+// retries.
 import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
 import type { Clock } from '#base/port/clock'
@@ -22,7 +23,7 @@ const SCHEMA = z.strictObject({
     .int()
     .positive()
     .optional()
-    .describe('So many messages the stream keeps, or a few more. Without it, it grows until the memory of the server is full.'),
+    .describe('Approximate maximum length of the stream. Without it, it grows until the memory of the server is full.'),
   command: z
     .array(TEMPLATE)
     .min(1)
@@ -31,20 +32,20 @@ const SCHEMA = z.strictObject({
     .optional()
     .describe('Command for each message instead, word by word: ["HSET", "room:${topic.1}", "temp", "${payload.temp}"]'),
   ca: AUTHORITY,
-  timeout: DURATION.prefault('10s').describe('Messages without an answer are written again after this time.'),
+  timeout: DURATION.prefault('10s').describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 type Word = string | Buffer
 type Client = Awaited<ReturnType<typeof connect>>
 
-/** Repeats come soon after a failure, and far fewer messages are under way at a time. */
+/** The deduplication window, far larger than the number of records in flight. */
 const IDS_KEPT = 100_000
 
 class RedisSink implements Sink {
   readonly #settings: Settings
   readonly #services: SinkServices
-  /** One, which takes batches while others wait for their answer. */
+  /** One connection, on which batches are pipelined. */
   #client: Promise<Client> | undefined
 
   constructor(settings: Settings, services: SinkServices) {
@@ -70,7 +71,7 @@ class RedisSink implements Sink {
       void opening.then((client) => client.destroy()).catch(() => undefined)
       const { message } = error as Error
       if (!/^[A-Z]+ /.test(message)) return connectionOutcome(error)
-      // Of the login, or of the script: no record is to blame.
+      // Login and script errors are not caused by a record.
       return { kind: kindOf(message, true) === 'retry' ? 'retry' : 'blocked', reason: message }
     }
   }
@@ -95,7 +96,7 @@ class RedisSink implements Sink {
     return { kind: 'done', refused }
   }
 
-  /** How many of the commands are done, and why not more. */
+  /** Resolves with the number of completed commands and the first error. */
   #ask(client: Client, words: readonly Word[]): Promise<readonly [number, string]> {
     const { timeout } = this.#settings
     const answer = client.sendCommand<[number, string]>([
@@ -136,7 +137,7 @@ async function connect({ url, ca, timeout }: Settings, clock: Clock, lost: () =>
 
 export const REDIS_SINK = sinkType({
   type: 'redis',
-  summary: 'Hands messages to a stream of Redis or Valkey, or to any command.',
+  summary: 'Writes messages to a Redis or Valkey stream, or runs a command for each.',
   schema: SCHEMA,
   secrets: [],
   batch: () => ({ records: 500, waitMs: 50 }),

@@ -8,7 +8,7 @@ import { formFields, formJson } from './form.ts'
 
 export interface Part {
   readonly payload: Buffer
-  /** Undefined when nobody has said. */
+  /** Undefined when the request has no Content-Type. */
   readonly contentType: string | undefined
   readonly isText: boolean
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Takes messages by HTTP: POST /ingest/NAME. Every node does, whichever is asked.
+// Receives messages at POST /ingest/NAME, on every node.
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -8,7 +8,7 @@ import { matches } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { Caller } from '#contract/http/route'
-import { fillTemplate, textOf } from '../../sink/template.ts'
+import { fillPayload } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import { type Inlet, type OpenInlet, type Receiver, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
@@ -22,7 +22,7 @@ const IN_FLIGHT_MAX = 1_000
 /** Requests whose outcome is remembered by their idempotency key. */
 const KEYS_MAX = 10_000
 const KEY_CHARACTERS_MAX = 256
-/** By so much a burst may be ahead of the rate. */
+/** The rate limiter's burst allowance. */
 const BURST_MS = 1_000
 
 interface Waiting {
@@ -35,9 +35,9 @@ class HttpSource implements Source, Ingest, Receiver {
   readonly #filters: readonly string[]
   readonly #services: SourceServices
   readonly #share: LoopShare
-  /** Messages on their way into the logs, by tag. */
+  /** In-flight messages by tag. */
   readonly #waiting = new Map<number, Waiting>()
-  /** By idempotency key; those that were refused are forgotten. */
+  /** Request outcomes by idempotency key. Failed requests are removed. */
   readonly #known = new Map<string, Promise<void>>()
   #inlet: Inlet | undefined
   #end: (end: SourceEnd) => void = () => undefined
@@ -99,7 +99,7 @@ class HttpSource implements Source, Ingest, Receiver {
     return role !== 'viewer' && (keys === undefined || keys.some((key) => name === `key ${key}`))
   }
 
-  /** A request that comes again while the first one is under way waits for it. */
+  /** A duplicate of an in-flight request shares its outcome. */
   async #once(key: string, publish: () => Promise<void>): Promise<void> {
     const before = this.#known.get(key)
     if (before !== undefined) return await before
@@ -160,17 +160,17 @@ class HttpSource implements Source, Ingest, Receiver {
     if (rate === undefined) return
     const nowMs = this.#services.clock.monotonic()
     if (this.#nextMs - nowMs > BURST_MS)
-      throw new PlatformError(ERROR_CODES.quotaExceeded, `this connector takes ${rate} messages in a second`)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `this connector is limited to ${rate} messages per second`)
     this.#nextMs = Math.max(this.#nextMs, nowMs) + (count * 1000) / rate
   }
 
-  // ---- what becomes of the messages
+  // ---- Receiver
 
   settled(tag: number, isSafe: boolean): void {
     const waiting = this.#waiting.get(tag)
     this.#waiting.delete(tag)
     if (isSafe) waiting?.resolve()
-    else waiting?.reject(new PlatformError(ERROR_CODES.notReady, 'perhaps not everything is stored: send the request again'))
+    else waiting?.reject(new PlatformError(ERROR_CODES.notReady, 'some messages may not be stored: send the request again'))
   }
 
   refused(tag: number, error: PlatformError): void {
@@ -200,7 +200,7 @@ export const HTTP_SOURCE = sourceType({
   open: (settings, filters, services) => new HttpSource(settings, filters, services),
   publishedAs: ({ topic, payload, qos, retain }, message) => ({
     topic: topicFor(topic, message),
-    payload: payload === undefined ? message.payload : Buffer.from(fillTemplate(payload, message, textOf)),
+    payload: payload === undefined ? message.payload : fillPayload(payload, message),
     qos,
     retain,
     properties: message.properties,

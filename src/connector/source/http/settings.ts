@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a connector is told that takes messages by HTTP.
+// Settings of the HTTP source.
 import { z } from 'zod'
 import { TEMPLATE } from '../../sink/template.ts'
 
@@ -29,7 +29,7 @@ export const HTTP_SETTINGS = z.strictObject({
     .string()
     .min(8)
     .optional()
-    .describe('Lets in senders without an API key that sign with it, as GitHub, GitLab and Stripe do: "${env:CONNECTOR_GITHUB}".'),
-  rate: z.number().positive().max(1_000_000).optional().describe('Messages in a second at most, at each node. More are answered with 429.'),
+    .describe('Webhook secret of GitHub, GitLab or Stripe, accepted instead of an API key: "${env:CONNECTOR_GITHUB}".'),
+  rate: z.number().positive().max(1_000_000).optional().describe('Maximum messages per second and node. More are answered with 429.'),
 })
 export type Settings = z.output<typeof HTTP_SETTINGS>

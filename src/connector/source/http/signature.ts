@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Senders that can't name an API key, and prove with a shared secret who they are.
+// Verifies GitHub, GitLab and Stripe webhooks against a shared secret.
 import type { Hashing } from '#base/port/hashing'
 import type { IngestRequest } from '#contract/http/ingest'
 
-/** Seconds by which the time in a signature may be off: an old request is not taken again. */
+/** Tolerance of a signature's timestamp, which limits replay attacks. */
 const AGE_SECONDS_MAX = 300
 const GITHUB = 'x-hub-signature-256'
 const GITLAB = 'x-gitlab-token'

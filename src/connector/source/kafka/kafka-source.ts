@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Consumes topics of a Kafka cluster and publishes here. With a target of type 'kafka' it makes a bridge in both directions.
+// Consumes Kafka topics and publishes locally. Together with a 'kafka' sink it forms a bidirectional bridge.
 import { CLUSTER_SECRETS, passageOf } from '../../sink/kafka/kafka-client.ts'
 import { markEntering } from '../../sink/passage.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// One stay in a consumer group, until the first failure. An offset is committed when its record and all before it are stored here.
+// One consumer group membership, which lasts until the first failure. An offset is committed once its record and all earlier ones are
+// stored locally.
+
 import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
 import { waitAtMost } from '#base/pace/deadline'
+import { LoopShare } from '#base/pace/loop-share'
 import { causeOf, type KafkaClient, openClient, passageOf, troubleOf } from '../../sink/kafka/kafka-client.ts'
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
 import { mayEnter } from '../../sink/passage.ts'
@@ -9,16 +12,16 @@ import { ReceivedMessage } from '../received-message.ts'
 import type { Inlet, OpenInlet, SourceEnd, SourceServices } from '../source.ts'
 import type { Settings } from './settings.ts'
 
-/** Records that are handed in together, and then waited for. */
+/** Maximum records in flight. */
 const WINDOW_RECORDS = 500
-/** So long the group waits for a node that has died, before the one that takes over gets the partitions. */
+/** The session timeout, which bounds how long a dead node keeps its partitions. */
 const SESSION_MS = 10_000
 const FETCH_WAIT_MS = 500
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
-/** What the last commit and leaving the group may delay the end by. */
+/** Timeout for the final commit and for leaving the group. */
 const LEAVE_MS = 2_000
 
-/** Records that are on their way into the logs. */
+/** The in-flight records. */
 interface Window {
   waiting: number
   readonly settled: (isSafe: boolean) => void
@@ -27,6 +30,7 @@ interface Window {
 export class Membership {
   readonly #settings: Settings
   readonly #topics: readonly string[]
+  readonly #share: LoopShare
   readonly #services: SourceServices
   readonly #inlet: Inlet
   readonly #ended: Promise<SourceEnd>
@@ -38,6 +42,7 @@ export class Membership {
   constructor(settings: Settings, topics: readonly string[], services: SourceServices, open: OpenInlet) {
     this.#settings = settings
     this.#topics = topics
+    this.#share = new LoopShare(services.clock)
     this.#services = services
     this.#inlet = open({ settled: (_tag, isSafe) => this.#settled(isSafe) })
     this.#ended = new Promise((resolve) => {
@@ -48,7 +53,7 @@ export class Membership {
   async receive(): Promise<SourceEnd> {
     const joining = this.#join().catch((error: unknown) => this.#fail(error))
     const end = await this.#ended
-    // A consumer that is disconnected while it joins goes on afterwards.
+    // kafkajs ignores a disconnect during the join, so the join must finish first.
     const leaving = joining.then(() => this.#consumer?.disconnect())
     await waitAtMost(this.#services.clock, LEAVE_MS, leaving)
     return end
@@ -75,7 +80,7 @@ export class Membership {
     consumer.on(consumer.events.CRASH, ({ payload }) => this.#fail(payload.error))
     consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#inlet.worked())
     await consumer.connect()
-    // Also with 'latest': an offset that retention has passed must not lead to the end, nor a partition that is added.
+    // Even with 'latest', an out-of-range offset or a new partition must reset to the earliest record.
     await consumer.subscribe({ topics: [...this.#topics], fromBeginning: true })
     const ends = start === 'latest' ? await endsOfNewTopics(client, groupId, this.#topics) : []
     if (this.#isEnded) return
@@ -95,17 +100,19 @@ export class Membership {
     }
   }
 
-  /** False when some may not be stored: the stay has ended then. */
-  #store(messages: readonly ReceivedMessage[]): Promise<boolean> {
+  /** Resolves with false when the membership ended before all messages were stored. */
+  async #store(messages: readonly ReceivedMessage[]): Promise<boolean> {
     const passage = passageOf(this.#settings, this.#services.cluster)
-    return new Promise((settled) => {
+    const stored = new Promise<boolean>((settled) => {
       this.#window = { waiting: messages.length, settled }
-      for (const message of messages) {
-        if (this.#isEnded) return
-        if (mayEnter(message.properties, passage)) this.#inlet.take(message, -1, 0)
-        else this.#settled(true)
-      }
     })
+    for (const message of messages) {
+      await this.#share.enter()
+      if (this.#isEnded) return false
+      if (mayEnter(message.properties, passage)) this.#inlet.take(message, -1, 0)
+      else this.#settled(true)
+    }
+    return await stored
   }
 
   #settled(isSafe: boolean): void {
@@ -139,7 +146,7 @@ export class Membership {
   }
 }
 
-/** The client knows gzip only, and sets no limit to what it makes of a batch. */
+/** kafkajs supports only gzip and does not limit the decompressed size. */
 function provideCodecs({ library: { CompressionCodecs, CompressionTypes } }: KafkaClient, decompress: SourceServices['decompress']): void {
   const { GZIP, Snappy, LZ4, ZSTD } = CompressionTypes
   const { compress } = CompressionCodecs[GZIP]() as { readonly compress: unknown }
@@ -150,7 +157,7 @@ function provideCodecs({ library: { CompressionCodecs, CompressionTypes } }: Kaf
     })
 }
 
-/** Where the partitions end, of those topics of which the group has no offset at all. */
+/** The end offsets of topics for which the group has no committed offset. */
 async function endsOfNewTopics({ kafka }: KafkaClient, groupId: string, topics: readonly string[]): Promise<TopicPartitionOffset[]> {
   const admin = kafka.admin()
   try {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscribes at another MQTT broker and publishes here. With a target of type 'mqtt' it makes a bridge in both directions.
+// Subscribes to a remote MQTT broker and publishes locally. Together with an 'mqtt' sink it forms a bidirectional bridge.
 import type { MessageProperties } from '#contract/client/message-client'
 import { markEntering } from '../../sink/passage.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
@@ -13,9 +13,9 @@ class MqttSource implements Source {
   readonly #filters: readonly string[]
   readonly #services: SourceServices
   #subscription: Subscription | undefined
-  /** The other broker has all subscriptions, and none of before. */
+  /** The remote session has exactly the current subscriptions. */
   #isSubscribed = false
-  /** Older servers know only the plain number of the version. */
+  /** Cleared when the server rejects the bridge bit in the protocol version. */
   #isBridge = true
 
   constructor(settings: Settings, filters: readonly string[], services: SourceServices) {

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages of one connection that are not settled yet. Acknowledgements leave in the order in which the messages came, whatever the order in which they are stored [MQTT-4.6.0-2, 4.6.0-3].
+// A connection's unacknowledged messages. Acknowledgements are sent in arrival order, even when storage completes out of order
+// [MQTT-4.6.0-2, 4.6.0-3].
 
 /** First byte of the packet that answers a message, by its QoS. */
 const REPLIES: readonly number[] = [0, 0x40, 0x50]
-/** The list is cut when so many at its beginning are done with. */
+/** The arrays are compacted once this many leading entries are consumed. */
 const CUT = 1024
 
 export class ReplyQueue {
-  /** Of the messages from `#first` on: the first byte of the reply, 0 for none, and its packet id. */
+  /** Parallel arrays: the reply's first byte (0 for none), its packet id, and whether it may be sent. */
   #kinds: number[] = []
   #packetIds: number[] = []
   #isSettled: boolean[] = []
   #head = 0
-  /** Tag of the first in the lists. */
+  /** The tag at index 0. */
   #first = 0
 
   get size(): number {

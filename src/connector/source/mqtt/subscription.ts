@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// One connection to another broker, with a session that outlives it. A message is acknowledged when it is stored here; one of QoS 2 is stored under its packet id, so that it is there once, whatever breaks.
+// One connection to a remote broker, with a persistent session. Messages are acknowledged once stored locally. QoS 2 messages are
+// deduplicated by packet id, also across failover.
+
 import {
   generate,
   type IConnackPacket,
@@ -10,6 +12,7 @@ import {
   parser,
 } from 'mqtt-packet'
 import { messageOf } from '#base/error'
+import { LoopShare } from '#base/pace/loop-share'
 import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -20,26 +23,27 @@ import { ReplyQueue } from './reply-queue.ts'
 import type { Settings } from './settings.ts'
 
 const KEEP_ALIVE_SECONDS = 60
-/** Each step until the subscription stands. */
+/** Timeout for connecting and subscribing. */
 const ANSWER_MS_MAX = 30_000
-/** Messages that are not stored yet: no more are read until there are half as many. */
+/** Backpressure: reading pauses at this many unstored messages and resumes at half. */
 const WAITING_MAX = 1_000
 const REFUSED_FROM = 0x80
 const PUBCOMP = 0x70
 const PINGREQ = Buffer.of(0xc0, 0)
 const DISCONNECT = Buffer.of(0xe0, 0)
-/** Codes of CONNACK that only people can change: bad user name or password, not authorized, banned, and the like. */
+/** CONNACK codes that need an operator, such as bad credentials or a ban. */
 const SET_UP: readonly number[] = [2, 4, 5, 0x81, 0x82, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
-/** Codes of CONNACK: the version of MQTT is not known there. */
+/** CONNACK codes for an unsupported protocol version. */
 const VERSION_REFUSED: readonly number[] = [1, 0x84]
 const TAKEN_OVER = 0x8e
 
 export class Subscription implements SocketHandler, Receiver {
-  /** The other broker has the subscriptions. */
+  /** The remote broker has the subscriptions. */
   isSubscribed: boolean
   isVersionRefused = false
   readonly #settings: Settings
   readonly #filters: readonly string[]
+  readonly #share: LoopShare
   readonly #services: SourceServices
   readonly #isBridge: boolean
   readonly #passage: Passage
@@ -49,7 +53,7 @@ export class Subscription implements SocketHandler, Receiver {
   #stored = new Set<number>()
   #inlet: Inlet | undefined
   #socket: OutgoingSocket | undefined
-  /** Read and not looked at yet, while something has to be done first. */
+  /** Parsed packets that await processing. */
   #packets: Packet[] = []
   #isHeld = false
   #isPaused = false
@@ -62,13 +66,14 @@ export class Subscription implements SocketHandler, Receiver {
   constructor(settings: Settings, filters: readonly string[], services: SourceServices, isBridge: boolean, isSubscribed: boolean) {
     this.#settings = settings
     this.#filters = filters
+    this.#share = new LoopShare(services.clock)
     this.#services = services
     this.#isBridge = isBridge
     this.isSubscribed = isSubscribed
     this.#passage = { cluster: services.cluster, url: settings.url, hopsMax: settings.hops_max }
     this.#parser = parser({ protocolVersion: this.#version } as never)
     this.#parser.on('packet', (packet: Packet) => this.#packets.push(packet))
-    this.#parser.on('error', (error: Error) => this.#finish('retry', `the other broker sends what is no MQTT: ${error.message}`))
+    this.#parser.on('error', (error: Error) => this.#finish('retry', `the remote broker sent a malformed packet: ${error.message}`))
   }
 
   async receive(open: OpenInlet): Promise<SourceEnd> {
@@ -122,7 +127,7 @@ export class Subscription implements SocketHandler, Receiver {
         },
       }),
     }
-    // Servers that know bridges of version 3.1.1 leave the mark on retained messages.
+    // In MQTT 3.1.1, the bridge bit asks the server to preserve the retain flag.
     const bridge = this.#version === 4 && this.#isBridge
     this.#send({ ...packet, ...(bridge && { bridgeMode: true }) } as Packet)
   }
@@ -132,15 +137,16 @@ export class Subscription implements SocketHandler, Receiver {
     this.#heardMs = this.#services.clock.monotonic()
     this.#parser.parse(chunk)
     this.#work()
+    if (this.#isHeld) this.#socket?.pause()
   }
 
   drained(): void {}
 
-  closed(reason = 'the other broker has closed the connection'): void {
+  closed(reason = 'the remote broker has closed the connection'): void {
     this.#finish(/CERT|VERIFY|SIGNED/.test(reason) ? 'blocked' : 'retry', reason)
   }
 
-  // ---- messages on their way into the logs
+  // ---- Receiver
 
   settled(tag: number, isSafe: boolean): void {
     if (this.#end !== undefined) return
@@ -154,7 +160,7 @@ export class Subscription implements SocketHandler, Receiver {
     if (replies !== undefined) this.#socket?.write(replies)
     if (this.#isPaused && this.#replies.size < WAITING_MAX / 2) {
       this.#isPaused = false
-      this.#socket?.resume()
+      if (!this.#isHeld) this.#socket?.resume()
     }
   }
 
@@ -163,12 +169,17 @@ export class Subscription implements SocketHandler, Receiver {
   #work(): void {
     while (!this.#isHeld && this.#end === undefined) {
       const packet = this.#packets.shift()
-      if (packet === undefined) break
-      this.#handle(packet)
+      if (packet === undefined) {
+        if (!this.#isPaused) this.#socket?.resume()
+        return
+      }
+      const turn = this.#share.enter()
+      if (turn === undefined) this.#handle(packet)
+      else this.#holdFor(turn, () => this.#handle(packet))
     }
   }
 
-  /** What comes meanwhile is looked at afterwards. */
+  /** Suspends packet processing until `work` completes. */
   #holdFor(work: Promise<unknown>, after: () => void): void {
     this.#isHeld = true
     work.then(
@@ -199,7 +210,7 @@ export class Subscription implements SocketHandler, Receiver {
       case 'disconnect': {
         const { reasonCode = 0, properties } = packet
         const reason = reasonCode === TAKEN_OVER ? 'another client has connected with the same client id' : properties?.reasonString
-        this.#finish('retry', reason ?? `the other broker ends the connection with code ${reasonCode}`)
+        this.#finish('retry', reason ?? `the remote broker ends the connection with code ${reasonCode}`)
         break
       }
       default:
@@ -212,14 +223,14 @@ export class Subscription implements SocketHandler, Receiver {
     this.#keepAliveSeconds = Math.min(properties?.serverKeepAlive || KEEP_ALIVE_SECONDS, KEEP_ALIVE_SECONDS)
     if (VERSION_REFUSED.includes(code)) {
       this.isVersionRefused = true
-      const next = this.#version === 5 ? 'set version to "3.1.1"' : 'it is tried without the mark of a bridge'
-      this.#finish(this.#version === 5 ? 'blocked' : 'retry', `the other broker does not know this version of MQTT: ${next}`)
+      const next = this.#version === 5 ? 'set version to "3.1.1"' : 'retrying without the bridge bit'
+      this.#finish(this.#version === 5 ? 'blocked' : 'retry', `the remote broker does not know this version of MQTT: ${next}`)
     } else if (code !== 0) {
-      const reason = properties?.reasonString ?? 'the other broker refuses the connection'
+      const reason = properties?.reasonString ?? 'the remote broker refuses the connection'
       this.#finish(SET_UP.includes(code) ? 'blocked' : 'retry', `${reason} (code ${code})`)
     } else if (sessionPresent) this.#subscribe()
     else {
-      // Packet ids begin anew.
+      // A new session reuses packet ids.
       this.isSubscribed = false
       const isKnown = this.#stored.size > 0
       this.#stored.clear()
@@ -235,7 +246,7 @@ export class Subscription implements SocketHandler, Receiver {
     const old = this.#services.filtersBefore.filter((filter) => !this.#filters.includes(filter))
     if (old.length > 0) this.#send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: [...old] })
     const { qos } = this.#settings
-    // Retained messages come with a new subscription only, and keep their mark.
+    // Retain As Published, and retained messages only for a new subscription.
     const options = this.#version === 5 ? { rap: true, rh: 1, nl: false } : {}
     this.#send({ cmd: 'subscribe', messageId: 1, subscriptions: this.#filters.map((topic) => ({ topic, qos, ...options })) })
   }
@@ -243,7 +254,7 @@ export class Subscription implements SocketHandler, Receiver {
   #subscribed({ granted }: ISubackPacket): void {
     const codes = granted as readonly number[]
     const refused = this.#filters.filter((_, at) => (codes[at] ?? 0) >= REFUSED_FROM)
-    if (refused.length > 0) this.#finish('blocked', `the other broker refuses the subscription to ${refused.join(', ')}`)
+    if (refused.length > 0) this.#finish('blocked', `the remote broker refuses the subscription to ${refused.join(', ')}`)
     else {
       this.isSubscribed = true
       this.#stands()
@@ -257,7 +268,7 @@ export class Subscription implements SocketHandler, Receiver {
 
   #take(packet: IPublishPacket): void {
     const { qos, dup, messageId = 0 } = packet
-    // It was released there, and nobody could say so here.
+    // The remote broker reused a packet id whose release was never recorded locally.
     if (qos === 2 && !dup && this.#stored.has(messageId)) {
       this.#stored.delete(messageId)
       this.#holdFor((this.#inlet as Inlet).release(messageId), () => this.#take(packet))
@@ -298,14 +309,15 @@ export class Subscription implements SocketHandler, Receiver {
   // ---- time
 
   #expectAnswer(): void {
-    this.#timer = this.#services.clock.after(ANSWER_MS_MAX, () => this.#finish('retry', 'the other broker does not answer'))
+    this.#timer = this.#services.clock.after(ANSWER_MS_MAX, () => this.#finish('retry', 'the remote broker does not answer'))
   }
 
   #keepAlive(): void {
     this.#timer?.cancel()
     this.#timer = this.#services.clock.after((this.#keepAliveSeconds * 1000) / 2, () => {
       const silentMs = this.#services.clock.monotonic() - this.#heardMs
-      if (!this.#isPaused && silentMs > KEEP_ALIVE_SECONDS * 1500) this.#finish('retry', 'the other broker does not answer')
+      if (!this.#isPaused && !this.#isHeld && silentMs > KEEP_ALIVE_SECONDS * 1500)
+        this.#finish('retry', 'the remote broker does not answer')
       else {
         this.#socket?.write(PINGREQ)
         this.#keepAlive()

@@ -17,7 +17,7 @@ const COLUMNS: ColumnCases = {
   'numeric(5,2)': [['21.5', '21.50'], ['1.2500', '1.25'], ['21.456', /rounded/], ['"1e-3"', /rounded/], ['1000', /overflow/]],
   celsius: [['21.5', '21.5'], ['3', '3.0'], ['21.55', /rounded/]],
   real: [['0.1', '0.1'], ['23.399999618530273', '23.4'], ['23.382812', '23.382812'], ['16777217', /rounded/]],
-  'double precision': [['0.10000000000000001', '0.1'], ['1e300', '1e+300'], ['9007199254740993', /rounded/], ['"warm"', /invalid input/]],
+  'double precision': [['0.10000000000000001', '0.1'], ['NaN', /JSON/], ['1e300', '1e+300'], ['9007199254740993', /rounded/], ['"warm"', /invalid input/]],
   boolean: [['true', 'true'], ['0', 'false'], ['2', /invalid input/]],
   text: [['21.0', '21.0'], ['"NULL"', 'NULL'], ['""', ''], ['{"a":1.0}', '{"a":1.0}'], ['"a\\u0000"', /NUL/], ['"\\ud83c"', /surrogate/]],
   'char(12)': [['"A4CF12F45B01"', 'A4CF12F45B01'], ['"ab"', 'ab'], ['"A4CF12F45B012"', /too long/]],

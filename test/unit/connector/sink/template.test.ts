@@ -39,7 +39,8 @@ it('the text around places stays as it is', () => {
 })
 
 it('a place that can stand for nothing is refused when it is written', () => {
-  for (const text of ['${temp}', '${}', '${payload..a}', '${constructor}']) assert.throws(() => parseTemplate(text), /stands for nothing/)
+  for (const text of ['${temp}', '${}', '${payload..a}', '${constructor}'])
+    assert.throws(() => parseTemplate(text), /is unknown: a placeholder/)
 })
 
 it('bytes that are no text stay bytes', () => {
@@ -64,7 +65,7 @@ it('fuzz: any text is refused or gives a template of proportional size', () => {
   const property = fc.property(fc.array(tokens, { maxLength: 12 }), (parts) => {
     const text = parts.join('')
     const { data, error } = TEMPLATE.safeParse(text)
-    if (data === undefined) return assert.match(error.message, /stands for nothing/)
+    if (data === undefined) return assert.match(error.message, /is unknown: a placeholder/)
     assert.equal(data.texts.join(''), text.replaceAll(/\$\{[^{}]*\}/g, ''))
     assert.ok(data.places.flat().length <= text.length)
     assert.ok(fillTemplate(data, RECORD, textOf).length <= text.length + data.places.length * RECORD.payload.length)

@@ -12,6 +12,7 @@ import { HTTP_SOURCE } from '../../../../../src/connector/source/http/http-sourc
 import type { ReceivedMessage } from '../../../../../src/connector/source/received-message.ts'
 import type { Inlet, Receiver } from '../../../../../src/connector/source/source.ts'
 import { HandClock } from '../../../hand-clock.ts'
+import { recordOf } from '../../sink-record.ts'
 
 const LOGGER: Logger = { log: () => {}, scope: () => LOGGER }
 const SECRET = 'a secret of two'
@@ -184,4 +185,12 @@ it('refuses what it cannot take exactly, names the cause and stores nothing', as
   ] as const)
     assert.match(await (await send(body, { 'content-type': type })).text(), cause)
   assert.deepEqual(messages, [])
+})
+
+it('refuses a message that lacks a value of the payload template', () => {
+  const settings = HTTP_SOURCE.schema.parse({ payload: '${payload.temp}' })
+  const published = (body: string): string => HTTP_SOURCE.publishedAs(settings, recordOf('hooks', body), 'c1').payload.toString()
+  assert.equal(published('{"temp":21.0}'), '21.0')
+  assert.equal(published('{"temp":null}'), 'null')
+  assert.throws(() => published('{}'), { message: '${payload.temp} is missing' })
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What is said to the other broker, and when: the packets of one connection, with a store that answers by hand.
+// What is said to the remote broker, and when: the packets of one connection, with a store that answers by hand.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { generate, type Packet, parser } from 'mqtt-packet'
@@ -10,6 +10,8 @@ import type { Inlet, SourceEnd } from '../../../../../src/connector/source/sourc
 import { HandClock } from '../../../hand-clock.ts'
 
 interface SetUp {
+  /** CPU time that publishing one message takes. */
+  readonly publishMs?: number
   readonly settings?: Readonly<Record<string, unknown>>
   /** Of QoS 2, stored before. */
   readonly sequences?: readonly number[]
@@ -19,7 +21,7 @@ interface SetUp {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 /** A connection that is open; `said` has what the connector has sent since it was last looked at. */
-async function connected({ settings = {}, sequences = [], filtersBefore = ['plant/#'] }: SetUp = {}) {
+async function connected({ publishMs = 0, settings = {}, sequences = [], filtersBefore = ['plant/#'] }: SetUp = {}) {
   const options = { protocolVersion: settings['version'] === '3.1.1' ? 4 : 5 } as never
   const sent: Packet[] = []
   const reader = parser(options)
@@ -47,7 +49,10 @@ async function connected({ settings = {}, sequences = [], filtersBefore = ['plan
     },
   }
   const inlet: Inlet = {
-    take: ({ topic, qos }, sequence, tag) => calls.push(`take ${tag} ${topic} qos ${qos} sequence ${sequence}`),
+    take: ({ topic, qos }, sequence, tag) => {
+      clock.nowMs += publishMs
+      calls.push(`take ${tag} ${topic} qos ${qos} sequence ${sequence}`)
+    },
     sequences: async () => new Set(sequences),
     release: async (sequence) => void calls.push(`release ${sequence}`),
     forget: async () => void calls.push('forget'),
@@ -123,7 +128,7 @@ it('takes a packet id that is used anew for another message', async () => {
   assert.deepEqual(calls, ['release 8', 'take 0 plant/1 qos 2 sequence 8', 'take 1 plant/1 qos 1 sequence -1'])
 })
 
-it('forgets the packet ids of a session that the other broker has lost, before it subscribes', async () => {
+it('forgets the packet ids of a session that the remote broker has lost, before it subscribes', async () => {
   const { said, hear, calls } = await connected({ sequences: [8] })
   said()
   await hear({ ...CONNACK, sessionPresent: false })
@@ -161,10 +166,10 @@ for (const [name, packet, kind] of [
     assert.equal((await end).kind, kind)
   })
 
-it('is blocked when the other broker refuses the filter', async () => {
+it('is blocked when the remote broker refuses the filter', async () => {
   const { end, hear } = await connected()
   await hear(CONNACK, { cmd: 'suback', messageId: 1, granted: [0x87] })
-  assert.deepEqual(await end, { kind: 'blocked', reason: 'the other broker refuses the subscription to plant/#' })
+  assert.deepEqual(await end, { kind: 'blocked', reason: 'the remote broker refuses the subscription to plant/#' })
 })
 
 it('pings within the Server Keep Alive', async () => {
@@ -173,4 +178,14 @@ it('pings within the Server Keep Alive', async () => {
   said()
   clock.pass(9000)
   assert.deepEqual(said(), ['pingreq'])
+})
+
+it('yields to the event loop between costly messages, in order', async () => {
+  const { hear, calls, clock } = await connected({ publishMs: 20 })
+  await hear(CONNACK, publish(1, 2), publish(2, 2), publish(3, 2))
+  for (const id of [1, 2, 3]) {
+    assert.deepEqual(calls.splice(0), [`take ${id - 1} plant/1 qos 2 sequence ${id}`])
+    clock.endTurn()
+    await turn()
+  }
 })
