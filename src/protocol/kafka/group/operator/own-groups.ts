@@ -76,8 +76,12 @@ export class OwnGroups {
     await topics.upToDate()
     const partitions = await this.#partitionsOf(name, reset)
     await this.#looks.ends.catchUp(partitions)
-    const found: (TopicPartition & { readonly offset: number; readonly end: number })[] = []
-    for (const partition of partitions) found.push({ ...partition, ...(await this.#locate(partition, reset.to)) })
+    const found: (TopicPartition & { readonly offset: number; readonly end: number; readonly lag: number })[] = []
+    const survey = new LagSurvey(topics, this.#looks.ends)
+    for (const partition of partitions) {
+      const { offset, end } = await this.#locate(partition, reset.to)
+      found.push({ ...partition, offset, end, lag: await survey.lagOf(partition.topic, partition.index, offset) })
+    }
     return await this.#use(name, 'create', async (group) => {
       if (group.members.size > 0) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
       const committedAtMs = ports.clock.realtime()
@@ -86,13 +90,13 @@ export class OwnGroups {
           group.offsets.set(topic.id, index, { offset, leaderEpoch: -1, metadata: '', committedAtMs })
       })
       if (!(await group.saved())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
-      return found.map(({ topic, index, offset, end }) => ({
+      return found.map(({ topic, index, offset, end, lag }) => ({
         topic: topic.name,
         partition: index,
         offset,
         committedAtMs,
         end,
-        lag: end - offset,
+        lag,
         memberId: undefined,
       }))
     })
