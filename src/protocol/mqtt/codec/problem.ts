@@ -74,6 +74,7 @@ export const PROBLEM = Object.freeze({
   // SUBSCRIBE, UNSUBSCRIBE
   filtersNone: forbidden('No topic filter is given [MQTT-3.8.3-2] [MQTT-3.10.3-2].'),
   filtersMany: refused(REASON.quotaExceeded, 'The packet has more than 100,000 topic filters.'),
+  filterLevels: refused(REASON.quotaExceeded, 'The topic filters of the packet have more than 2,000,000 levels in total.'),
   optionsReserved: malformed('Reserved bits of the subscription options are set [MQTT-3.8.3-5].'),
   optionsQos: forbidden('The QoS of a subscription is 3.'),
   optionsRetain: forbidden('The retain handling of a subscription is 3.'),

@@ -29,7 +29,7 @@ const publish = (topic: string, properties: Buffer, payloadBytes: number): Buffe
 const subscribe = (names: readonly Buffer[], properties: Buffer = NO_PROPERTIES): Buffer =>
   packet(0x82, [PACKET_ID, properties, ...names.flatMap((name) => [name, Buffer.of(1)])])
 
-const sends = (name: string, reply: 'puback' | 'suback' | 'unsuback', bytes: () => Buffer): Scenario => ({
+const sends = (name: string, reply: 'puback' | 'suback' | 'unsuback' | 'disconnect', bytes: () => Buffer): Scenario => ({
   name,
   async run({ server }) {
     const { client } = await RawClient.connect(server.port, 'stalls', { protocolVersion: 5 })
@@ -38,7 +38,7 @@ const sends = (name: string, reply: 'puback' | 'suback' | 'unsuback', bytes: () 
     // The takeover makes the end of the session part of the measurement.
     await (await RawClient.connect(server.port, 'stalls')).client.disconnect()
     client.destroy()
-    return `${reply} ${answer.cmd === 'puback' ? answer.reasonCode : [...new Set<unknown>(answer.granted)].join(', ')}`
+    return `${reply} ${answer.cmd === 'puback' || answer.cmd === 'disconnect' ? answer.reasonCode : [...new Set<unknown>(answer.granted)].join(', ')}`
   },
 })
 
@@ -48,9 +48,10 @@ export const SCENARIOS: readonly Scenario[] = [
   sends('PUBLISH to 256 levels, 64 KiB', 'puback', () => publish(`${'a'.repeat(254)}/`.repeat(255), NO_PROPERTIES, 1)),
   sends('SUBSCRIBE with 65,535 user properties, 1 MiB', 'suback', () => subscribe(filters(1, ''), userProperties('ä'.repeat(5)))),
   sends('UNSUBSCRIBE of 100,000 filters, 15 MiB', 'unsuback', () =>
-    packet(0xa2, [PACKET_ID, NO_PROPERTIES, ...filters(100_000, '/+'.repeat(75))]),
+    packet(0xa2, [PACKET_ID, NO_PROPERTIES, ...filters(100_000, '/+/fourteen-bytes'.repeat(9))]),
   ),
   sends('SUBSCRIBE to 100,000 filters', 'suback', () => subscribe(filters(100_000, '/+/state'))),
   sends('SUBSCRIBE to 240 filters of 64 KiB', 'suback', () => subscribe(filters(240, `/${'a'.repeat(65_000)}/#`))),
-  sends('SUBSCRIBE to 30,000 filters of 256 levels', 'suback', () => subscribe(filters(30_000, '/+'.repeat(255)))),
+  sends('SUBSCRIBE to 7,800 filters of 256 levels', 'suback', () => subscribe(filters(7_800, '/+'.repeat(255)))),
+  sends('SUBSCRIBE to 30,000 filters of 256 levels, refused', 'disconnect', () => subscribe(filters(30_000, '/+'.repeat(255)))),
 ]

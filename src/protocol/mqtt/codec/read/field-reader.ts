@@ -9,6 +9,8 @@ import { isText, levelCount, type TopicLimits, topicProblem } from '../text.ts'
 const EMPTY = Buffer.alloc(0)
 /** These properties are decoded in one go, unlike those of a PUBLISH, which are passed on as bytes. */
 const PROPERTY_BYTES_MAX = 1024 * 1024
+/** Levels of all filters in a packet. Bounds the time to validate them, and exceeds what one SUBSCRIBE can be granted. */
+const FILTER_LEVELS_MAX = 2_000_000
 
 /** The properties of one packet, by identifier. Forwarded ones other than user properties are left in their bytes. */
 export class PropertyValues {
@@ -46,6 +48,7 @@ export class FieldReader {
   readonly #limits: TopicLimits
   readonly #end: number
   #at: number
+  #filterLevels = 0
   problem: ProtocolProblem | undefined
 
   constructor(bytes: Buffer, start: number, end: number, cursor: PropertyCursor, limits: TopicLimits) {
@@ -103,10 +106,12 @@ export class FieldReader {
     const start = this.#content()
     const end = this.#at
     const filter = this.#decode(start, end, undefined)
-    // A packet may hold 16 MiB of filters, so their bytes are walked only when a cheap test leaves doubt.
+    // A packet may hold 16 MiB of filters, so UTF-8 is validated only when a cheap test leaves doubt.
     if ((filter.includes('\0') || filter.includes('\ufffd')) && !isText(this.bytes, start, end)) this.fail(PROBLEM.text)
-    const { topicLevelsMax } = this.#limits
-    if (end - start >= topicLevelsMax && levelCount(this.bytes, start, end) > topicLevelsMax) this.fail(PROBLEM.filterShape)
+    const levels = levelCount(this.bytes, start, end)
+    if (levels > this.#limits.topicLevelsMax) this.fail(PROBLEM.filterShape)
+    this.#filterLevels += levels
+    if (this.#filterLevels > FILTER_LEVELS_MAX) this.fail(PROBLEM.filterLevels)
     return this.problem === undefined ? filter : ''
   }
 
