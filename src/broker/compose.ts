@@ -91,7 +91,7 @@ export interface SharedParts extends Messaging, BrokerState {
   readonly security: Security
   readonly schemas: SchemaRegistry
   readonly guards: SchemaGuards
-  /** For what thousands of clients may want at one moment: to connect, to subscribe, to leave. */
+  /** Spreads bursts of connects, subscribes and disconnects over event-loop turns. */
   readonly changes: LoopShare
   readonly connections: ConnectionRegistry
   /** The connected clients that have a session, by client id. */
@@ -209,7 +209,7 @@ const figuresOf = (
   retainedBytes: () => meta.retainedBytes(),
 })
 
-/** Read when metrics are asked for, when all parts are there. */
+/** Takes getters, because the gauges are registered before the services that they read exist. */
 const gaugesOf = (sessions: SessionCounts, messaging: () => Messaging, operation: () => Operation): BrokerGauges => ({
   sessions: sessions.connected,
   subscriptions: () => messaging().table.size + messaging().shares.memberCount,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds publishers up while the disk is nearly full: a full disk would also stall the consumers, whose progress frees space.
+// Pauses publishers while the disk is nearly full: a full disk would also stall the consumers, whose progress frees space.
 import type { Alarms } from '#base/alarms'
 import { formatSize } from '#base/config/text/size'
 import { compactionHeadroom, diskLimits, metadataWaitsBelow } from '#base/disk-limits'
@@ -12,9 +12,9 @@ import { type Held, PublisherHold } from './publisher-hold.ts'
 
 const MIB = 1024 * 1024
 const CHECK_MS = 1_000
-/** While publishers wait, they wait no longer than they must. */
+/** Polls faster during an alarm, so that publishers resume promptly. */
 const RAISED_CHECK_MS = 100
-/** It ends when so many times the minimum are free: publishers should not come and go with every file that is removed. */
+/** Hysteresis: the alarm clears once this multiple of the minimum is free. */
 const RELIEF = 1.1
 
 export class DiskAlarm {
@@ -27,12 +27,15 @@ export class DiskAlarm {
   readonly #hasCopies: boolean
   readonly #tableBytes: () => number
   #freeMinBytes: number
-  /** As of the last look, while it is raised. */
+  /** As of the last check. */
   #freeBytes = 0
   #timer: Timer | undefined
   #isRunning = false
 
-  /** `freeMinBytes`: 0 turns it off, Infinity stands for what suits the disk. `hasCopies`: subscribers are fed by replicas that this node stores. */
+  /**
+   * `freeMinBytes`: 0 disables the alarm, and Infinity derives the limit from the disk size. `hasReplicas`: subscribers read from
+   * replicas stored on this node.
+   */
   constructor(
     clock: Clock,
     disk: Pick<Disk, 'space'>,
@@ -56,7 +59,6 @@ export class DiskAlarm {
     return this.#hold.raised
   }
 
-  /** What an operator should know. */
   get #problem(): string | undefined {
     const advice = 'free space, or enlarge the disk'
     const full = this.full.isFull ? 'the disk is full: clients cannot connect until there is room' : undefined
@@ -70,7 +72,7 @@ export class DiskAlarm {
     this.#freeMinBytes = bytes
   }
 
-  /** Resolves when the disk has been looked at once. */
+  /** Resolves after the first check. */
   async start(): Promise<void> {
     this.#isRunning = true
     await this.#check()
@@ -81,7 +83,7 @@ export class DiskAlarm {
     this.#timer?.cancel()
   }
 
-  /** It has stopped reading, and is told to go on when there is room. */
+  /** Registers a paused publisher, which resumes when the alarm clears. */
   wait(publisher: Held): void {
     this.#hold.wait(publisher)
   }
@@ -92,11 +94,11 @@ export class DiskAlarm {
 
   async #check(): Promise<void> {
     try {
-      // The store may be closed by the time the disk answers.
+      // Read first, because the store may close during the await.
       const tableBytes = this.#tableBytes()
       this.#judge(await this.#disk.space(), tableBytes)
     } catch (error) {
-      // Not to know is no reason to stop: writes that fail say so themselves.
+      // Not fatal: failing writes report their own errors.
       if (!isPlatformError(error)) throw error
       this.#logger.log('warn', `the free space of the disk is unknown: ${messageOf(error)}`)
     }

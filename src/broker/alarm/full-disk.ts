@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients that connect while the disk is full. Their sessions could not be written, so they are told at once instead of being left to wait. Who is connected stays.
+// Rejects new clients promptly while the disk is full, because their sessions could not be written. Existing connections stay open.
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 
-/** The node may still free some room of its own, and others may only pass by. */
+/** The shortage may be transient, or the node may still free space itself. */
 const PATIENCE_MS = 1_000
 const LINE_MS = 60_000
 
@@ -16,7 +16,7 @@ export class FullDisk {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #newcomers = new Set<Newcomer>()
-  /** Undefined while there is room. */
+  /** When the disk ran out of space; undefined while it has space. */
   #sinceMs: number | undefined
   #isFull = false
   #refused = 0
@@ -31,7 +31,7 @@ export class FullDisk {
     return this.#isFull
   }
 
-  /** The disk has been looked at. */
+  /** Records the result of a free-space check. */
   judge(hasRoom: boolean): void {
     if (hasRoom) {
       if (this.#isFull) this.#logger.log('info', 'the disk has room again: clients can connect', { refused: this.#refused })
@@ -53,13 +53,13 @@ export class FullDisk {
     this.#logger.log('error', 'the disk is full: clients that connect are refused until there is room', { refused: this.#refused })
   }
 
-  /** Whether a client that connects now is to be refused. */
+  /** Returns whether to reject a new client, and counts the rejection. */
   refuses(): boolean {
     if (this.#isFull) this.#refused++
     return this.#isFull
   }
 
-  /** The session of the client is being opened: it is turned away if the disk is full before `opening` is done. */
+  /** Rejects the client if the disk fills up before `opening` settles. */
   async during(newcomer: Newcomer, opening: Promise<void>): Promise<void> {
     this.#newcomers.add(newcomer)
     try {

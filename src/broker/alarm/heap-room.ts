@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether the heap has room for things that stay: subscriptions, sessions, connections. V8 ends the process when the heap is full, so they are refused before.
+// Admission control for long-lived heap objects: subscriptions, sessions and connections. They are refused before the heap fills up
+// and V8 aborts the process.
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 
-/** Of the heap V8 keeps this for what has just been made. */
+/** Reserved for V8's young generation. */
 const YOUNG_BYTES = 48 * 1024 * 1024
-/** Share of the rest that may be in use. At four fifths V8 begins to give up. */
+/** The usable fraction of the old generation. V8 may abort from about 80%. */
 const SHARE_MAX = 0.7
-/** Between two looks at the heap nobody is refused, and at most this is taken. */
+/** The most that is admitted between two heap measurements. */
 const CREDIT_BYTES_MAX = 4 * 1024 * 1024
-/** Collecting on request may take this share of the time. */
+/** The fraction of time that forced garbage collection may take. */
 const COLLECTING_SHARE_MAX = 0.05
 const COLLECTED_AGE_MS_MIN = 2_000
 
@@ -24,12 +25,12 @@ export class HeapRoom {
     this.#memory = memory
   }
 
-  /** What is garbage counts until it is collected. */
+  /** Uncollected garbage counts as used. */
   get full(): boolean {
     return this.#freeBytes <= 0
   }
 
-  /** False when there is no room for something of about this size. */
+  /** Returns whether an allocation of about this size fits. */
   take(bytes: number): boolean {
     this.#creditBytes -= bytes
     if (this.#creditBytes >= 0) return true
@@ -38,7 +39,7 @@ export class HeapRoom {
     return this.#creditBytes >= 0
   }
 
-  /** Collects the garbage, unless that was done a moment ago. */
+  /** Forces a garbage collection unless one ran recently. Returns whether it did. */
   collect(): boolean {
     const beginMs = this.#clock.monotonic()
     if (beginMs < this.#collectAgainMs) return false

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much memory the process really needs. What it has freed mostly stays with it, as it would be needed again soon: resident memory says how much there once was.
+// Estimates the memory that the process really uses. RSS overstates it, because allocators keep most freed memory for reuse.
 import type { Memory } from '#base/port/memory'
 
-/** Growth beyond the peak that is no accident of the moment. */
+/** RSS must exceed its peak by this factor to count as growth. */
 const GROWTH = 1.02
-/** What is left of the belief in a measurement that was doubted. */
 const BELIEF = 0.9
 
 export class HeldMemory {
   readonly #memory: Memory
   #peakBytes = 0
-  /** Beside objects and buffers: libraries, stacks, what is lost between the pieces. Known when the process grows, as nothing that it had was free then. */
+  /**
+   * Memory outside objects and buffers: libraries, stacks and fragmentation. Measured when RSS grows, because nothing resident is free
+   * then.
+   */
   #otherBytes = 0
   #leastOtherBytes = Number.POSITIVE_INFINITY
 
@@ -18,7 +20,7 @@ export class HeldMemory {
     this.#memory = memory
   }
 
-  /** To be asked regularly: it learns from growth. */
+  /** Call regularly: the estimate is calibrated whenever RSS grows. */
   bytes(): number {
     const residentBytes = this.#memory.residentBytes()
     const usedBytes = this.#memory.usedBytes()
@@ -32,8 +34,8 @@ export class HeldMemory {
   }
 
   /**
-   * The process does not grow, and still seems to need much: part of what it had beside objects and buffers when it grew last was free after all, because V8 had just
-   * collected. It is believed less and less, until the process grows again.
+   * Lowers the overhead estimate, which is too high if it was measured just after a garbage collection. The next RSS growth
+   * recalibrates it.
    */
   doubt(): void {
     this.#otherBytes = Math.max(this.#otherBytes * BELIEF, Math.min(this.#otherBytes, this.#leastOtherBytes))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Holds publishers up while the process has nearly all the memory that it may have: beyond that it is ended, by V8 or by the operating system, and with
-// it the consumers that would relieve it.
+// Pauses publishers while the process is near its memory limit. Beyond the limit, V8 or the operating system would kill the process
+// before consumers could drain the backlog.
 import type { Alarms } from '#base/alarms'
 import { formatSize } from '#base/config/text/size'
 import type { Clock, Timer } from '#base/port/clock'
@@ -12,14 +12,14 @@ import { type Held, PublisherHold } from './publisher-hold.ts'
 
 const MIB = 1024 * 1024
 const CHECK_MS = 1_000
-/** It ends below so much of the watermark: publishers should not come and go with every collection of garbage. */
+/** Hysteresis: the alarm clears below this fraction of the watermark. */
 const RELIEF = 0.95
-/** Share of the machine's memory that is the watermark when none is set. */
+/** The default watermark, as a fraction of the machine's memory. */
 const MACHINE_SHARE = 0.8
 
-/** Buffers that were queued for sockets and are not any more, which V8 would keep until something else needs their place. */
+/** Once socket queues have shrunk by this much, a collection frees their buffers, which V8 would otherwise keep. */
 const DROPPED_BYTES_MIN = 32 * 1024 * 1024
-/** Of the heap, for which a collection is short enough to be made without need. */
+/** The largest heap for which an optional collection is fast enough. */
 const HEAP_BYTES_QUICK = 128 * 1024 * 1024
 
 export class MemoryAlarm {
@@ -35,7 +35,10 @@ export class MemoryAlarm {
   #highBytes: number
   #timer: Timer | undefined
 
-  /** `highBytes`: bytes held above which it is raised; 0 turns it off, Infinity stands for what the machine and V8 allow. `queuedBytes`: what waits for sockets. */
+  /**
+   * `highBytes` is the watermark: 0 disables the alarm, and Infinity derives it from the machine's and V8's limits. `queuedBytes`
+   * returns the size of all socket queues.
+   */
   constructor(
     clock: Clock,
     memory: Memory,
@@ -63,12 +66,12 @@ export class MemoryAlarm {
     this.#highBytes = bytes
   }
 
-  /** In force: Infinity while it is off. */
+  /** The effective watermark; Infinity while the alarm is disabled. */
   get watermarkBytes(): number {
     return this.#highBytes === 0 ? Number.POSITIVE_INFINITY : this.budgetBytes
   }
 
-  /** What the node may plan with, whether or not anybody is held up beyond it. */
+  /** The memory available for sizing buffers, even when the alarm is disabled. */
   get budgetBytes(): number {
     if (this.#highBytes !== 0 && this.#highBytes !== Number.POSITIVE_INFINITY) return this.#highBytes
     const { machineBytes, heapBytesMax } = this.#memory
@@ -93,7 +96,7 @@ export class MemoryAlarm {
 
   readonly #check = (): void => {
     const bytesMax = this.watermarkBytes * (this.raised ? RELIEF : 1)
-    // Garbage is no reason to hold anybody up.
+    // Checked again after a collection, so that garbage alone does not raise the alarm.
     const isFull = (): boolean => this.#held.bytes() > bytesMax || (this.#highBytes !== 0 && this.#heap.full)
     this.#judge(isFull() && !(this.#heap.collect() && !isFull()))
     this.#alarms.tell('memory', this.raised ? this.#problem : undefined)
@@ -107,7 +110,7 @@ export class MemoryAlarm {
     return `memory is nearly used up (${held} held): publishers wait until there is room; give the node more, or find out who does not read`
   }
 
-  /** Slow clients have left, or have read what waited for them. */
+  /** Frees socket buffers after slow clients have disconnected or caught up. */
   #giveBack(): void {
     const queuedBytes = this.#queuedBytes()
     this.#queuedPeakBytes = Math.max(this.#queuedPeakBytes, queuedBytes)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Publishers that an alarm of the node keeps from being read, until it is over.
+// The publishers that are paused until an alarm clears.
 
-/** Someone who stores messages. */
 export interface Held {
   resumeReading(): void
 }
@@ -18,7 +17,7 @@ export class PublisherHold {
     this.#raised = true
   }
 
-  /** It is over: those who wait go on. */
+  /** Clears the alarm and resumes all publishers. */
   lift(): void {
     this.#raised = false
     const held = [...this.#held]
@@ -26,7 +25,7 @@ export class PublisherHold {
     for (const publisher of held) publisher.resumeReading()
   }
 
-  /** It has stopped reading, and is told to go on when the alarm is over. */
+  /** Registers a publisher that has already stopped reading. */
   wait(publisher: Held): void {
     this.#held.add(publisher)
   }

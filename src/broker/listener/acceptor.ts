@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Accepts connections, within the limits of the node, of each listener and of each address, and no more in a second than can be served.
+// Accepts connections within the connect rate and the connection limits per node, listener and address.
 import { hostOf } from '#base/address'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Clock } from '#base/port/clock'
@@ -9,16 +9,16 @@ import { RateLimit } from '../network/rate-limit.ts'
 import type { ListenerSet } from './listener-set.ts'
 
 export interface AcceptLimits {
-  /** In a second; 0: no limit. */
+  /** Connections per second; 0 means unlimited. */
   readonly maxConnectRate: number
-  /** 0: no limit. */
+  /** 0 means unlimited. */
   readonly connectionsPerIpMax: number
 }
 
-/** Why a connection was turned away. */
+/** Why a connection was rejected. */
 export interface Refusal {
   readonly sentence: string
-  /** Under which it is counted; the numbers of connections have none. */
+  /** The metric label; undefined for the node and listener limits. */
   readonly limit: Limit | undefined
 }
 
@@ -32,11 +32,11 @@ const REFUSALS = Object.freeze({
   rate: { sentence: 'a connection was closed: more come than are served in time (mqtt.max_connect_rate)', limit: 'connect_rate' },
 } as const)
 
-/** A connection that would have to wait for longer is turned away: its client has lost patience by then, or will soon. */
+/** A connection that would be delayed longer is rejected, because its client is likely to time out. */
 const WAIT_MS_MAX = 5_000
-/** Connections that wait go on together, up to this much later than the rate allows: then their sessions are opened by one read, one write and one fsync. */
+/** Delayed connections resume in batches, up to this much late, so that their sessions share one read, write and fsync. */
 const GROUP_MS = 50
-/** For so long after one had to wait, all do: clients that wait for each other leave gaps, after which the rate would let the next ones in one by one. */
+/** Batching continues this long after the last delay. Otherwise a gap in a connection storm would let the next clients in one by one. */
 const STORM_MS = 100
 
 export class Acceptor<L extends ListenerSettings> {
@@ -51,12 +51,15 @@ export class Acceptor<L extends ListenerSettings> {
   /** Connections by address. */
   readonly #sources = new Map<string, number>()
   #connections = 0
-  /** The newest group of connections that wait, and when it goes on. */
+  /** The newest batch of delayed connections. */
   #group: Channel[] = []
   #groupDueMs = Number.NEGATIVE_INFINITY
   #stormEndMs = Number.NEGATIVE_INFINITY
 
-  /** `accept` makes the handler of a connection; `refused` is told of each one over a limit. The handler says when it is gone: `released`. */
+  /**
+   * `accept` creates a connection's handler, and `refused` reports a connection over a limit. Call `released` when an accepted
+   * connection closes.
+   */
   constructor(
     listeners: ListenerSet<L>,
     connectionsMax: number,
@@ -93,7 +96,7 @@ export class Acceptor<L extends ListenerSettings> {
 
   #take(channel: Channel, listener: L): ChannelHandler {
     const count = this.#countOf(listener)
-    // Over a limit the cheapest thing is done: nothing is read, nothing is allocated for the client.
+    // Rejection is cheap: nothing is read or allocated for the client.
     if (this.#connections >= this.#connectionsMax) return this.#refuse(channel, REFUSALS.node, listener)
     if (count >= listener.connectionsMax) return this.#refuse(channel, REFUSALS.listener, listener)
     const { maxConnectRate, connectionsPerIpMax } = this.#limits()
@@ -114,7 +117,7 @@ export class Acceptor<L extends ListenerSettings> {
     return this.#accept(channel, listener)
   }
 
-  /** Nothing is read from the channel for at least `waitMs`, so nothing is done for it. */
+  /** Pauses the channel for at least `waitMs`. */
   #hold(channel: Channel, waitMs: number): void {
     channel.pause()
     const dueMs = this.#clock.monotonic() + waitMs

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The certificates of one listener: read from their files, and read again when these change.
+// Loads the certificates of one listener, and reloads them when their files change.
 import type { KeyPairFiles, TlsSettings } from '#base/config/listener'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,7 +11,7 @@ export class CertificateFiles {
   readonly #files: FileReader
   readonly #logger: Logger
   readonly #settings: TlsSettings
-  /** Of all files, from before they were last read. */
+  /** The change stamps of all files, taken before the last read. */
   #stamps = ''
 
   /** `logger` names the listener. */
@@ -21,9 +21,9 @@ export class CertificateFiles {
     this.#settings = settings
   }
 
-  /** Rejects with configInvalid when a file cannot be read. What it holds is for the listener to check. */
+  /** Rejects with configInvalid when a file cannot be read. The listener validates the contents. */
   async read(): Promise<TlsMaterial> {
-    // Before the files, so that a change while they are read is seen the next time.
+    // Stamp first, so that the next check detects a change made during the read.
     this.#stamps = await this.#stamp()
     try {
       return await this.#readAll()
@@ -34,8 +34,8 @@ export class CertificateFiles {
   }
 
   /**
-   * Gives the listener what the files hold now, if they have changed or `force` is set. What cannot be used is logged, once for each change, and
-   * the listener goes on with what it has. Certificate and key are seldom replaced in the same instant: the second change makes it good.
+   * Reloads the certificates if the files have changed or `force` is set. Invalid files are logged once per change, and the listener
+   * keeps its current certificates. This also covers the interval between replacing a certificate and replacing its key.
    */
   async refresh(listener: Pick<Listener, 'setTls'>, force: boolean): Promise<void> {
     if (!force && (await this.#stamp()) === this.#stamps) return

@@ -23,7 +23,7 @@ export class CertificateWatch {
     if (this.#timer === undefined) this.#arm()
   }
 
-  /** Reads all certificates again, changed or not. Never rejects because of what it finds. */
+  /** Reloads all certificates, changed or not. Invalid files are logged, not thrown. */
   refresh(): Promise<void> {
     return this.#refresh(true)
   }
@@ -33,7 +33,7 @@ export class CertificateWatch {
     this.#timer?.cancel()
   }
 
-  /** One at a time: an older reading must not win over a newer one. */
+  /** Serialized, so that an older read cannot overwrite a newer one. */
   #refresh(force: boolean): Promise<void> {
     this.#refreshing = this.#refreshing.then(async () => {
       for (const [listener, certificates] of this.#watched) if (!this.#isStopped) await certificates.refresh(listener, force)

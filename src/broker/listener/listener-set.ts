@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listeners of a broker: opened together, closed together, and kept up with their certificates.
+// Opens and closes a set of listeners together, and keeps their certificates up to date.
 import { must } from '#base/assert'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Logger } from '#base/port/logger'
@@ -8,7 +8,7 @@ import type { Ports } from '#base/port/ports'
 import { CertificateFiles } from './certificate-files.ts'
 import { CertificateWatch } from './certificate-watch.ts'
 
-/** As the line says that tells where the node can be reached. */
+/** The scheme names shown in the ready line. */
 const SCHEME = Object.freeze({ tcp: 'mqtt', tls: 'mqtts', ws: 'ws', wss: 'wss' })
 
 interface OpenListener {
@@ -17,7 +17,7 @@ interface OpenListener {
   readonly certificates: CertificateFiles | undefined
 }
 
-/** Clients in browsers join packets that wait into one message: it may have several of the largest ones, and many of the others. */
+/** Browser clients coalesce queued packets, so a WebSocket message must fit several of the largest packets or many small ones. */
 const JOINED_PACKETS = 4
 const JOINED_BYTES_MIN = 64 * 1024 * 1024
 
@@ -25,9 +25,9 @@ export class ListenerSet<L extends ListenerSettings> {
   readonly #ports: Pick<Ports, 'network' | 'files'>
   readonly #logger: Logger
   readonly #settings: readonly L[]
-  /** Of a message of WebSocket. */
+  /** The maximum WebSocket message size. */
   readonly #webSocketBytesMax: number
-  /** Whether everybody who connects by the listener must know a password now. */
+  /** Whether the listener currently requires a password from every client. */
   readonly #needsPassword: (settings: ListenerSettings) => boolean
   readonly #open: OpenListener[] = []
   readonly #watch: CertificateWatch
@@ -46,12 +46,12 @@ export class ListenerSet<L extends ListenerSettings> {
     this.#needsPassword = needsPassword
   }
 
-  /** Of those that are open: 'mqtt 127.0.0.1:1883'. */
+  /** The addresses of the open listeners, such as 'mqtt 127.0.0.1:1883'. */
   get addresses(): readonly string[] {
     return this.#open.map(({ settings, listener }) => `${settings.scheme ?? SCHEME[settings.transport]} ${listener.address}`)
   }
 
-  /** Rejects with configInvalid or addressInUse; what is open by then stays so until `stop`. */
+  /** Rejects with configInvalid or addressInUse. Listeners already opened stay open until `stop`. */
   async start(accept: (channel: Channel, settings: L) => ChannelHandler): Promise<void> {
     for (const settings of this.#settings) {
       const entry = await this.#create(settings)
@@ -66,7 +66,7 @@ export class ListenerSet<L extends ListenerSettings> {
     await Promise.all(this.#open.map(({ listener }) => listener.stop()))
   }
 
-  /** Reads all certificates again, changed or not. Never rejects because of what it finds. */
+  /** Reloads all certificates, changed or not. Invalid files are logged, not thrown. */
   refresh(): Promise<void> {
     return this.#watch.refresh()
   }
@@ -78,7 +78,7 @@ export class ListenerSet<L extends ListenerSettings> {
     const webSocket = {
       path: settings.path,
       origins: settings.origins,
-      // A page can send what it likes, but no password that it does not know.
+      // Cross-origin pages are safe to admit when they must supply a password.
       opensToPages: () => this.#needsPassword(settings),
       messageBytesMax: this.#webSocketBytesMax,
     }
@@ -88,7 +88,7 @@ export class ListenerSet<L extends ListenerSettings> {
     const certificates = new CertificateFiles(files, this.#logger.scope(settings.name), must(tls, 'as above'))
     const secured = { ...address, tls: await certificates.read(), verifyClient }
     const options: ListenOptions = transport === 'tls' ? { ...secured, transport, alpn } : { ...secured, transport, webSocket }
-    // Whoever serves the connections reads them again.
+    // The process that serves the connections reloads the certificates.
     return { settings, listener: network.listener(options), certificates: network.servesElsewhere === true ? undefined : certificates }
   }
 

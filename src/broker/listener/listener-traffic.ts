@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What comes in by one listener: counted, and held to the rates that all its connections share.
+// Counts the traffic of one listener, and enforces the inbound rate limits that its connections share.
 import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import { RateLimit } from '../network/rate-limit.ts'
 
 export interface TrafficRates {
-  /** In a second; 0: no limit. */
+  /** Per second; 0 means unlimited. */
   readonly maxMessageRate: number
   readonly maxByteRate: number
 }
@@ -14,7 +14,7 @@ export interface TrafficMeters {
   readonly messages: Counter
   readonly bytes: Counter
   readonly bytesSent: Counter
-  /** Times that a rate held a connection up. */
+  /** How often a connection was throttled. */
   readonly limited: Counter
 }
 
@@ -35,7 +35,7 @@ export class ListenerTraffic {
     this.#meters.bytesSent.add(bytes)
   }
 
-  /** A connection has read so much. Returns how long, in ms, it is to read no further. */
+  /** Accounts for input. Returns how long the connection must pause reading, in ms. */
   take(messages: number, bytes: number): number {
     const { maxMessageRate, maxByteRate } = this.#rates
     this.#meters.messages.add(messages)

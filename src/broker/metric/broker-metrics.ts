@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metrics of the broker, names declared once.
+// Declares the broker's message, session and connection metrics.
 import type { Clock } from '#base/port/clock'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { MessageTally } from './message-tally.ts'
@@ -13,9 +13,9 @@ export interface BrokerMetrics extends OperationMetrics {
   readonly sessionsExpired: Tally
   readonly messagesReceived: MessageTally
   readonly messagesSent: MessageTally
-  /** From the arrival of messages of QoS 1 and 2 to the end of the turn in which they are answered. */
+  /** From the arrival of a QoS 1 or 2 message to the end of the event-loop turn that acknowledges it. */
   readonly answered: DelayMeter
-  /** Of connections of clients, all packets and whatever is no packet; without what transports add. */
+  /** All bytes from clients, including malformed input but excluding transport overhead. */
   readonly bytesReceived: Tally
   readonly bytesSent: Tally
   readonly droppedQueueFull: Tally
@@ -24,13 +24,13 @@ export interface BrokerMetrics extends OperationMetrics {
   readonly droppedExpired: Tally
   readonly droppedOfflineAge: Tally
   readonly droppedOfflineCount: Tally
-  /** Messages that were not retained. */
+  /** Messages that were not retained, by the limit exceeded. */
   readonly unretained: { readonly payload: Counter; readonly messages: Counter; readonly bytes: Counter }
   readonly malformedPackets: Counter
   readonly takeovers: Counter
 }
 
-/** Delays in ms; `count` messages had this one. */
+/** Records that `count` messages had the given latency. */
 export interface DelayMeter {
   readonly recent: RecentLatency
   observe(delayMs: number, count: number): void
@@ -49,23 +49,23 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
     new Tally(
       metrics.counter(
         'robustmq_messages_dropped_total',
-        'Messages that a subscriber did not get, by reason; of "retention" at most so many.',
+        'Messages not delivered to a subscriber, by reason. The "retention" count is an upper bound.',
         { reason },
       ),
     )
   metrics.gauge('robustmq_sessions_connected', 'Sessions whose client is connected.', gauges.sessions)
-  metrics.gauge('robustmq_delayed_messages', 'Messages that wait for the time of their publication.', gauges.delayed)
+  metrics.gauge('robustmq_delayed_messages', 'Delayed messages awaiting publication.', gauges.delayed)
   metrics.gauge('robustmq_subscriptions', 'Subscriptions of connected sessions.', gauges.subscriptions)
-  metrics.gauge('robustmq_shared_groups', 'Shared groups.', gauges.sharedGroups)
+  metrics.gauge('robustmq_shared_groups', 'Shared subscriptions.', gauges.sharedGroups)
   const unretained = (limit: string): Counter =>
     metrics.counter('robustmq_retained_refused_total', 'Messages that were not retained, by the limit that they would have exceeded.', {
       limit,
     })
   return Object.freeze({
     ...createOperationMetrics(metrics, gauges),
-    connectionsAccepted: tally('robustmq_connections_accepted_total', 'Connections that were answered with success.'),
-    connectionsRefused: tally('robustmq_connections_refused_total', 'Connections that were refused or never said who they are.'),
-    sessionsExpired: tally('robustmq_sessions_expired_total', 'Sessions that ended because their client stayed away.'),
+    connectionsAccepted: tally('robustmq_connections_accepted_total', 'Connections that completed the handshake.'),
+    connectionsRefused: tally('robustmq_connections_refused_total', 'Connections that were refused or never completed the handshake.'),
+    sessionsExpired: tally('robustmq_sessions_expired_total', 'Offline sessions that expired.'),
     messagesReceived: new MessageTally(metrics, 'received', 'PUBLISH packets accepted from clients.'),
     messagesSent: new MessageTally(metrics, 'sent', 'PUBLISH packets sent to clients.'),
     answered: answerMeter(clock, metrics),

@@ -1,33 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
-// What became of clients lately, for whoever asks later why one is served badly: what each was refused, and when it left. Held in memory, and bounded.
+// A bounded in-memory history of recent refusals and disconnects per client, for diagnosing delivery problems.
 
-/** Refusals of one kind that concern one client and one name are one entry. */
+/** Aggregates the refusals with the same client, reason and topic or filter. */
 export interface PastRefusal {
   readonly clientId: string
-  /** The sentence of the log line. */
+  /** The log message. */
   readonly what: string
-  /** Of a subscription that was refused. */
+  /** Set for a refused subscription. */
   readonly filter: string | undefined
-  /** Of a message that was refused. */
+  /** Set for a refused message. */
   readonly topic: string | undefined
-  /** Of the last one, ms since 1970. */
+  /** The latest occurrence, in Unix ms. */
   readonly timeMs: number
   readonly count: number
 }
 
 export interface PastEnd {
   readonly timeMs: number
-  /** False: the connection ended. */
+  /** True if the session expired, false if the connection closed. */
   readonly isOfSession: boolean
-  /** Why the connection ended, by name of its cause. */
+  /** The disconnect cause. */
   readonly reason: string | undefined
 }
 
 const REFUSALS_MAX = 4_000
 const CLIENTS_MAX = 10_000
-/** Clients choose their names: entries with longer ones are not kept. */
+/** Clients choose their ids and topics, so longer entries are dropped to bound memory. */
 const NAMES_LENGTH_MAX = 1_000
-/** Told to one caller. */
 const TOLD_MAX = 20
 
 export class ClientPast {
@@ -49,12 +48,12 @@ export class ClientPast {
     putLast(this.#ends, clientId, { timeMs, isOfSession, reason: typeof reason === 'string' ? reason : undefined }, CLIENTS_MAX)
   }
 
-  /** The last time that the client left, or that its session ended without it. */
+  /** The client's latest disconnect or session expiry. */
   endOf(clientId: string): PastEnd | undefined {
     return this.#ends.get(clientId)
   }
 
-  /** What the client was refused, and what others were refused to publish to the topic. The newest first. Looks at all of them. */
+  /** The client's refusals and anyone's refused publishes to the topic, newest first. Scans all entries. */
   refusalsAbout(clientId: string, topic: string): readonly PastRefusal[] {
     const found: PastRefusal[] = []
     for (const refusal of this.#refusals.values()) if (refusal.clientId === clientId || refusal.topic === topic) found.push(refusal)
@@ -62,7 +61,7 @@ export class ClientPast {
   }
 }
 
-/** Into its place as the newest; the oldest makes room. */
+/** Inserts the entry as the newest, evicting the oldest if the map is full. */
 function putLast<T>(map: Map<string, T>, key: string, value: T, sizeMax: number): void {
   map.delete(key)
   map.set(key, value)

@@ -1,26 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows one message of a session at a time from its publication to its acknowledgement: a sample for each round trip, whatever the number of messages.
+// Samples a session's publish-to-acknowledgement latency. It tracks one message at a time, so the cost is one sample per round trip at
+// any message rate.
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 export interface DelayObserver {
-  /** `publishedMs`: ms since 1970. */
+  /** `publishedMs` is Unix time. */
   observe(clientId: string, topic: string, qos: number, publishedMs: number): void
 }
 
 export interface OpenDelivery {
   readonly topic: string
-  /** ms since 1970. */
+  /** Unix time. */
   readonly publishedMs: number
 }
 
-/** Of messages at QoS 0, one in so many is a sample: a power of two. */
+/** One in this many QoS 0 messages is sampled. */
 const QOS0_EVERY = 64
 const NONE = 0
 
 export class DeliverySample {
   readonly #observer: DelayObserver
   readonly #clientId: string
-  /** What waited for the client counts from its return: it is not slow for having been away. */
+  /** Backlog latency counts from the reconnect, so that time offline does not make a client look slow. */
   readonly #connectedMs: number
   #packetId = NONE
   #qos = 0
@@ -34,7 +35,7 @@ export class DeliverySample {
     this.#connectedMs = connectedMs
   }
 
-  /** The message that is followed, while the client has not acknowledged it. */
+  /** The sampled message, until the client acknowledges it. */
   get open(): OpenDelivery | undefined {
     return this.#packetId === NONE ? undefined : { topic: this.#topic, publishedMs: this.#publishedMs }
   }
@@ -55,14 +56,13 @@ export class DeliverySample {
     this.#observer.observe(this.#clientId, batch.topics[cursor.topic] as string, 0, Math.max(batch.appendTimeMs, this.#connectedMs))
   }
 
-  /** The client has finished a message. */
   acknowledged(packetId: number): void {
     if (packetId !== this.#packetId) return
     this.#packetId = NONE
     this.#observer.observe(this.#clientId, this.#topic, this.#qos, this.#publishedMs)
   }
 
-  /** A message is finished without the client. */
+  /** Abandons the sample if its message was dropped without an acknowledgement. */
   forget(packetId: number): void {
     if (packetId === this.#packetId) this.#packetId = NONE
   }

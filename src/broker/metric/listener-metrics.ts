@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metrics of one listener, names declared once. Names of listeners come from the configuration.
+// Declares the metrics of one listener, labelled with its configured name.
 import type { Counter, Metrics } from '#base/port/metrics'
 
 export interface ListenerMetrics {
@@ -9,7 +9,7 @@ export interface ListenerMetrics {
   readonly limited: Counter
 }
 
-/** `connections`: open now. */
+/** `connections` returns the number of open connections. */
 export function createListenerMetrics(metrics: Metrics, listener: string, connections: () => number): ListenerMetrics {
   metrics.gauge('robustmq_listener_connections', 'Open client connections, by listener.', connections, { listener })
   return Object.freeze({
@@ -18,6 +18,6 @@ export function createListenerMetrics(metrics: Metrics, listener: string, connec
     }),
     bytes: metrics.counter('robustmq_listener_bytes_received_total', 'Bytes of accepted clients, by listener.', { listener }),
     bytesSent: metrics.counter('robustmq_listener_bytes_sent_total', 'Bytes sent to clients, by listener.', { listener }),
-    limited: metrics.counter('robustmq_listener_limited_total', 'Times that a rate of its listener held a client up.', { listener }),
+    limited: metrics.counter('robustmq_listener_limited_total', 'Times that a listener rate limit throttled a client.', { listener }),
   })
 }

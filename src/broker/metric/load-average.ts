@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much a count grows in a minute, smoothed over 1, 5 and 15 minutes, like the load average of Unix and the values of Mosquitto.
+// A counter's per-minute rate as exponential moving averages over 1, 5 and 15 minutes, like Mosquitto's load values.
 
 export const LOAD_MINUTES = Object.freeze([1, 5, 15] as const)
 
@@ -15,7 +15,7 @@ export class LoadAverage {
     this.#last = read()
   }
 
-  /** Takes the count in. `elapsedMs`: since the time before. */
+  /** Reads the counter. `elapsedMs` is the time since the previous sample. */
   sample(elapsedMs: number): void {
     if (elapsedMs <= 0) return
     const count = this.#read()

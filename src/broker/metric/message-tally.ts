@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages that clients sent, or were sent: by QoS, and the bytes of their payloads. Counting one is two additions.
+// Counts messages by QoS, and their payload bytes, in one direction. Costs two additions per message.
 import type { Metrics } from '#base/port/metrics'
 
 export class MessageTally {
   readonly #byQos = [0, 0, 0]
   #payloadBytes = 0
 
-  /** `direction`: the last word of the names, 'received' or 'sent'. `help`: of the count. */
+  /** `direction` is part of the metric names, and `help` describes the message count. */
   constructor(metrics: Metrics, direction: 'received' | 'sent', help: string) {
     metrics.gauge(`robustmq_messages_${direction}_total`, help, () => this.count)
     for (const qos of this.#byQos.keys())
-      metrics.gauge(`robustmq_qos_messages_${direction}_total`, `The same, by QoS. ${help}`, () => this.#byQos[qos] ?? 0, {
+      metrics.gauge(`robustmq_qos_messages_${direction}_total`, `${help} By QoS.`, () => this.#byQos[qos] ?? 0, {
         qos: String(qos),
       })
     metrics.gauge(`robustmq_payload_bytes_${direction}_total`, `Bytes in the payloads of messages ${direction}.`, () => this.#payloadBytes)

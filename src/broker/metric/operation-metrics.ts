@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metrics of how connections end and of limits that were reached, names declared once.
+// Declares the metrics for disconnects, limits and alarms.
 import type { Counter, Metrics } from '#base/port/metrics'
 
-/** Why a connection with a session ended. 'lost': without a word. 'limit': the client went beyond what it may have. */
+/** Why a connection with a session ended. 'lost': closed without a DISCONNECT. 'limit': the client exceeded a limit. */
 export const DISCONNECT_CAUSES = Object.freeze([
   'client',
   'lost',
@@ -18,7 +18,7 @@ export const DISCONNECT_CAUSES = Object.freeze([
 
 export type DisconnectCause = (typeof DISCONNECT_CAUSES)[number]
 
-/** Limits that hold a client up or turn it away. */
+/** The limits that throttle or reject a client. */
 export const LIMITS = Object.freeze([
   'message_rate',
   'byte_rate',
@@ -43,11 +43,11 @@ export interface OperationMetrics {
 }
 
 export interface OperationGauges {
-  /** 1 while publishers are held up because the disk is nearly full. */
+  /** 1 while publishers are paused because the disk is nearly full. */
   diskAlarm(): number
-  /** The same because of its memory. */
+  /** 1 while publishers are paused because memory is low. */
   memoryAlarm(): number
-  /** Output that sockets have not taken. */
+  /** The size of all socket write queues. */
   queuedBytes(): number
   banned(): number
 }
@@ -56,10 +56,10 @@ export function createOperationMetrics(metrics: Metrics, gauges: OperationGauges
   const disconnect = (cause: DisconnectCause): Counter =>
     metrics.counter('robustmq_disconnects_total', 'Connections of accepted clients that ended, by cause.', { cause })
   const limit = (name: Limit): Counter =>
-    metrics.counter('robustmq_limits_reached_total', 'Times that a limit held a client up or turned it away.', { limit: name })
-  metrics.gauge('robustmq_disk_alarm', 'Whether publishers are held up because the disk is nearly full: 1 or 0.', gauges.diskAlarm)
-  metrics.gauge('robustmq_memory_alarm', 'Whether publishers are held up because memory is nearly used up: 1 or 0.', gauges.memoryAlarm)
-  metrics.gauge('robustmq_write_queue_bytes', 'Output that waits for sockets of clients.', gauges.queuedBytes)
+    metrics.counter('robustmq_limits_reached_total', 'Times that a limit throttled or rejected a client.', { limit: name })
+  metrics.gauge('robustmq_disk_alarm', 'Whether publishers are paused because the disk is nearly full: 1 or 0.', gauges.diskAlarm)
+  metrics.gauge('robustmq_memory_alarm', 'Whether publishers are paused because memory is nearly used up: 1 or 0.', gauges.memoryAlarm)
+  metrics.gauge('robustmq_write_queue_bytes', 'Bytes queued for writing to client sockets.', gauges.queuedBytes)
   metrics.gauge('robustmq_banned_clients', 'Client ids and addresses that are banned for connecting too often.', gauges.banned)
   return Object.freeze({
     disconnects: instruments(DISCONNECT_CAUSES, disconnect),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Delays of the last minute, for people who look now; the histograms of Prometheus count since the start. Counts of several nodes can be added up.
+// A latency histogram over a sliding one-minute window, unlike the cumulative Prometheus histograms. Counts from several nodes can be
+// summed.
 import type { Clock } from '#base/port/clock'
 
 /** Counts by bucket: bucket `at` ends at LEAST_MS * 2 ** (at / PER_DOUBLING) ms. */
@@ -52,7 +53,7 @@ export const sumOf = (all: readonly DelayCounts[]): DelayCounts =>
 
 export const samplesIn = (counts: DelayCounts): number => counts.reduce((sum, count) => sum + count, 0)
 
-/** At most a fifth too high. Undefined without samples. */
+/** Overestimates by at most 20%. Undefined without samples. */
 export function percentilesOf(counts: DelayCounts): Percentiles | undefined {
   const samples = samplesIn(counts)
   if (samples === 0) return undefined

@@ -1,29 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// Log lines about what clients are refused. A client can be refused as often as it likes: one line for each client, reason and minute, and an upper bound over all.
+// A rate-limited log of refused client requests: one line per client, reason and minute, with an overall cap.
 import type { Clock } from '#base/port/clock'
 import type { LogFields, Logger } from '#base/port/logger'
 
-/** Who was refused. A client that has no id yet is known by its address. */
+/** A client that has no id yet is identified by its address. */
 export interface RefusedClient {
   readonly clientId: string | undefined
   /** Host without port. */
   readonly address: string
 }
 
-/** Who wants to know of every refusal, also of those that are not written. */
+/** Receives every refusal, including those suppressed in the log. */
 export interface RefusalListener {
   refused(client: RefusedClient, what: string, fields: LogFields): void
 }
 
 const PERIOD_MS = 60_000
-/** Lines in a period, so that clients that change their id each time cannot fill the disk. */
+/** The cap per period, so that clients that keep changing their id cannot fill the disk. */
 const LINES_MAX = 1_000
 
 export class RefusalLog {
   readonly #clock: Clock
   readonly #logger: Logger
   listener: RefusalListener | undefined
-  /** Refusals in this period, by client and reason. The first of each was written. */
+  /** Refusals in this period, by client and reason. Only the first of each is logged. */
   readonly #counts = new Map<string, number>()
   #periodStartMs = Number.NEGATIVE_INFINITY
   #unwritten = 0
@@ -34,8 +34,8 @@ export class RefusalLog {
   }
 
   /**
-   * `what` names the refusal and its reason in a fixed sentence; what differs between two refusals of one kind belongs into `fields`. `concerned` has one
-   * line for each reason and minute: the client, unless the reason lies with somebody else.
+   * `what` is a constant message naming the refusal and its reason; variable details go in `fields`. Lines are deduplicated per
+   * `subject`, which is the client unless the cause lies elsewhere.
    */
   refused({ clientId, address }: RefusedClient, what: string, fields: LogFields = {}, concerned = clientId ?? address): void {
     this.listener?.refused({ clientId, address }, what, fields)

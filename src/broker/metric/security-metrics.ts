@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Metrics of security, names declared once.
+// Declares the authentication and authorization metrics.
 import type { Counter, Metrics } from '#base/port/metrics'
 
-/** How an attempt to log in ended. 'throttled': not looked at, because of wrong passwords before. */
+/** 'throttled': rejected without verification because of earlier wrong passwords. */
 export type LoginResult = 'accepted' | 'refused' | 'throttled' | 'busy' | 'failed'
 
 export type DeniedAction = 'publish' | 'subscribe' | 'will' | 'delayed' | 'session'
@@ -18,7 +18,7 @@ export function createSecurityMetrics(metrics: Metrics): SecurityMetrics {
   const denied = (action: DeniedAction): Counter =>
     metrics.counter(
       'robustmq_denied_total',
-      'What clients wanted and may not: messages, subscriptions, wills, and sessions ended by a change of rules or users.',
+      'Authorization denials: publishes, subscriptions, will messages, and sessions ended by a change of ACL rules or users.',
       { action },
     )
   return Object.freeze({

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which subscribers take longest, from the time that a message was published to the time that they have it: a histogram of samples, and the slowest
-// clients with the topics on which they are slow.
+// Tracks publish-to-delivery latency: a histogram of samples, and the slowest client and topic pairs.
 import type { Clock } from '#base/port/clock'
 import type { Histogram, Metrics } from '#base/port/metrics'
 import { RecentLatency } from './recent-latency.ts'
 
 export interface SlowSubscriptionSettings {
-  /** Least delay, in ms, that is remembered. */
+  /** The minimum latency to list, in ms. */
   readonly threshold: number
-  /** Most pairs of client and topic that are remembered; 0: none. */
+  /** The maximum number of entries; 0 disables the list. */
   readonly countMax: number
-  /** How long a delay is remembered, in ms. */
+  /** How long an entry is kept, in ms. */
   readonly expiry: number
 }
 
@@ -19,7 +18,7 @@ export interface SlowSubscription {
   readonly topic: string
   /** The last delay above the threshold. */
   readonly delayMs: number
-  /** When it was measured, ms since 1970. */
+  /** When the latency was measured, in Unix ms. */
   readonly timeMs: number
 }
 
@@ -50,12 +49,12 @@ export class SlowSubscriptions {
     this.#settings = settings
   }
 
-  /** Delays from which on a subscriber is slow, in ms; none is when nothing is remembered. */
+  /** The latency at which a subscriber counts as slow; Infinity while the list is disabled. */
   get thresholdMs(): number {
     return this.#settings.countMax === 0 ? Number.POSITIVE_INFINITY : this.#settings.threshold
   }
 
-  /** Takes a sample. `publishedMs`: ms since 1970. */
+  /** Records a sample. `publishedMs` is Unix time. */
   observe(clientId: string, topic: string, qos: number, publishedMs: number): void {
     const timeMs = this.#clock.realtime()
     const delayMs = Math.max(0, timeMs - publishedMs)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A counter whose count can be read here too: instruments of the Metrics port only take.
+// A counter that can be read back. The instruments of the Metrics port are write-only.
 import type { Counter } from '#base/port/metrics'
 
 export class Tally implements Counter {

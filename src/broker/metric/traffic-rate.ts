@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// How much goes over one connection now. Its totals are noted from time to time, and compared with those of the moment when somebody asks: nothing is
-// counted for it.
+// The current traffic rate of one connection, computed on demand from periodic snapshots of its totals. Adds no work per message.
 import type { ClientTraffic, ConnectedClient } from '#contract/client/directory/client-directory'
 
 const NOTHING: ClientTraffic = Object.freeze({ messages: 0, bytes: 0 })
-/** What comes within the first moments is no flood. */
+/** Keeps a new connection's first packets from showing as a huge rate. */
 const WINDOW_MS_MIN = 1_000
 
 export class TrafficRate {
-  /** The last two notes. Whoever asks gets the time since the earlier one, so that it is never short. */
+  /** The last two snapshots. Rates are measured from the older one, so that the window is never short. */
   #beforeMs: number
   #sentBefore = NOTHING
   #receivedBefore = NOTHING
@@ -27,7 +26,7 @@ export class TrafficRate {
     this.#sentBefore = this.#sentLast
     this.#receivedBefore = this.#receivedLast
     this.#lastMs = nowMs
-    // An idle client holds one value, not two.
+    // An idle client's snapshots share one object.
     if (sent.bytes !== this.#sentLast.bytes) this.#sentLast = sent
     if (received.bytes !== this.#receivedLast.bytes) this.#receivedLast = received
   }

@@ -1,30 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stops reading from publishers for three reasons: too much of what was read is not stored yet, too much waits for the many subscribers of its topics, or a
-// subscriber that keeps up otherwise needs a moment to take what was sent. Back-pressure before memory and before loss. Only those who feed a congested subscriber
-// wait for it, and not for long: one that is slow holds nobody up.
+// Pauses publishers rather than buffering or dropping messages. There are three triggers: too much input is not yet stored, a
+// publisher's fan-out backlog is too large, or a normally fast subscriber is congested.
+//
+// Only the publishers that feed a congested subscriber wait for it, and only briefly, so a slow subscriber cannot block them.
 
 import { RESTING_BYTES } from '#base/pace/write-budget'
 import type { Clock } from '#base/port/clock'
 
 export interface Pausable {
-  /** Reads on. */
   resumeReading(): void
-  /** Whether the connection itself has room again. */
+  /** Whether the connection is back under its own limits. */
   readonly relieved: boolean
-  /** Session uid of whoever publishes here. */
+  /** The publisher's session uid. */
   readonly publisher: number
 }
 
 export interface Congestible {
-  /** Output is queued beyond what a client that keeps up has. */
+  /** Whether more output is queued than is normal for a client that keeps up. */
   readonly congested: boolean
-  /** Waiting did not help: it is not waited for again until its queue has been empty. */
+  /** The grace period has passed: publishers do not wait for this subscriber again until its queue has drained. */
   markSlow(): void
 }
 
-/** Deliveries that take more than one turn of the loop. */
+/** Deliveries that span several event-loop turns. */
 export interface LateDeliveries {
-  /** Too much of what this publisher has sent waits there. */
+  /** Whether this publisher's backlog is over the limit. */
   holds(publisher: number): boolean
 }
 
@@ -56,13 +56,13 @@ export class Backpressure {
     return this.#owesRest(publisher) || this.#pendingBytes() > RESTING_BYTES
   }
 
-  /** The connection has stopped reading; it is told to go on when it and the node have room. */
+  /** Registers a paused connection, which resumes when both it and the node have capacity. */
   wait(connection: Pausable): void {
     this.#paused.push(connection)
     this.#arm()
   }
 
-  /** A message of `publisher` went to a congested subscriber: the publisher waits for it, for a while. */
+  /** Makes `publisher` wait, for at most the grace period, for a congested subscriber that received its message. */
   relieve(subscriber: Congestible, publisher: number): void {
     let congestion = this.#congested.get(subscriber)
     if (congestion === undefined) {
@@ -73,7 +73,6 @@ export class Backpressure {
     congestion.publishers.add(publisher)
   }
 
-  /** The subscriber is gone. */
   forget(subscriber: Congestible): void {
     this.#congested.delete(subscriber)
   }

@@ -1,39 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
-// The clients that are connected to this broker, in the order of their ids: for those who operate it.
+// The clients connected to this broker, sorted by client id for the admin API.
 import { hostOf } from '#base/address'
 import { SortedKeys } from '#base/collection/sorted-keys'
 import type { Clock, Timer } from '#base/port/clock'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { Subscription } from '#contract/record/session'
 
-/** What there is between the broker and a client. */
+/** A client's flow-control state. */
 export interface ClientWindow {
-  /** QoS 1 and 2 messages that the client has got and not acknowledged, and how many it takes before it does. */
+  /** Unacknowledged QoS 1 and 2 messages. */
   readonly inFlight: number
   readonly inFlightMax: number
-  /** When one of them was published, ms since 1970; undefined while none waits. */
+  /** When a sampled in-flight message was published, in Unix ms; undefined if there is none. */
   readonly waitsSinceMs: number | undefined
-  /** False: the client does not read from its connection, and what waits for it has no more room. */
+  /** False when the client is not reading and its write queue is full. */
   readonly hasRoom: boolean
 }
 
 /** A connection with a session. */
 export interface SessionClient {
   readonly clientId: string
-  /** Called every 10 seconds or so: rates are taken from what has passed since. */
+  /** Snapshots the traffic totals for rate calculation. Called about every 10 seconds. */
   noteTraffic(): void
   describe(): ConnectedClient
-  /** Shared ones included. */
+  /** Includes shared subscriptions. */
   subscriptions(): readonly Subscription[]
   window(): ClientWindow
-  /** Tells the client that an operator has ended it. Resolves when its session is saved. */
+  /** Disconnects the client at an operator's request. Resolves when its session is saved. */
   expel(): Promise<void>
 }
 
-/** Clients that one page looks at, when a filter leaves most of them out. */
+/** Bounds the scan for one page when a filter excludes most clients. */
 const LOOKED_AT_MAX = 5_000
 
-/** The traffic of all clients is noted in so many steps, that long apart: a broker with many has no pause. */
+/** A round of traffic sampling is split into steps, so that it does not stall the event loop. */
 const NOTE_STEPS = 10
 const NOTE_MS = 1_000
 
@@ -41,7 +41,7 @@ export class ConnectedClients implements ClientDirectory {
   readonly #connections = new Map<string, SessionClient>()
   readonly #ids = new SortedKeys()
   readonly #clock: Clock
-  /** Those whose traffic is still to be noted in this round. */
+  /** The clients still to be sampled in this round. */
   #unnoted: Iterator<SessionClient> = [].values()
   #step = 0
   /** Runs while there are clients. */
@@ -58,7 +58,7 @@ export class ConnectedClients implements ClientDirectory {
     this.#timer ??= this.#clock.after(NOTE_MS, this.#note)
   }
 
-  /** Nothing happens when another connection has taken the place of this one. */
+  /** Does nothing if another connection has taken over the client id. */
   remove(connection: SessionClient): void {
     const { clientId } = connection
     if (this.#connections.get(clientId) !== connection) return
@@ -69,14 +69,14 @@ export class ConnectedClients implements ClientDirectory {
     this.#timer = undefined
   }
 
-  /** Clients without an account. Looks at all of them. */
+  /** Scans all clients. */
   get anonymousCount(): number {
     let count = 0
     for (const connection of this.#connections.values()) if (connection.describe().userName === undefined) count++
     return count
   }
 
-  /** Clients with their subscriptions, by client id, from the client `first` on. None may come or go while they are gone through. */
+  /** Yields clients and their subscriptions in id order, starting at `first`. Clients must not be added or removed during iteration. */
   *subscribers(first = ''): Iterable<readonly [string, readonly Subscription[]]> {
     const own = this.subscriberOf(first)
     if (own !== undefined) yield [first, own]

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Deadlines of connections, to the second: time to CONNECT, keep alive, time to drain. One timer for all; moving a deadline later costs
-// an assignment, because it is looked at again only when the old one comes round. Input that waits goes first (M7): a client that has spoken while the
-// process stood still has kept its deadline.
+// A timing wheel with one-second resolution for the CONNECT, keep-alive and drain deadlines of connections. Extending a deadline costs
+// one assignment, because an item is only checked when its old slot comes up.
+//
+// Pending input is read before deadlines are checked, so a pause of this process does not time out a client that sent in time.
 import type { Clock, Timer } from '#base/port/clock'
 
 export interface Expiring {
-  /** When it is due, on the monotonic clock in ms; Infinity for never. */
+  /** Monotonic time; Infinity for no deadline. */
   readonly deadlineMs: number
-  /** Called once the deadline has passed. The wheel has forgotten it by then. */
+  /** Called after the deadline has passed and the item has been removed. */
   onDeadline(): void
 }
 
@@ -17,10 +18,10 @@ const SLOTS = 256
 export class DeadlineWheel {
   readonly #clock: Clock
   readonly #slots: Set<Expiring>[] = Array.from({ length: SLOTS }, () => new Set())
-  /** The slot in which each of them is. */
+  /** The slot of each item. */
   readonly #placed = new Map<Expiring, number>()
   #tick = 0
-  /** Runs until the deadlines of its tick have been looked at; undefined when nothing has to be watched. */
+  /** Stays set until its tick has been processed; undefined while the wheel is idle. */
   #timer: Timer | undefined
 
   constructor(clock: Clock) {
@@ -52,7 +53,7 @@ export class DeadlineWheel {
     this.#placed.clear()
   }
 
-  /** In the slot of its deadline, or in the farthest one when that is beyond the wheel. */
+  /** A deadline beyond the wheel's range goes in the farthest slot. */
   #place(item: Expiring): void {
     const due = Math.ceil(Math.min(item.deadlineMs, Number.MAX_SAFE_INTEGER) / TICK_MS)
     const ticks = Math.min(Math.max(due - this.#tick, 1), SLOTS - 1)
@@ -85,7 +86,7 @@ export class DeadlineWheel {
     this.#slots[slot] = new Set()
     const nowMs = this.#clock.monotonic()
     for (const item of items) {
-      // The end of another one may have taken it out.
+      // An earlier callback may have removed this item.
       if (this.#placed.get(item) !== slot) continue
       if (item.deadlineMs > nowMs) {
         this.#place(item)

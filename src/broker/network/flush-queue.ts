@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connections with something to send: each is written once, when the job is over that has given it packets, however many these are. Where connections are thousands, writing takes
-// several turns of the loop, and who has something to send meanwhile does not wait behind them.
+// Coalesces writes: each connection with output is flushed once, at the end of the job that produced its packets. Flushing thousands
+// of connections takes several event-loop turns, and new output goes ahead of that backlog.
 import type { Clock } from '#base/port/clock'
 
 export interface Flushable {
   flush(): void
 }
 
-/** Time for one turn, for those of this one and the late ones together. */
+/** The time budget per turn, for new and deferred connections together. */
 const TURN_MS = 5
-/** Connections that are written before the time is looked at. */
+/** The number of connections flushed between clock reads. */
 const UNTIMED = 64
 
 export class FlushQueue {
@@ -23,13 +23,13 @@ export class FlushQueue {
     this.#clock = clock
   }
 
-  /** The caller adds itself once, until it is flushed. */
+  /** A connection must not be added again before it is flushed. */
   add(connection: Flushable): void {
     this.#waiting.push(connection)
     this.#schedule()
   }
 
-  /** Writes those of this turn before its end, as far as there is time. */
+  /** Flushes this turn's connections early, within the time budget. */
   flush(): void {
     this.#writeWaiting(this.#clock.monotonic() + TURN_MS)
   }
@@ -64,7 +64,7 @@ export class FlushQueue {
     this.#schedule()
   }
 
-  /** Returns how many were written before time ran out: some in any case. */
+  /** Returns how many connections were flushed before the deadline. Always makes progress. */
   #write(connections: readonly Flushable[], untilMs: number): number {
     const { length } = connections
     for (let at = 0; at < length; at++) {

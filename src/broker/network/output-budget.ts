@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What waits in the queues of all sockets together is bounded. A queue may be as long as what is still free: so those that owe most have no room first, and
-// the more of them there are, the shorter all queues get, while clients that keep up have short ones anyway.
+// Bounds the total size of all socket write queues. Each queue may be as large as the remaining budget, so the longest queues hit the
+// limit first, and the limit falls as more clients lag. Clients that keep up have short queues anyway.
 
 export class OutputBudget {
   #bytesMax: number
@@ -14,12 +14,11 @@ export class OutputBudget {
     this.#bytesMax = bytes
   }
 
-  /** Of all sockets. */
   get queuedBytes(): number {
     return this.#queuedBytes
   }
 
-  /** Longest queue that a socket may have now; 0 or less when there is nothing left. */
+  /** The current limit per socket; 0 or less when the budget is exhausted. */
   get queueBytesMax(): number {
     return this.#bytesMax - this.#queuedBytes
   }

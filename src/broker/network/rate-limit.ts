@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Token buckets. Work is never refused: it is taken on credit, and who is in debt has to wait until it is paid. So a limit costs one subtraction where
-// the work is done, and whoever is limited loses nothing.
+// A token bucket that allows debt. Work is never refused: the caller pauses until the debt is repaid, so a throttled client loses
+// nothing.
 import type { Clock } from '#base/port/clock'
 
 const SECOND_MS = 1_000
 
 export class RateLimit {
   readonly #clock: Clock
-  /** What is left, at most what one second gives; negative is debt. */
+  /** At most one second's worth; negative when in debt. */
   #tokens = 0
   #ratePerSecond = 0
   #refilledMs: number
@@ -17,14 +17,14 @@ export class RateLimit {
     this.#refilledMs = clock.monotonic()
   }
 
-  /** Takes so much. Returns how long to wait, in ms, before anything more is taken; 0 for not at all. A rate of 0 is no limit; it may change between calls. */
+  /** Takes `count` tokens and returns how long to pause, in ms. A rate of 0 means unlimited. The rate may change between calls. */
   take(count: number, ratePerSecond: number): number {
     if (ratePerSecond === 0) {
       this.#ratePerSecond = 0
       return 0
     }
     const nowMs = this.#clock.monotonic()
-    // Full at first, and again when the rate has changed: what went before was measured by another one.
+    // The bucket starts full, and is refilled when the rate changes.
     const gained =
       this.#ratePerSecond === ratePerSecond ? ((nowMs - this.#refilledMs) * ratePerSecond) / SECOND_MS : ratePerSecond - this.#tokens
     this.#ratePerSecond = ratePerSecond

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds connections whose peer takes nothing: memory is held for them that others need. One timer for all of them, and none while there are none.
+// Detects connections whose peer has stopped reading and so ties up memory. One timer serves all, and runs only while a connection is
+// watched.
 import type { Clock, Timer } from '#base/port/clock'
 
 export interface Stallable {
@@ -7,7 +8,7 @@ export interface Stallable {
   readonly takenBytes: number
   /** More is queued than a connection may hold for long. */
   readonly congested: boolean
-  /** The peer has taken nothing for the whole time. It is not watched any more. */
+  /** Called when nothing was written for the whole timeout. Ends the watch. */
   stalled(): void
 }
 
@@ -29,7 +30,7 @@ export class WriteStalls {
     this.#timeoutMs = timeoutMs
   }
 
-  /** It is watched until it is no longer congested. */
+  /** Watches the connection until it is no longer congested. */
   watch(output: Stallable): void {
     if (this.#watched.has(output)) return
     this.#watched.set(output, { takenBytes: output.takenBytes, sinceMs: this.#clock.monotonic() })

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What happens to clients and sessions, told to whoever subscribes to $SYS/events/KIND: one JSON object for each event. Kinds are off unless they are
-// configured, and each has a rate beyond which events are counted instead: a storm of reconnects is no storm of messages.
-// Operators who watch get every event of every kind, and refusals besides.
+// Publishes client, session and alarm events to $SYS/events/KIND as JSON. Each kind is off by default and rate-limited, so that a
+// reconnect storm does not become a message storm. Watchers receive all events regardless, and refusals too.
 import type { Clock } from '#base/port/clock'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
@@ -9,7 +8,7 @@ import type { SystemPublisher } from '#messaging'
 import { ClientPast } from '../metric/client-past.ts'
 import type { RefusalListener, RefusedClient } from '../metric/refusal-log.ts'
 
-/** By name of its key in [mqtt.events]. The values are the last levels of the topics. */
+/** Maps each key of [mqtt.events] to the last level of its topic. */
 const TOPIC = Object.freeze({
   clientConnected: 'client_connected',
   clientDisconnected: 'client_disconnected',
@@ -25,16 +24,15 @@ const TOPIC = Object.freeze({
 export type EventKind = keyof typeof TOPIC
 
 export type EventSettings = { readonly [K in EventKind]: boolean } & {
-  /** Events of one kind in a second. */
+  /** Events per second and kind. */
   readonly rateMax: number
 }
 
-/** Beside these every event says the node and the time. */
+/** Every event also carries the node and the time. */
 export interface EventFields {
   readonly [name: string]: string | number | boolean | undefined
 }
 
-/** As the topics name the kinds. */
 export const EVENT_NAMES = Object.freeze([...Object.values(TOPIC), 'refused'] as const)
 export type EventName = (typeof EVENT_NAMES)[number]
 
@@ -42,18 +40,18 @@ export interface BrokerEvent {
   readonly name: EventName
   readonly node: number
   readonly timeMs: number
-  /** '' when it is about no client, or one that has no id yet. */
+  /** Empty if the event has no client, or the client has no id yet. */
   readonly clientId: string
   readonly fields: EventFields
 }
 
 export type EventWatcher = (event: BrokerEvent) => void
 
-/** A kind's share of the current second. */
+/** The one-second rate-limit window of an event kind. */
 interface Window {
   second: number
   published: number
-  /** Not published since the last one that was. */
+  /** Events suppressed since the last published one. */
   suppressed: number
 }
 
@@ -65,7 +63,7 @@ export class BrokerEvents implements RefusalListener {
   #settings: EventSettings
   readonly #windows = new Map<EventKind, Window>()
   readonly #watchers = new Set<EventWatcher>()
-  /** Remembered whether or not anybody watches. */
+  /** Recorded even without watchers. */
   readonly past = new ClientPast()
 
   constructor(clock: Clock, publisher: Pick<SystemPublisher, 'publish'>, node: number, suppressed: Counter, settings: EventSettings) {
@@ -80,7 +78,7 @@ export class BrokerEvents implements RefusalListener {
     this.#settings = settings
   }
 
-  /** Ask before fields are gathered where that costs something. */
+  /** Check this before building expensive fields. */
   isOn(kind: EventKind): boolean {
     return this.#settings[kind] || this.#watchers.size > 0
   }
@@ -89,7 +87,6 @@ export class BrokerEvents implements RefusalListener {
     return this.#watchers.size
   }
 
-  /** Until `unwatch`. While nobody watches, kinds that are off cost nothing. */
   watch(watcher: EventWatcher): void {
     this.#watchers.add(watcher)
   }
@@ -108,7 +105,7 @@ export class BrokerEvents implements RefusalListener {
     for (const watcher of this.#watchers) watcher(event)
   }
 
-  /** Nothing happens when the kind is off and nobody watches. */
+  /** Updates the client history, notifies watchers, and publishes the event if its kind is enabled. */
   tell(kind: EventKind, clientId: string, fields: EventFields): void {
     if (kind === 'clientDisconnected' || kind === 'sessionExpired')
       this.past.ended(this.#clock.realtime(), clientId, kind === 'sessionExpired', fields['reason'])
@@ -129,7 +126,7 @@ export class BrokerEvents implements RefusalListener {
     window.published++
     const suppressed = window.suppressed === 0 ? undefined : window.suppressed
     window.suppressed = 0
-    // Members that are undefined do not appear.
+    // JSON.stringify omits undefined fields.
     this.#publisher.publish(
       `$SYS/events/${TOPIC[kind]}`,
       JSON.stringify({ node: this.#node, timeMs: Math.floor(nowMs), clientId, ...fields, suppressed }),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The values below $SYS: published at an interval while anyone is subscribed, and read for every new subscription at the moment at which it begins. So
-// they look retained, and no value is stored anywhere.
+// Publishes the $SYS values periodically while they have subscribers. Each new subscription also gets the current values, so they
+// behave as retained messages without being stored.
 import type { Clock, Timer } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { RetainedReader, RetainedValue } from '#contract/client/meta-client'
@@ -8,7 +8,6 @@ import { SYSTEM_UID, type SystemPublisher } from '#messaging'
 
 export interface SystemValue {
   readonly topic: string
-  /** The value now, as text. */
   read(): string
 }
 
@@ -52,7 +51,7 @@ export class SystemTopics {
     this.#arm()
   }
 
-  /** As that of MetaClient. Only filters that begin with $SYS can match one of these [MQTT-4.7.2-1]. */
+  /** The counterpart of `MetaClient.retainedReader`. Only filters that start with $SYS can match [MQTT-4.7.2-1]. */
   async retainedReader(filter: string): Promise<RetainedReader> {
     return async (after, count, nowMs) => {
       const told = this.#intervalMs === 0 ? [] : this.#values
@@ -73,7 +72,7 @@ export class SystemTopics {
 }
 
 const NO_HEADERS = Buffer.alloc(0)
-/** The value is in no log: nothing of it comes along live. */
+/** These values are in no log, so live delivery cannot duplicate them. */
 const NOWHERE = Object.freeze({ log: -1, position: 0 })
 
 const retainedOf = (topic: string, text: string, nowMs: number): RetainedValue => ({
@@ -87,6 +86,9 @@ const retainedOf = (topic: string, text: string, nowMs: number): RetainedValue =
   payload: Buffer.from(text),
 })
 
-/** Whether a filter is for what the server says of itself. Bridges say their own state below `$SYS/broker/connection/`, by retained messages like others. */
+/**
+ * Whether a filter selects the broker's own status topics. Excludes `$SYS/broker/connection/`, where bridges publish their state as
+ * ordinary retained messages.
+ */
 export const isSystemFilter = (filter: string): boolean =>
   (filter === '$SYS' || filter.startsWith('$SYS/')) && !filter.startsWith('$SYS/broker/connection/')

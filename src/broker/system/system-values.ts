@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which values there are below $SYS, and their names: those of RobustMQ below $SYS/brokers/NODE, and those of Mosquitto below $SYS/broker, which dashboards know.
+// Defines the $SYS topics: RobustMQ's under $SYS/brokers/NODE, and Mosquitto's under $SYS/broker for existing dashboards.
 import type { Alarms } from '#base/alarms'
 import type { Clock, Timer } from '#base/port/clock'
 import { VERSION } from '#base/version'
@@ -14,10 +14,10 @@ export interface Latencies {
   readonly delivered: DelayCounts
 }
 
-/** What is counted. Counts of what happened are since the process started. */
+/** Counters are cumulative since the process started. */
 export interface SystemFigures {
   connected(): number
-  /** Sessions, those of clients that are away included. */
+  /** Includes offline sessions. */
   sessions(): number
   subscriptions(): number
   slowSubscriptions(): readonly SlowSubscription[]
@@ -29,15 +29,15 @@ export interface SystemFigures {
   bytesSent(): number
   payloadBytesReceived(): number
   payloadBytesSent(): number
-  /** Accepted by the rules of the protocol. */
+  /** Connections that completed the protocol handshake. */
   connections(): number
-  /** All, with those that were refused. */
+  /** All connections, including refused ones. */
   sockets(): number
   sessionsExpired(): number
   sharedGroups(): number
   retainedBytes(): number
   heapBytes(): number
-  /** Delays of the last minute. */
+  /** Covers the last minute. */
   latencies(): Latencies
 }
 
@@ -50,7 +50,7 @@ export class SystemValues {
   readonly #alarms: Pick<Alarms, 'raised'>
   readonly #startedMs: number
   readonly #loads: ReadonlyMap<string, LoadAverage>
-  /** The same and some more. */
+  /** A superset of `#loads`. */
   readonly #mosquittoLoads: ReadonlyMap<string, LoadAverage>
   #heapBytesMax = 0
   #sampledMs: number
@@ -80,7 +80,7 @@ export class SystemValues {
     ])
   }
 
-  /** Load averages have to be sampled whether or not anyone looks at them. */
+  /** Load averages must be sampled even without subscribers. */
   start(): void {
     this.#timer = this.#clock.after(SAMPLE_MS, this.#sample)
   }
@@ -89,7 +89,7 @@ export class SystemValues {
     this.#timer?.cancel()
   }
 
-  /** A client has connected: there may be more than ever. */
+  /** Updates the peak client count. */
   noteConnected(): void {
     this.#connectedMax = Math.max(this.#connectedMax, this.figures.connected())
   }
@@ -137,7 +137,7 @@ export class SystemValues {
       ['clients/expired', figures.sessionsExpired],
       ['publish/bytes/received', figures.payloadBytesReceived],
       ['publish/bytes/sent', figures.payloadBytesSent],
-      // What waits for sessions is in the logs, and not counted here.
+      // Session backlogs live in the logs and are not counted here.
       ['messages/stored', figures.retained],
       ['store/messages/count', figures.retained],
       ['store/messages/bytes', figures.retainedBytes],
@@ -186,7 +186,7 @@ const averagesOf = (loads: ReadonlyMap<string, LoadAverage>): readonly (readonly
 
 const DAY_SECONDS = 86_400
 
-/** RFC 3339 in UTC, to the second, of milliseconds since 1970. Years 1970 to 9999. */
+/** Formats Unix ms as RFC 3339 in UTC, to the second. Supports the years 1970 to 9999. */
 export function formatTime(timeMs: number): string {
   const seconds = Math.floor(timeMs / 1000)
   const [year, month, day] = civilDate(Math.floor(seconds / DAY_SECONDS))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Traces of single messages. The message itself carries its trace, as the user property traceparent: so it goes on at other nodes, for clients that come back
-// later, and at subscribers that look at the property.
+// Creates OpenTelemetry spans for individual messages. The trace context travels in the `traceparent` user property, so it reaches
+// other nodes, offline sessions and subscribers.
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 import type { AppendOutcome } from '#contract/client/engine-client'
@@ -8,9 +8,9 @@ import type { Span } from './span-exporter.ts'
 import { formatTraceparent, parseTraceparent, type TraceContext } from './trace-context.ts'
 
 export interface SpanSettings {
-  /** Of so many messages one is traced; 0: only those whose publisher wants it. */
+  /** Samples one in this many messages; 0 traces only those that their publisher marked as sampled. */
   readonly oneIn: number
-  /** Messages that begin to be traced in a second, and ten times as many deliveries. */
+  /** The maximum number of arrival spans per second. Ten times as many delivery spans are allowed. */
   readonly rateMax: number
 }
 
@@ -23,15 +23,14 @@ export interface TracedMessage {
 
 /** A message that is being stored. */
 export interface ArrivalSpan {
-  /** Value of the property that the message is to have; undefined when it has one. */
+  /** The property to add to the message; undefined if it already has one. */
   readonly traceparent: string | undefined
-  /** Its log has decided. */
   end(outcome: AppendOutcome): void
 }
 
 export interface DeliveredMessage extends TracedMessage {
   readonly traceparent: string
-  /** When it was appended to its log, ms since 1970. */
+  /** When the message was appended to its log, in Unix ms. */
   readonly publishedMs: number
 }
 
@@ -55,7 +54,7 @@ export class MessageSpans {
     this.#untilNext = settings.oneIn
   }
 
-  /** Undefined for a message that is not traced. `traceparent`: the one that it has. */
+  /** Starts a span, or returns undefined if the message is not sampled. `traceparent` is the publisher's. */
   arrive(message: TracedMessage, traceparent: string | undefined): ArrivalSpan | undefined {
     const given = traceparent === undefined ? undefined : parseTraceparent(traceparent)
     if (!(given === undefined ? this.#isNext() : given.isSampled)) return undefined
@@ -66,7 +65,7 @@ export class MessageSpans {
     const startMs = this.#clock.realtime()
     const startedMs = this.#clock.monotonic()
     return {
-      // What its publisher wrote is passed on as it is, even if it is none.
+      // The publisher's value is forwarded unchanged, even if it is invalid.
       traceparent: traceparent === undefined ? formatTraceparent(context) : undefined,
       end: (outcome) =>
         this.#exporter.add({
@@ -83,7 +82,7 @@ export class MessageSpans {
     }
   }
 
-  /** A message with a traceparent is written to a subscriber. */
+  /** Records the delivery of a traced message to a subscriber. */
   deliver({ traceparent, publishedMs, ...message }: DeliveredMessage): void {
     const context = parseTraceparent(traceparent)
     if (context?.isSampled !== true) return

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sends spans to a collector: OTLP over HTTP in JSON (opentelemetry.io/docs/specs/otlp). What a slow collector does not take is dropped and counted; nobody waits for it.
+// Exports spans as OTLP/HTTP JSON (opentelemetry.io/docs/specs/otlp). A slow collector causes no backpressure: excess spans are
+// dropped and counted.
 
 import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
@@ -11,16 +12,16 @@ import { VERSION } from '#base/version'
 export interface Span {
   readonly traceId: string
   readonly spanId: string
-  /** '' for the first of its trace. */
+  /** Empty for a root span. */
   readonly parentSpanId: string
   readonly name: string
-  /** 'server': takes a message. 'producer': hands one to a subscriber. */
+  /** 'server' for an arrival, 'producer' for a delivery. */
   readonly kind: 'server' | 'producer'
-  /** ms since 1970, with fractions. */
+  /** Unix time, with fractions. */
   readonly startMs: number
   readonly endMs: number
   readonly attributes: Readonly<Record<string, string | number>>
-  /** What went wrong, if anything did. */
+  /** The error message of a failed operation. */
   readonly problem?: string | undefined
 }
 
@@ -35,7 +36,6 @@ const QUEUE_MAX = 4_096
 const BATCH_MAX = 512
 const FLUSH_MS = 1_000
 const ANSWER_MS_MAX = 3_000
-/** While the node stops. */
 const LAST_ANSWER_MS_MAX = 1_000
 const ATTEMPTS_MAX = 3
 
@@ -56,7 +56,7 @@ export class SpanExporter {
     this.#clock = ports.clock
     this.#http = ports.http
     this.#logger = logger
-    this.#dropped = ports.metrics.counter('robustmq_trace_spans_dropped_total', 'Spans that tracing.endpoint did not get.')
+    this.#dropped = ports.metrics.counter('robustmq_trace_spans_dropped_total', 'Spans that could not be exported to tracing.endpoint.')
     this.#url = url
     this.#resource = resource
   }
@@ -70,7 +70,7 @@ export class SpanExporter {
     if (this.#sending === undefined) this.#timer ??= this.#clock.after(FLUSH_MS, () => this.#flush())
   }
 
-  /** Sends what waits. Takes a few seconds at most. */
+  /** Flushes the queue. Takes a few seconds at most. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
@@ -152,5 +152,5 @@ const attributesOf = (attributes: Readonly<Record<string, string | number>>) =>
     value: typeof value === 'string' ? { stringValue: value } : { intValue: String(value) },
   }))
 
-/** More than a number holds exactly. */
+/** Built as a string, because the value exceeds the safe integer range. */
 const nanoseconds = (timeMs: number): string => `${Math.floor(timeMs)}${String(Math.floor((timeMs % 1) * 1e6)).padStart(6, '0')}`

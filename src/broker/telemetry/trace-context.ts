@@ -5,16 +5,16 @@
 
 export interface TraceContext {
   readonly traceId: string
-  /** The span that the next one follows. */
+  /** The parent of the next span. */
   readonly spanId: string
-  /** Whoever began the trace wants it recorded. */
+  /** Whether the trace's originator wants it recorded. */
   readonly isSampled: boolean
 }
 
 const FORM = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(?:-.*)?$/
 const SAMPLED = 0x01
 
-/** Undefined for what is no traceparent. */
+/** Returns undefined for an invalid value. */
 export function parseTraceparent(text: string): TraceContext | undefined {
   const [, traceId, spanId, flags = ''] = FORM.exec(text) ?? []
   if (traceId === undefined || spanId === undefined) return undefined

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Traces of packets, for operators who look for a fault: a connection that a trace may concern is tapped, all others know nothing of it.
+// Packet tracing for troubleshooting. Only connections that may match a trace are tapped.
 import { hostOf } from '#base/address'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 
-/** A packet as its protocol shows it. What is absent is not in the packet. */
+/** A decoded packet. Fields that the packet lacks are absent. */
 export interface PacketSight {
   readonly type: string
   /** Size of the whole packet. */
   readonly bytes: number
-  /** Of CONNECT; may be empty. */
+  /** CONNECT only; may be empty. */
   readonly clientId?: string
   /** Absent in a PUBLISH that names its topic by `topicAlias` alone. */
   readonly topic?: string
@@ -19,30 +19,29 @@ export interface PacketSight {
   readonly duplicate?: boolean
   readonly packetId?: number
   readonly reasonCode?: number
-  /** Of SUBACK and UNSUBACK, the first ones. */
+  /** The first reason codes of a SUBACK or UNSUBACK. */
   readonly reasonCodes?: readonly number[]
-  /** Of SUBSCRIBE and UNSUBSCRIBE, the first ones. */
+  /** The first filters of a SUBSCRIBE or UNSUBSCRIBE. */
   readonly filters?: readonly string[]
-  /** A copy of its first bytes. */
+  /** A copy of the start of the payload. */
   readonly payload?: Buffer
   readonly payloadBytes?: number
 }
 
-/** Gets bytes that consist of whole packets, and must not keep them. */
+/** Receives whole packets, and must not retain the buffer. */
 export type Tap = (packets: Buffer) => void
 
-/** A connection, as far as a trace needs it. */
 export interface TracedConnection {
   /** Host and port. */
   readonly remote: string
-  /** Undefined before CONNECT, and of a client that is still to be given one. */
+  /** Undefined until the client has sent or been assigned an id. */
   readonly clientId: string | undefined
   readonly isTapped: boolean
-  /** Takes bytes that it was tapped for apart, in the terms of its protocol. */
+  /** Decodes tapped bytes with the connection's protocol. */
   read(packets: Buffer, see: (packet: PacketSight) => void): void
-  /** Undefined for both: nobody looks on any more. */
+  /** Installs the taps, or removes them if both are undefined. */
   tap(received: Tap | undefined, sent: Tap | undefined): void
-  /** The topic that a topic alias stands for, of packets that the client sends or gets. */
+  /** Resolves a topic alias in the given direction. */
   topicOf(alias: number, direction: Direction): string | undefined
 }
 
@@ -56,12 +55,12 @@ export interface TracedPacket extends PacketSight {
   readonly client: string | undefined
 }
 
-/** All that is given must fit. */
+/** All given fields must match. */
 export interface TraceTarget {
   readonly clientId?: string | undefined
   /** Host, or host and port, that clients connect from. */
   readonly address?: string | undefined
-  /** Filter: only PUBLISH packets with a topic that matches. */
+  /** A topic filter, which restricts the trace to matching PUBLISH packets. */
   readonly topic?: string | undefined
 }
 
@@ -82,18 +81,17 @@ export class PacketTraces {
     return this.#open.size
   }
 
-  /** `connections`: all that there are; those that come later are given to `review`. */
+  /** `connections` are those open now. Pass later ones to `tapIfMatching`. */
   open(trace: Trace, connections: Iterable<TracedConnection>): void {
     this.#open.add(trace)
     for (const connection of connections) this.review(connection)
   }
 
-  /** Connections notice it with their next packet. */
+  /** Taps are removed lazily, on each connection's next packet. */
   close(trace: Trace): void {
     this.#open.delete(trace)
   }
 
-  /** Taps a connection that a trace may concern. */
   review(connection: TracedConnection): void {
     if (!connection.isTapped && this.mayConcern(connection.remote, connection.clientId)) new ConnectionTap(this, connection)
   }
@@ -110,7 +108,7 @@ export class PacketTraces {
   }
 }
 
-/** Reads along on one connection, until no trace concerns it any more. */
+/** Decodes one connection's packets until no trace matches the connection. */
 class ConnectionTap {
   readonly #traces: PacketTraces
   readonly #connection: TracedConnection
