@@ -61,11 +61,11 @@ export class DiskAlarm {
 
   get #problem(): string | undefined {
     const advice = 'free space, or enlarge the disk'
-    const full = this.full.isFull ? 'the disk is full: clients cannot connect until there is room' : undefined
+    const full = this.full.isFull ? 'the disk is full: clients cannot connect until space is freed' : undefined
     if (!this.raised) return full && `${full}; ${advice}`
     const free = formatSize(Math.floor(this.#freeBytes / MIB) * MIB)
     const consequence = full === undefined ? '' : ', and clients cannot connect'
-    return `the disk is nearly full (${free} free): publishers wait until there is room${consequence}; ${advice}`
+    return `the disk is nearly full (${free} free): publishers are paused${consequence}; ${advice}`
   }
 
   set freeMinBytes(bytes: number) {
@@ -113,12 +113,12 @@ export class DiskAlarm {
     this.full.judge(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasCopies ? copiesWaitBelow : 0))
     if (!this.raised && freeBytes < minimum) {
       this.#hold.raise()
-      this.#logger.log('error', 'the disk is nearly full: publishers are not read until there is room', {
+      this.#logger.log('error', 'the disk is nearly full: publishers are paused', {
         free: freeBytes,
         minimum,
       })
     } else if (this.raised && freeBytes >= minimum * RELIEF) {
-      this.#logger.log('info', 'the disk has room again: publishers go on', { free: freeBytes })
+      this.#logger.log('info', 'disk alarm cleared: publishers resume', { free: freeBytes })
       this.#hold.lift()
     }
     this.#alarms.tell('disk', this.#problem)

@@ -34,7 +34,7 @@ export class FullDisk {
   /** Records the result of a free-space check. */
   judge(hasRoom: boolean): void {
     if (hasRoom) {
-      if (this.#isFull) this.#logger.log('info', 'the disk has room again: clients can connect', { refused: this.#refused })
+      if (this.#isFull) this.#logger.log('info', 'disk space is available again: clients can connect', { refused: this.#refused })
       this.#sinceMs = undefined
       this.#isFull = false
       this.#refused = 0
@@ -50,7 +50,7 @@ export class FullDisk {
     for (const newcomer of waiting) newcomer.turnAway()
     if (nowMs - this.#lineMs < LINE_MS) return
     this.#lineMs = nowMs
-    this.#logger.log('error', 'the disk is full: clients that connect are refused until there is room', { refused: this.#refused })
+    this.#logger.log('error', 'the disk is full: new clients are refused until space is freed', { refused: this.#refused })
   }
 
   /** Returns whether to reject a new client, and counts the rejection. */

@@ -107,7 +107,7 @@ export class MemoryAlarm {
 
   get #problem(): string {
     const held = formatSize(Math.floor(this.#held.bytes() / MIB) * MIB)
-    return `memory is nearly used up (${held} held): publishers wait until there is room; give the node more, or find out who does not read`
+    return `memory is nearly used up (${held} held): publishers are paused; add memory, or check for slow subscribers`
   }
 
   /** Frees socket buffers after slow clients have disconnected or caught up. */
@@ -124,9 +124,9 @@ export class MemoryAlarm {
     if (isFull) {
       this.#hold.raise()
       const watermark = this.watermarkBytes
-      this.#logger.log('error', 'memory is nearly used up: publishers are not read until there is room', { ...figures, watermark })
+      this.#logger.log('error', 'memory is nearly used up: publishers are paused', { ...figures, watermark })
     } else {
-      this.#logger.log('info', 'there is memory again: publishers go on', figures)
+      this.#logger.log('info', 'memory alarm cleared: publishers resume', figures)
       this.#hold.lift()
     }
   }

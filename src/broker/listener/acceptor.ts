@@ -23,13 +23,13 @@ export interface Refusal {
 }
 
 const REFUSALS = Object.freeze({
-  node: { sentence: 'a connection was closed: the node has as many as it may have (mqtt.connections_max, ulimit -n)', limit: undefined },
-  listener: { sentence: 'a connection was closed: its listener has as many as it may have (connections_max)', limit: undefined },
+  node: { sentence: 'a connection was closed: the node is at its connection limit (mqtt.connections_max, ulimit -n)', limit: undefined },
+  listener: { sentence: 'a connection was closed: its listener is at its connection limit (connections_max)', limit: undefined },
   address: {
-    sentence: 'a connection was closed: its address has as many as it may have (mqtt.connections_per_ip_max)',
+    sentence: 'a connection was closed: its address is at its connection limit (mqtt.connections_per_ip_max)',
     limit: 'connections_per_ip',
   },
-  rate: { sentence: 'a connection was closed: more come than are served in time (mqtt.max_connect_rate)', limit: 'connect_rate' },
+  rate: { sentence: 'a connection was closed: the connect rate limit was exceeded (mqtt.max_connect_rate)', limit: 'connect_rate' },
 } as const)
 
 /** A connection that would be delayed longer is rejected, because its client is likely to time out. */

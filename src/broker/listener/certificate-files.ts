@@ -41,10 +41,10 @@ export class CertificateFiles {
     if (!force && (await this.#stamp()) === this.#stamps) return
     try {
       listener.setTls(await this.read())
-      this.#logger.log('info', 'certificates were read again', { cert: this.#settings.pair.cert })
+      this.#logger.log('info', 'certificates reloaded', { cert: this.#settings.pair.cert })
     } catch (error) {
       if (!isPlatformError(error, ERROR_CODES.configInvalid)) throw error
-      this.#logger.log('error', 'certificates have changed and cannot be used: the old ones stay', { error: messageOf(error) })
+      this.#logger.log('error', 'certificate reload failed: keeping the previous certificates', { error: messageOf(error) })
     }
   }
 

@@ -61,6 +61,6 @@ export class RefusalLog {
     this.#periodStartMs = nowMs
     this.#counts.clear()
     this.#unwritten = 0
-    if (repeated > 0) this.#logger.log('warn', 'further refusals of the last minute were not written', { count: repeated })
+    if (repeated > 0) this.#logger.log('warn', 'suppressed further refusals in the last minute', { count: repeated })
   }
 }

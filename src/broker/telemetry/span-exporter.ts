@@ -115,7 +115,7 @@ export class SpanExporter {
       await sleep(this.#clock, FLUSH_MS * attempt)
     }
     this.#dropped.add(spans.length)
-    if (!this.#isFailing) this.#logger.log('warn', 'tracing.endpoint takes no spans', { problem })
+    if (!this.#isFailing) this.#logger.log('warn', 'cannot export spans to tracing.endpoint', { problem })
     this.#isFailing = true
   }
 }

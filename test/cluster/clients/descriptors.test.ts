@@ -24,7 +24,7 @@ test('1,100 clients at a limit of 1,024 descriptors: the node says what it has r
   await Promise.all(refused.map((client) => client.untilClosed()))
   assert.equal((await fetch(`http://127.0.0.1:${server.httpPort}/health/ready`)).status, 200)
   assert.equal(await metric(server, 'robustmq_connections_refused_total'), CLIENTS - possible)
-  await server.untilWritten('a connection was closed: the node has as many as it may have')
+  await server.untilWritten('a connection was closed: the node is at its connection limit')
   for (const client of connected.slice(0, 10)) {
     client.send({ cmd: 'connect', protocolId: 'MQTT', protocolVersion: 4, clean: true, clientId: '', keepalive: 0 })
     assert.equal((await client.next('connack')).returnCode, 0)

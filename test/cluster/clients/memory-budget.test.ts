@@ -58,7 +58,7 @@ test('limits.memory_high publishers go on when the clients that filled the memor
   for (const client of deaf) client.destroy()
   await untilMetric(server, 'robustmq_memory_alarm', (raised) => raised === 0)
   assert.deepEqual(await publisher.drain(), [])
-  await server.untilWritten('there is memory again: publishers go on')
+  await server.untilWritten('memory alarm cleared: publishers resume')
 })
 
 test('subscriptions and clients are refused before the heap is full, and taken again when others have left', async (context) => {

@@ -146,7 +146,7 @@ test('R49 retained messages fill the disk: their publisher is blocked, a consume
     assert.deepEqual((await consumer.next('publish')).payload, payload)
   }
   const publishing = publishAll()
-  await untilReadyTells(server, /publishers wait/)
+  await untilReadyTells(server, /publishers are paused/)
   await whileAlive(server, assertRetained(1))
   disk.resize(8 * sizeMiB)
   await whileAlive(server, publishing)

@@ -125,7 +125,7 @@ for (const form of ['literal', 'referenced']) {
     }
     await api.until('http', ({ deadLetters }) => deadLetters === 1, 60_000)
     await eventually(async () => assert.match(JSON.stringify(await api.ask('GET', '/archives')), /AUTH/))
-    await node.untilWritten('tracing.endpoint takes no spans')
+    await node.untilWritten('cannot export spans to tracing.endpoint')
     for (const path of ['/config', '/connectors/http/dead-letters']) await record('GET', path)
 
     const viewer = `Bearer viewer:${await api.createKey('viewer', 'viewer')}`

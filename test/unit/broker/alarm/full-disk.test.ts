@@ -54,5 +54,5 @@ test('however many are refused, the log has one line a minute', () => {
   }
   assert.equal(lines.length, 3)
   pass(100, true)
-  assert.match(lines.at(-1) ?? '', /room again/)
+  assert.match(lines.at(-1) ?? '', /space is available again/)
 })

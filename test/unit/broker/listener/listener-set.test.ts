@@ -184,7 +184,7 @@ describe('listener set', () => {
     assert.equal(listener.shown, 'one')
     await stage.pass(1)
     assert.equal(listener.shown, 'two')
-    assert.deepEqual(stage.lines, ['info certificates were read again c'])
+    assert.deepEqual(stage.lines, ['info certificates reloaded c'])
     await set.stop()
   })
 
@@ -196,7 +196,7 @@ describe('listener set', () => {
     stage.write('c', 'two')
     for (let times = 0; times < 3; times++) await stage.pass(WATCH_MS)
     assert.equal(listener.shown, 'one')
-    assert.deepEqual(stage.lines, ['error certificates have changed and cannot be used: the old ones stay two and one are no pair'])
+    assert.deepEqual(stage.lines, ['error certificate reload failed: keeping the previous certificates two and one are no pair'])
     stage.write('k', undefined)
     await stage.pass(WATCH_MS)
     assert.equal(listener.shown, 'one')

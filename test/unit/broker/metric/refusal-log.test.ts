@@ -25,7 +25,7 @@ test('a client is named once for each reason and minute, and the rest is counted
   assert.deepEqual(lines, ['wrong password: meter', 'forbidden filter: meter', 'wrong password: other'])
   clock.pass(60_000)
   log.refused(meter, 'wrong password')
-  assert.deepEqual(lines.slice(3), ['further refusals of the last minute were not written: 4', 'wrong password: meter'])
+  assert.deepEqual(lines.slice(3), ['suppressed further refusals in the last minute: 4', 'wrong password: meter'])
 })
 
 test('a client without an id is known by its host, however often it connects', () => {
@@ -41,5 +41,5 @@ test('clients that change their id each time cannot fill the log', () => {
   assert.equal(lines.length, 1_000)
   clock.pass(60_000)
   log.refused({ clientId: 'next', address: '192.0.2.1' }, 'wrong password')
-  assert.deepEqual(lines.slice(1_000), ['further refusals of the last minute were not written: 4000', 'wrong password: next'])
+  assert.deepEqual(lines.slice(1_000), ['suppressed further refusals in the last minute: 4000', 'wrong password: next'])
 })

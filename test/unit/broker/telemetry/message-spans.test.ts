@@ -65,6 +65,6 @@ it('spans that the collector refuses are counted and told once, and it gets the 
   while (bodies.length < 8) await new Promise(setImmediate)
   await exporter.close()
   assert.match(await metrics.exposition(), /^robustmq_trace_spans_dropped_total 1928$/m)
-  assert.deepEqual(lines, ['tracing.endpoint takes no spans'])
+  assert.deepEqual(lines, ['cannot export spans to tracing.endpoint'])
   assert.match(bodies[7] ?? '', /"startTimeUnixNano":"1500000","endTimeUnixNano":"2000000"/)
 })
