@@ -29,7 +29,7 @@ export const NUMBER_MAX = 2 ** 31 - 1
 
 export const json = (value: unknown): RegistryAnswer => ({ kind: 'json', value })
 
-/** 'full-transitive' is 'FULL_TRANSITIVE' there. */
+/** Converts 'full-transitive' to Confluent's 'FULL_TRANSITIVE'. */
 export const confluentName = (name: string): string => name.toUpperCase().replaceAll('-', '_')
 
 export const isSet = ({ query }: RegistryRequest, flag: string): boolean => query[flag]?.toLowerCase() === 'true'
@@ -44,7 +44,7 @@ export function pageOf(items: readonly unknown[], { query }: RegistryRequest): R
   return json(items.slice(offset, limit >= 0 ? offset + limit : undefined))
 }
 
-/** Avro is what clients take a schema for that names no type. */
+/** Clients treat a schema without a type as Avro. */
 export const sourceOf = ({ type, schema, references }: SchemaVersion): object => ({
   ...(type !== 'avro' && { schemaType: confluentName(type) }),
   ...(references.length > 0 && { references }),
@@ -58,7 +58,7 @@ export async function formatted(registry: SchemaRegistry, version: SchemaVersion
 
 export const shownOf = (one: SchemaVersion): object => ({ subject: one.subject, version: one.version, id: one.id, ...sourceOf(one) })
 
-/** Those of `versions` that the request wants to see. */
+/** Filters `versions` to those that the request selects. */
 export function visibleOf(versions: readonly SchemaVersion[] | undefined, request: RegistryRequest): readonly SchemaVersion[] {
   if (isSet(request, 'deletedOnly')) return versions?.filter(({ isDeleted }) => isDeleted) ?? []
   return versions?.filter(({ isDeleted }) => !isDeleted || isSet(request, 'deleted')) ?? []
@@ -69,7 +69,7 @@ export const versionsOf = (registry: SchemaRegistry, request: RegistryRequest): 
 
 export const isLatest = ({ params }: RegistryRequest): boolean => params['version'] === 'latest' || params['version'] === '-1'
 
-/** The one that the path names among `versions`, which has the newest first. */
+/** Finds the version that the path names. `versions` is sorted newest first. */
 export function versionIn(versions: readonly SchemaVersion[], request: RegistryRequest): SchemaVersion | RegistryRefusal {
   const text = request.params['version'] ?? ''
   if (!isLatest(request) && !(/^[1-9]\d*$/.test(text) && Number(text) <= NUMBER_MAX))

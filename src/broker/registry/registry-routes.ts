@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The HTTP API of Confluent's schema registry, over the schemas of the cluster: all routes, and what holds for each of them.
+// The Confluent-compatible schema registry API: assembles the routes and their shared error handling.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
@@ -34,7 +34,7 @@ async function answerOf(registry: SchemaRegistry, route: RegistryRoute, request:
   return await route.answer(request)
 }
 
-/** Throws again what is not the fault of the request. */
+/** Rethrows errors that the request did not cause. */
 function refusalOf(error: unknown, { method }: RegistryRoute): RegistryAnswer {
   if (!isPlatformError(error)) throw error
   const { code, message } = error

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes of the registry about the compatibility and the mode: of all subjects, and of one.
+// Registry routes for the global and per-subject compatibility level and mode.
 import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { ALL_SUBJECTS, COMPATIBILITIES, MODES, type SchemaSetting } from '../schema/schema-setting.ts'
@@ -8,14 +8,14 @@ import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from '.
 interface SettingForm<Value extends string> {
   readonly path: string
   readonly values: readonly Value[]
-  /** Names of the value: in the body of a PUT and its answer, and in other answers. */
+  /** The field name in PUT requests and responses. Other responses use `shownAs`. */
   readonly sentAs: string
   readonly shownAs: string
   readonly invalidCode: number
   readonly notSetCode: number
-  /** What it takes to set it for one subject. */
+  /** The permission needed to change the setting for one subject. */
   readonly action: RegistryRoute['action']
-  /** Why it can't be set to `value`, or be removed; may throw as well. */
+  /** Returns why the setting cannot be changed or removed, if so. May also throw. */
   obstacleOf(request: RegistryRequest, value?: Value): string | undefined
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes of the registry that are handed a schema, and those that delete versions.
+// Registry routes that take a schema in the request body or delete versions.
 import { z } from 'zod'
 import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
@@ -40,7 +40,7 @@ const BODY = z.object({
     .nullish(),
   id: GIVEN,
   version: GIVEN,
-  // Rules may say that a field is to be encrypted: dropping them in silence would do harm.
+  // Rules may require field encryption, so they must not be dropped silently.
   ruleSet: z.record(z.string(), z.array(z.never('rules of data contracts are not supported')).nullish()).nullish(),
 })
 

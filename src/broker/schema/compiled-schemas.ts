@@ -9,7 +9,7 @@ import type { Compilation, CompiledSchema, SchemaCompiler, UsedSchema } from './
 import { SCHEMA_LANGUAGES, type SchemaType } from './schema-languages.ts'
 import type { SchemaVersion, SchemaVersions } from './schema-versions.ts'
 
-/** Of the schemas that one refers to, directly or through others. */
+/** The limit on a schema's direct and transitive references. */
 export const REFERENCES_MAX = 100
 const REFERRED_BYTES_MAX = 256 * 1024
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What readers of binary payloads share: a place in the bytes, numbers in groups of 7 bits, and what was wrong first.
+// The base of the binary payload validators: the read position, varints, and the first error.
 import { type Misfit, misfit, type Payload } from './payload.ts'
 import { DEPTH_MAX } from './schema-language.ts'
 import type { WorkBudget } from './work-budget.ts'
@@ -9,7 +9,7 @@ export class PayloadReader {
   readonly end: number
   readonly budget: WorkBudget
   at: number
-  /** Names of the fields around what was wrong, from the outside in. */
+  /** The field path of the error, outermost first. */
   readonly place: string[] = []
   #problem = ''
   #isTooMuch = false
@@ -21,7 +21,6 @@ export class PayloadReader {
     this.at = start
   }
 
-  /** Of a payload that does not fit. */
   get misfit(): Misfit {
     const place = this.place.length === 0 ? '' : `${this.place.join('.')}: `
     return misfit(this.#isTooMuch ? 'limit' : 'mismatch', place + this.#problem)
@@ -32,7 +31,7 @@ export class PayloadReader {
     return false
   }
 
-  /** It may fit, and is more than is looked at. */
+  /** Reports an exceeded limit; the payload itself may be valid. */
   failTooDeep(): false {
     this.#isTooMuch = true
     return this.fail(`it is nested deeper than ${DEPTH_MAX} levels`)

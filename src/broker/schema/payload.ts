@@ -4,13 +4,12 @@ import { parseValue } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import { LimitExceeded, STEPS_MAX, WorkBudget } from './work-budget.ts'
 
-/** 'malformed': the payload is none of the format. 'mismatch': it is one, and not what the schema describes. 'limit': to check it would take too long. */
+/** 'malformed': the payload does not parse. 'mismatch': it violates the schema. 'limit': validation would take too long. */
 export type MisfitReason = 'malformed' | 'mismatch' | 'limit'
 
-/** What is wrong with a payload. */
 export interface Misfit {
   readonly reason: MisfitReason
-  /** For the people who make the message. */
+  /** A message for the publisher's developer. */
   readonly problem: string
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Looks at the messages of topics that have a schema, and tells what is wrong with them.
+// Validates messages on topics that have a schema, and reports violations.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Counter, Metrics } from '#base/port/metrics'
@@ -15,7 +15,7 @@ export interface GuardServices {
   readonly shard: (topic: string) => Shard
 }
 
-/** Of what is said about a payload, which may quote it. */
+/** Error messages may quote the payload, so they are truncated. */
 const PROBLEM_CHARACTERS_MAX = 300
 
 export class SchemaGuards {
@@ -35,14 +35,13 @@ export class SchemaGuards {
     this.#counters = { malformed: counter('malformed'), mismatch: counter('mismatch'), limit: counter('limit') }
   }
 
-  /** Settings of topics that are in force. */
   setTopics(topics: readonly TopicPolicy[]): void {
     this.#topics = topics.filter(({ schema }) => schema !== undefined)
     this.#guards.clear()
     this.#registry.setInUse(topics.flatMap(({ schema }) => schema ?? []))
   }
 
-  /** Settings of the topics that a schema is for. */
+  /** The settings of the topics that use a schema. */
   usersOf(schema: string): readonly TopicPolicy[] {
     return this.#topics.filter((topic) => topic.schema === schema)
   }
@@ -93,7 +92,7 @@ class SchemaGuard implements PayloadGuard {
   }
 
   judge(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined {
-    // That removes the retained message.
+    // An empty retained payload deletes the retained message.
     if (retain && start === end) return undefined
     const found = this.#registry.check(this.#schema, bytes, start, end)
     if (found === undefined) return undefined
@@ -115,7 +114,6 @@ class SchemaGuard implements PayloadGuard {
   }
 }
 
-/** What the log says. */
 const SENTENCES: Readonly<Record<OnInvalid, string>> = {
   reject: 'a message is refused: it does not fit the schema of its topic',
   drop: 'a message is dropped: it does not fit the schema of its topic',

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a schema is made of, and when two are the same: clients write one schema with other blanks, and with the members of its objects in another order.
+// Schema sources and their equality, which ignores whitespace and the order of object members.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseValue } from '#base/value/json'
@@ -15,7 +15,7 @@ export interface SchemaReference {
   readonly version: number
 }
 
-/** A schema as it is handed in. */
+/** A schema as submitted. */
 export interface SchemaSource {
   readonly type: SchemaType
   readonly schema: string
@@ -29,7 +29,7 @@ export const SUBJECT_NAME_RULE = 'expected 1 to 512 characters, and no control c
 /** The text of a schema. */
 export const SCHEMA_BYTES_MAX = 64 * 1024
 
-/** Texts in quotes, comments to the end of their line, words, and single signs. */
+/** String literals, comments, words and single characters. */
 const PROTOBUF_TOKEN = /"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?|\/\/.*|\w+|\S/g
 
 /** Throws tooLarge or configInvalid for a text that must not be parsed. */
@@ -52,7 +52,7 @@ function plainJson(text: string, type: SchemaType): string {
   return canonicalJson(type === 'avro' && typeof parsed.value === 'string' ? { type: parsed.value } : parsed.value)
 }
 
-/** Brackets in brackets: enough to keep those who read the schema from running out of stack. */
+/** The bracket nesting depth, which is limited to keep parsers from overflowing the stack. */
 function depthOf(text: string): number {
   let depth = 0
   let deepest = 0

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The port of languages in which payloads are described: JSON Schema, Avro, Protobuf. Each has a folder of its own beside this file and a line in `schema-languages.ts`.
+// The interface of schema languages: JSON Schema, Avro and Protobuf. Each has its own folder and an entry in `schema-languages.ts`.
 import { parseValue } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { Misfit, Payload } from './payload.ts'
@@ -7,7 +7,7 @@ import type { WorkBudget } from './work-budget.ts'
 
 /** A schema that is ready to be used. */
 export interface CompiledSchema {
-  /** What is wrong with the payload; undefined when it fits. Throws LimitExceeded. */
+  /** Returns undefined if the payload is valid. Throws LimitExceeded. */
   check(payload: Payload): Misfit | undefined
   /** Checks what follows the id in a payload that begins with one, where that is more than the value. */
   readonly framed?: Pick<CompiledSchema, 'check'>
@@ -28,18 +28,18 @@ export interface UsedSchema {
   readonly text: string
 }
 
-/** Throws anything when the text is no schema. In `used`, each stands behind those that it uses itself. */
+/** Throws if the schema is invalid. `used` is in dependency order. */
 export type SchemaCompiler = (text: string, used: readonly UsedSchema[]) => Compilation<CompiledSchema>
 
 /** Work that can be suspended. Each step yields its weight: an estimate of the bytes that it has allocated, which also stands for its time. */
 export type Compilation<T> = Generator<number, T, void>
 
-/** Of a character of parsed text, and of one compiled keyword, type, field or instruction. */
+/** The weight of a parsed character, and of a compiled keyword, type, field or instruction. */
 export const WEIGHT = Object.freeze({ character: 20, element: 256 })
 
-/** Larger payloads are not looked at. */
+/** The largest payload that can be validated. */
 export const PAYLOAD_BYTES_MAX = 1024 * 1024
-/** Messages in messages, lists in lists. */
+/** The maximum nesting depth of a payload. */
 export const DEPTH_MAX = 100
 
 export function* parseSchemaJson(text: string): Compilation<Value> {

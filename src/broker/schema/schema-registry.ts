@@ -24,11 +24,11 @@ export interface Subject {
 }
 
 export interface AddOptions extends GivenNumbers {
-  /** Which version, when it is the same schema, stands for the new one: only the newest (default), or any. */
+  /** Which existing version may be returned for an identical schema: only the newest (default), or any. */
   readonly reuse?: 'newest' | 'any'
 }
 
-/** Payloads without an id are compared with so many versions, the newest first. */
+/** A payload without a schema id is tried against this many versions, newest first. */
 const VERSIONS_CHECKED = 16
 const FRAME_BYTES = 5
 
@@ -89,17 +89,17 @@ export class SchemaRegistry {
     return compiled.serialize?.() ?? version.schema
   }
 
-  /** Before, it seems to be empty. */
+  /** The registry appears empty until it has started. */
   get isStarted(): boolean {
     return this.#isStarted
   }
 
-  /** By name. Those that have a version which is not deleted. */
+  /** The subjects that have an undeleted version, by name. */
   get subjects(): ReadonlyMap<string, Subject> {
     return this.#subjects
   }
 
-  /** What is wrong with a payload that fits no version; undefined when it fits one, or none can be checked. */
+  /** Returns an error if the payload matches no version; undefined if it matches one or none is usable. */
   check(subject: string, bytes: Buffer, start: number, end: number): Misfit | undefined {
     let first: Misfit | undefined
     const versions = this.#subjects.get(subject)?.versions ?? []
@@ -136,8 +136,8 @@ export class SchemaRegistry {
   }
 
   /**
-   * Adds a version, or gives the one that is the same. Rejects with configInvalid, conflict when it does not go with the versions before, notPermitted when the mode
-   * forbids it, tooLarge and quotaExceeded.
+   * Adds a version, or returns an identical existing one. Rejects with configInvalid, conflict (incompatible), notPermitted (by the
+   * mode), tooLarge or quotaExceeded.
    */
   async add(name: string, source: SchemaSource, options: AddOptions = {}): Promise<SchemaVersion> {
     await this.versions.catchUp()
@@ -159,7 +159,10 @@ export class SchemaRegistry {
     }
   }
 
-  /** Why a schema could not follow the version `before`; by default those that the compatibility of the subject names. Rejects when it is no schema. */
+  /**
+   * Returns why a schema is incompatible with `before`, or by default with the versions that the subject's compatibility level
+   * selects. Rejects if the schema is invalid.
+   */
   async obstacleFor(name: string, source: SchemaSource, before?: SchemaVersion): Promise<string | undefined> {
     return await this.#obstacleAmong(name, source, await this.#compiled.compile(source), before)
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A choice that the cluster keeps for each subject, and once for all subjects without one of their own: the compatibility, and the mode.
+// A per-subject setting with a global default, stored in the cluster: the compatibility level or the mode.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
@@ -17,10 +17,13 @@ export const COMPATIBILITIES = [
 export type Compatibility = (typeof COMPATIBILITIES)[number]
 
 export const MODES = ['readwrite', 'readonly', 'readonly-override', 'import'] as const
-/** 'readonly-override', of all subjects: also of those with another mode. 'import': new versions bring their numbers, and are not compared. */
+/**
+ * A global 'readonly-override' overrides per-subject modes. With 'import', new versions supply their own numbers and skip
+ * compatibility checks.
+ */
 export type Mode = (typeof MODES)[number]
 
-/** In place of a subject. */
+/** The key of the global setting. */
 export const ALL_SUBJECTS = ''
 /** A subject can have a setting before it has a version. */
 const ENTRIES_MAX = 50_000
@@ -50,7 +53,7 @@ export class SchemaSetting<Value extends string> {
     return this.#table.entries.get(subject)?.[this.#name]
   }
 
-  /** What holds for the subject. */
+  /** The subject's effective value. */
   of(subject: string): Value {
     return this.own(subject) ?? this.own(ALL_SUBJECTS) ?? this.#default
   }

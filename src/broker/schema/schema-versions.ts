@@ -26,7 +26,7 @@ export interface SchemaVersion extends SchemaSource {
   readonly serial: number
   readonly subject: string
   readonly version: number
-  /** Of one counter for all subjects. Equal schemas have the same. */
+  /** Allocated from one counter for all subjects. Equal schemas share an id. */
   readonly id: number
   /** Equal for equal schemas. Computed on first use, which parses the schema. */
   identity(): string
@@ -40,10 +40,10 @@ export interface GivenNumbers {
   readonly version?: number | undefined
 }
 
-/** Of all schemas together, and so much for each besides its text. */
+/** The limit for all schemas together. Each counts as its text plus ENTRY_BYTES. */
 const TOTAL_BYTES_MAX = 16 * 1024 * 1024
 const ENTRY_BYTES = 256
-/** The entry of an erased version stays so long, so that a node that lags does not find its serial number free. */
+/** How long a tombstone is kept, so that a lagging node does not reuse its serial number. */
 const ERASED_KEPT_MS = 10 * 60_000
 /** Characters of schema text that are parsed without letting the event loop run. */
 const IDENTIFIED_AT_ONCE = 16 * 1024
@@ -93,7 +93,7 @@ export class SchemaVersions {
     return this.#serialMax + 1
   }
 
-  /** Also a deleted one. */
+  /** Includes deleted versions. */
   find(subject: string, version: number): SchemaVersion | undefined {
     return this.#bySubject.get(subject)?.find((one) => one.version === version)
   }
@@ -143,7 +143,7 @@ export class SchemaVersions {
     return versionOf(serial, entry)
   }
 
-  /** It can still be found by its id. */
+  /** Soft-deletes a version, which can still be found by its id. */
   async delete({ serial }: SchemaVersion): Promise<void> {
     const entry = this.#table.entries.get(String(serial))
     if (entry !== undefined) await this.#table.put(String(serial), { ...entry, isDeleted: true })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The access rules in force. They are replaced whole; what was decided under others names another version.
+// The active ACL. Rules are replaced atomically, and a version number invalidates cached decisions.
 import type { Config } from '#base/config/schema'
 import { filterLevels } from '#base/filter-relation'
 import { inTurns } from '#base/pace/turns'
@@ -8,26 +8,26 @@ import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
 import { ClientRights, decidesSubscribe } from './client-rights.ts'
 import { RuleIndex } from './rule-index.ts'
 
-/** Whether a client may subscribe to a filter, and what says so. */
+/** Whether a client may subscribe to a filter, and which rule decided. */
 export interface SubscribeDecision {
   readonly allows: boolean
-  /** Place among all rules in force; undefined when none matches, and the default holds. */
+  /** The index among all active rules; undefined when the default applies. */
   readonly place: number | undefined
 }
 
 export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'>
 
-/** Rules, found by whom they concern: files with tens of thousands have one or two for each user or client. */
+/** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
 export class RuleSet {
   readonly #fallback: boolean
   readonly #rules: AccessRule[] = []
-  /** Places of rules that name neither users nor client ids. */
+  /** Indexes of the rules that name neither users nor client ids. */
   readonly #general: number[] = []
   readonly #byUser = new Map<string, number[]>()
   readonly #byClientId = new Map<string, number[]>()
-  /** What every client meets of the general rules; undefined when that depends on the client. */
+  /** The general rules, resolved once for all clients; undefined if any depends on the client. */
   #common: ClientRule[] | undefined = []
-  /** Of the common rules; made for the first client that has no others. */
+  /** Built lazily, for clients that have only the common rules. */
   #commonIndex: RuleIndex | undefined
 
   private constructor({ aclDefault }: AccessSettings) {
@@ -40,14 +40,14 @@ export class RuleSet {
     return set
   }
 
-  /** The same, without holding up others. */
+  /** Like `of`, but yields to the event loop. */
   static async inTurns(clock: Clock, settings: AccessSettings): Promise<RuleSet> {
     const set = new RuleSet(settings)
     await inTurns(clock, settings.acl, (rule) => set.#add(rule))
     return set
   }
 
-  /** Undefined for a client that may do everything. `own`: rules of the client alone, which come after the others. */
+  /** Undefined for an unrestricted client. The client's `own` rules are evaluated last. */
   rightsOf(principal: Principal, own: readonly AccessRule[]): ClientRights | undefined {
     const common = this.#rulesFor(principal)
     const rules = own.length === 0 ? common : [...common, ...own.flatMap((rule) => rule.forClient(principal) ?? [])]
@@ -57,7 +57,7 @@ export class RuleSet {
     return new ClientRights(rules, this.#fallback, this.#commonIndex)
   }
 
-  /** For people: what a client meets in `ClientRights`, with the rule that decides. */
+  /** For diagnostics: the decision that `ClientPermissions` makes, with the deciding rule. */
   decideSubscribe(principal: Principal, filter: string, qos: number): SubscribeDecision {
     const levels = filterLevels(filter)
     for (const place of this.#placesFor(principal)) {
@@ -88,7 +88,7 @@ export class RuleSet {
     return this.#placesFor(principal).flatMap((place) => this.#rules[place]?.forClient(principal) ?? [])
   }
 
-  /** Of the rules that may concern the client, in their order: the first that matches decides. */
+  /** Indexes of the rules that may apply to the client, in evaluation order. */
   #placesFor({ userName, clientId }: Principal): readonly number[] {
     const ofUser = userName === undefined ? undefined : this.#byUser.get(userName)
     return [...this.#general, ...(ofUser ?? []), ...(this.#byClientId.get(clientId) ?? [])].sort((a, b) => a - b)
@@ -113,7 +113,7 @@ export class AccessList {
     this.#rules = RuleSet.of(settings)
   }
 
-  /** Raised by each change of rules or users. */
+  /** Incremented by each change of rules or users. */
   get version(): number {
     return this.#version
   }
@@ -123,7 +123,7 @@ export class AccessList {
     this.#version++
   }
 
-  /** Undefined for a client that may do everything. `own`: rules of the client alone, which come after the others. */
+  /** See `RuleSet.permissionsOf`. */
   rightsOf(principal: Principal, own: readonly AccessRule[] = NONE): ClientRights | undefined {
     return this.#rules.rightsOf(principal, own)
   }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// One rule of [[security.acl]]: whom it concerns, and what becomes of its topics for one client.
+// One rule of [[security.acl]]: which clients it applies to, and how its topic placeholders resolve for each.
 import type { Config } from '#base/config/schema'
 import { type FilterLevels, filterLevels } from '#base/filter-relation'
 import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
 import { userNameOf } from '#base/text/saslprep'
 
-/** Who a client is, as far as it was verified. */
+/** A client's identity. */
 export interface Principal {
   readonly clientId: string
-  /** The id is a mere label: any number of clients can use it at once, and nobody notices. Rules that allow do not see it. */
+  /** The client id is only a label that any number of clients can use at once, so allow rules do not trust it. */
   readonly isIdLabel?: boolean
-  /** Undefined for one that nobody vouched for, whatever name it gave. */
+  /** Undefined unless authenticated, whatever name the client sent. */
   readonly userName: string | undefined
   /** IP address, without a port. */
   readonly address: string
@@ -19,20 +19,20 @@ export interface Principal {
 export interface TopicPattern {
   readonly filter: string
   readonly levels: FilterLevels
-  /** It begins with '$share/', '$exclusive/' or '$delayed/': it is about the way in which topics are asked for, and compared with the whole name. */
+  /** The pattern starts with '$share/', '$exclusive/' or '$delayed/', so it is matched against the name including that prefix. */
   readonly isOfWay: boolean
 }
 
-/** A rule as one client meets it: conditions on the client are gone, placeholders are filled in. */
+/** A rule resolved for one client, with client conditions evaluated and placeholders substituted. */
 export interface ClientRule {
   readonly allows: boolean
   readonly publish: boolean
   readonly subscribe: boolean
   /** Undefined: every topic, those that begin with '$' too. */
   readonly patterns: readonly TopicPattern[] | undefined
-  /** As they were written, also where one of them makes the rule about every topic. */
+  /** The listed patterns, kept even when a denied '#' makes `patterns` undefined. */
   readonly named: readonly TopicPattern[] | undefined
-  /** Bit for each QoS that it is about. */
+  /** One bit per QoS level that the rule applies to. */
   readonly qosMask: number
   readonly retain: boolean | undefined
 }
@@ -44,12 +44,12 @@ const PLACEHOLDER = /%[cu]/g
 const OF_WAY = /^\$(share|exclusive|delayed)(\/|$)/
 
 export class AccessRule {
-  /** Whom it concerns; undefined for all. */
+  /** Undefined matches all users. */
   readonly users: ReadonlySet<string> | undefined
   readonly clientIds: ReadonlySet<string> | undefined
   readonly #settings: RuleSettings
   readonly #networks: readonly IpNetwork[] | undefined
-  /** What every client it concerns meets; undefined when that depends on the client. */
+  /** The resolved rule, if it has no placeholders. */
   readonly #common: ClientRule | undefined
 
   constructor(settings: RuleSettings) {
@@ -61,12 +61,12 @@ export class AccessRule {
     this.#common = topics?.some((topic) => topic.search(PLACEHOLDER) !== -1) ? undefined : this.#rule(topics?.map(patternOf))
   }
 
-  /** What every client meets, whoever it is; undefined when that depends on the client. */
+  /** The resolved rule, if it applies identically to every client. */
   get ofEverybody(): ClientRule | undefined {
     return this.users === undefined && this.clientIds === undefined && this.#networks === undefined ? this.#common : undefined
   }
 
-  /** Undefined when the rule does not concern the client. */
+  /** Undefined when the rule does not apply to the client. */
   forClient(given: Principal): ClientRule | undefined {
     const principal = given.isIdLabel === true && this.#settings.permission === 'allow' ? { ...given, clientId: '' } : given
     if (!this.#concerns(principal)) return undefined
@@ -87,7 +87,7 @@ export class AccessRule {
   #rule(patterns: readonly TopicPattern[] | undefined): ClientRule {
     const { permission, action, qos, retain } = this.#settings
     const allows = permission === 'allow'
-    // For MQTT '#' leaves out what begins with '$'; who denies '#' means everything.
+    // In MQTT '#' excludes topics that start with '$', but denying '#' is meant to deny everything.
     const isAboutAll = !allows && patterns?.some(({ filter }) => filter === '#') === true
     return {
       allows,
@@ -104,8 +104,8 @@ export class AccessRule {
 const patternOf = (filter: string): TopicPattern => ({ filter, levels: filterLevels(filter), isOfWay: OF_WAY.test(filter) })
 
 /**
- * Undefined when a value would change the shape of the filter: a client chooses its own id, and must not choose its topics by it (CVE-2017-7650).
- * So must it not reach topics of the server by a value that begins with '$'.
+ * Substitutes the placeholders of an allow rule. Returns undefined if a value would change the filter's structure or give it a leading
+ * '$': a client must not gain topics through its choice of id (CVE-2017-7650).
  */
 function fillInAllowed(topic: string, { clientId, userName }: Principal): string | undefined {
   let fits = true
@@ -118,8 +118,8 @@ function fillInAllowed(topic: string, { clientId, userName }: Principal): string
 }
 
 /**
- * What is denied stays so whatever a client calls itself: a slash in the value makes levels, and one that is a wildcard by itself takes more away.
- * Undefined when there is no value: the rule is about nobody then.
+ * Substitutes the placeholders of a deny rule. Every value is accepted, so no id escapes the rule: a slash adds levels and a wildcard
+ * denies more. Returns undefined for '%u' and an anonymous client.
  */
 function fillInDenied(topic: string, { clientId, userName }: Principal): string | undefined {
   if (topic.includes('%u') && userName === undefined) return undefined

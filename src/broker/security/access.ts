@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one connected client may do. Follows the rules when they change: what was decided under others counts no more.
+// The permissions of one connected client. Cached decisions are discarded when the ACL changes.
 import { ADMISSION_OF_NODE, type ListenerAdmission } from '#base/config/listener'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
@@ -8,22 +8,22 @@ import type { Account } from './user-table.ts'
 
 const SHARE_PREFIX = '$share/'
 const EXCLUSIVE_PREFIX = '$exclusive/'
-/** Where Mosquitto's bridges publish their state, and have their will. */
+/** The topic of a Mosquitto bridge's state and will message. */
 const BRIDGE_STATE = /^\$SYS\/broker\/connection\/[^/]+\/state$/
 
 export class Access {
   readonly principal: Principal
-  /** What the listener says by which the client has come in. */
+  /** The admission settings of the client's listener. */
   readonly admission: ListenerAdmission
   readonly #list: AccessList
   #account: Account | undefined
   #rights: ClientRights | undefined
   #version = -1
-  /** The topic asked about last, and what was said: clients repeat themselves. */
+  /** Caches the last decision, because clients usually publish to the same topic repeatedly. */
   #topic = ''
   #mask: PublishMask = PUBLISH_NONE
 
-  /** `account`: with which the client has logged in; undefined for an anonymous one. */
+  /** `account` is undefined for an anonymous client. */
   constructor(list: AccessList, principal: Principal, account: Account | undefined, admission = ADMISSION_OF_NODE) {
     this.admission = admission
     this.principal = principal
@@ -35,13 +35,13 @@ export class Access {
     return this.#account
   }
 
-  /** The account has changed, or the client has proven itself again. */
+  /** Called when the account has changed or the client has reauthenticated. */
   renew(account: Account | undefined): void {
     this.#account = account
     this.#version = -1
   }
 
-  /** `laterName`: of a message that is to be published later, what the client asked for: '$delayed/5/topic'. */
+  /** `delayedName` is the full name of a delayed publish, such as '$delayed/5/topic'. */
   mayPublish(topic: string, qos: number, retain: boolean, laterName?: string): boolean {
     if (laterName !== undefined) return (this.#publishMask(topic, laterName) & publishBit(qos, retain)) !== 0
     if (topic !== this.#topic || this.#version !== this.#list.version) {
@@ -51,19 +51,22 @@ export class Access {
     return (this.#mask & publishBit(qos, retain)) !== 0
   }
 
-  /** Of a shared or exclusive subscription the filter inside counts, and rules about such subscriptions. `exclusive`: the prefix was taken off it. */
+  /**
+   * A shared or exclusive subscription is checked against rules for its inner filter and for its prefix. `exclusive` means that the
+   * prefix was already stripped.
+   */
   maySubscribe(filter: string, qos: number, exclusive = false): boolean {
     this.#refresh()
     if (this.#rights === undefined) return true
-    // Nearly all.
+    // The common case.
     if (!exclusive && !filter.startsWith('$')) return this.#rights.maySubscribe(filter, qos)
     const name = exclusive ? EXCLUSIVE_PREFIX + filter : filter
     return this.#rights.maySubscribe(innerFilter(name), qos, name)
   }
 
   /**
-   * Of something that is no topic, and that a protocol names like one below a level of its own: '$protocol/thing'. It is allowed unless a rule on subscribing
-   * that names this level says otherwise: rules about all topics, and the default, are not about it.
+   * Authorizes a non-topic resource named like '$protocol/thing'. Only a subscribe rule that spells out the first level can deny it;
+   * catch-all rules and the default do not apply.
    */
   mayUse(name: string): boolean {
     this.#refresh()
@@ -78,7 +81,7 @@ export class Access {
 
   #publishMask(topic: string, laterName?: string): PublishMask {
     this.#refresh()
-    // What the server says of itself, nobody else may say; bridges say there whether they are connected.
+    // Only the broker publishes to $SYS, except for the connection state of bridges.
     if (topic.startsWith('$SYS') && (topic.length === 4 || topic[4] === '/') && !BRIDGE_STATE.test(topic)) return PUBLISH_NONE
     if (this.#rights === undefined) return PUBLISH_ALL
     return laterName === undefined ? this.#rights.publishMask(topic) : this.#rights.publishMaskLater(topic, laterName)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks authenticators one after the other: the first that knows the user decides, and one that fails refuses.
+// Tries authenticators in order. The first that knows the user decides, and an error refuses the login.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Authenticator, Credentials, Verdict } from './authenticator.ts'
 import type { FailureLog } from './failure-log.ts'
 
-/** 'busy': too many wait to be checked. 'failed': a source could not tell. */
+/** 'busy': too many checks are queued. 'failed': a source returned an error. */
 export type ChainVerdict = Exclude<Verdict, { kind: 'refused' | 'unknown' }> | { readonly kind: 'refused' | 'busy' | 'failed' }
 
 export class AuthenticatorChain {

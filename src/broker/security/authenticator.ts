@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// Those who can tell who a client is. A chain of them is asked in order: the first that knows the user decides.
+// The interfaces for password, token and challenge-response authentication.
 import type { Account } from './user-table.ts'
 
-/** What a client says of itself in CONNECT. */
+/** The identity that a client claims. */
 export interface Credentials {
-  /** Empty when it gave none. */
+  /** Empty if absent. */
   readonly userName: string
-  /** Empty when it gave none. */
+  /** Empty if absent. */
   readonly password: Buffer
   readonly clientId: string
   /** IP address, without a port. */
   readonly address: string
 }
 
-/** 'refused': the password is wrong. 'unknown': the next one may know the user. */
+/** 'refused': the password is wrong. 'unknown': the next authenticator may know the user. */
 export type Verdict =
   | { readonly kind: 'accepted'; readonly account: Account }
   | { readonly kind: 'refused' }
   | { readonly kind: 'unknown' }
   | Distrusted
 
-/** The client has a token that is no longer good, or never was. That is no guess at a password. */
+/** An expired or invalid token, which does not count as a password guess. */
 export interface Distrusted {
   readonly kind: 'distrusted'
   /** Completes 'its token …'. */
@@ -29,26 +29,26 @@ export interface Distrusted {
 
 export interface Authenticator {
   readonly name: string
-  /** Rejects when it cannot tell: the client is refused then, not passed on. */
+  /** Rejects if the check fails. The client is then refused without trying the next authenticator. */
   check(credentials: Credentials): Promise<Verdict>
 }
 
 /** A step of an exchange by AUTH packets (MQTT 5 section 4.12). */
 export type ExchangeStep =
-  /** The client has to answer this. */
+  /** The client must respond. */
   | { readonly kind: 'challenge'; readonly data: Buffer | undefined }
-  /** `data` proves to the client that the server knows it. */
+  /** `data` authenticates the server to the client. */
   | { readonly kind: 'accepted'; readonly account: Account; readonly data: Buffer }
   /** The client does not know the password, or there is no such user. */
   | { readonly kind: 'refused' }
-  /** What the client sent is no message of the mechanism, or asks for something that is not offered. */
+  /** The client's message is malformed or requests an unsupported feature. */
   | { readonly kind: 'invalid'; readonly why: string }
 
-/** One authentication of one client. */
+/** One challenge-response authentication. */
 export interface Exchange {
   readonly method: string
-  /** Whom the client says to be; undefined before it has said so. */
+  /** The claimed user name, once the client has sent it. */
   readonly userName: string | undefined
-  /** Takes what the client sent; undefined when it sent no data. Not to be called after a step that ends the exchange. */
+  /** Handles the client's next message, which may have no data. Must not be called after a final step. */
   respond(data: Buffer | undefined): Promise<ExchangeStep>
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clients that an operator keeps out: by client id, user name, address or network, for a time or for good.
+// Temporary and permanent bans by client id, user name, address or network.
 import { type IpNetwork, isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
 import type { Principal } from './access-rule.ts'
 
@@ -7,13 +7,13 @@ export const BAN_KINDS = ['client-id', 'username', 'address'] as const
 
 export interface Ban {
   readonly kind: (typeof BAN_KINDS)[number]
-  /** Of kind 'address': an address or a network in CIDR notation. */
+  /** For kind 'address', an IP address or CIDR network. */
   readonly value: string
   readonly reason: string
   /** Name of the operator. */
   readonly by: string
   readonly createdMs: number
-  /** 0 for never. */
+  /** 0 for a permanent ban. */
   readonly untilMs: number
 }
 
@@ -39,7 +39,7 @@ export class BanList {
     }
   }
 
-  /** The ban that keeps a client out now; undefined when there is none. */
+  /** Returns an active ban that matches the client, if any. */
   find({ clientId, userName, address }: Principal, nowMs: number): Ban | undefined {
     const isInForce = (ban: Ban | undefined): ban is Ban => ban !== undefined && (ban.untilMs === 0 || ban.untilMs > nowMs)
     const byName = [this.#clientIds.get(clientId), userName === undefined ? undefined : this.#userNames.get(userName)].find(isInForce)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What one client may do under one set of rules. Decisions on topics are remembered: publishing costs a look-up for each change of topic.
+// Evaluates one client's ACL rules. Publish decisions are cached by topic.
 
 import { LazyMap } from '#base/collection/lazy-map'
 import { covers, type FilterLevels, filterLevels, overlaps } from '#base/filter-relation'
@@ -15,9 +15,9 @@ export const PUBLISH_ALL: PublishMask = 0b111111
 
 export const publishBit = (qos: number, retain: boolean): number => 1 << (retain ? qos + 3 : qos)
 
-/** Topics remembered for one client; beyond it the memory is emptied and fills again. */
+/** The cache is cleared when it reaches this size. */
 const TOPICS_MAX = 1024
-/** Topics from which on it pays to have the rules in an index: each new one would be compared with all of them. */
+/** From this many distinct topics, indexing the rules is cheaper than scanning them. */
 const INDEX_FROM = 64
 
 export class ClientRights {
@@ -27,7 +27,7 @@ export class ClientRights {
   /** Shared with the clients that have the same rules, or made for a client that has many topics. */
   #index: RuleIndex | undefined
 
-  /** `rules` in their order; `fallback` is what holds where none matches. `index`: of these rules, where there is one already. */
+  /** `fallback` applies when no rule matches. `index` is an existing index of `rules`, if any. */
   constructor(rules: readonly ClientRule[], fallback: boolean, index?: RuleIndex) {
     this.#rules = rules
     this.#fallback = fallback
@@ -44,15 +44,15 @@ export class ClientRights {
     return mask
   }
 
-  /** Of a message that is to be published later: `name` is what its client asked for, '$delayed/' with seconds and the topic. */
+  /** For a delayed publish. `name` includes the '$delayed/SECONDS/' prefix. */
   publishMaskLater(topic: string, name: string): PublishMask {
     return this.#decidePublish(topic, name)
   }
 
   /**
-   * Whether every topic of the filter may be received. A rule that allows must cover the filter, one that denies needs only a topic in common with it: so
-   * what is granted holds for each topic by itself, and no message has to be looked at again. `name`: the filter with the prefix by which the client
-   * asks for it, '$share/' with a group or '$exclusive/'; the filter itself without one.
+   * Whether the client may receive every topic that the filter matches. An allow rule must cover the filter, while a deny rule need
+   * only overlap it, so delivery needs no further check. `name` is the filter with its '$share/GROUP/' or '$exclusive/' prefix, if
+   * any.
    */
   maySubscribe(filter: string, qos: number, name = filter): boolean {
     const levels = filterLevels(filter)
@@ -84,7 +84,7 @@ export class ClientRights {
     return this.#maskOf(this.#rules, isAbout)
   }
 
-  /** `isAbout`: which of the rules are about the topic; left out, all. */
+  /** `applies` selects the rules that match the topic; by default, all do. */
   #maskOf(rules: readonly ClientRule[], isAbout?: (rule: ClientRule) => boolean): PublishMask {
     let allowed = 0
     let open = PUBLISH_ALL
@@ -99,7 +99,7 @@ export class ClientRights {
   }
 }
 
-/** Whether the rule says if the filter may be subscribed to. `whole`: levels of the name by which the filter is asked for. */
+/** Whether the rule matches the subscription. `whole` is the filter including its prefix. */
 export function decidesSubscribe(rule: ClientRule, levels: FilterLevels, whole: FilterLevels, qos: number): boolean {
   if (!rule.subscribe || (rule.qosMask & (1 << qos)) === 0) return false
   const relation = rule.allows ? covers : overlaps

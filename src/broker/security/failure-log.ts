@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Log lines about sources that cannot tell who a client is: one for each source and minute, however many clients ask.
+// Logs failures of authentication sources, at most once per source and minute.
 import { messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 
 const PERIOD_MS = 60_000
-/** Servers write what they like into their errors. */
+/** Error messages from external servers can have any length. */
 const REASON_CHARACTERS_MAX = 300
 
 interface Failures {
   readonly writtenMs: number
-  /** Since then. */
+  /** Failures suppressed since the last line. */
   count: number
 }
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keeps clients out that connect again and again: each connection costs commits that others wait for.
+// Temporarily bans clients that reconnect too often, because each connection costs commits that delay other clients.
 import type { Clock } from '#base/port/clock'
 
 export interface FlappingSettings {
   readonly enable: boolean
-  /** Connections of one client id in a window that are not yet too many. */
+  /** Connections allowed per client id and window. */
   readonly maxConnects: number
-  /** The same for one address; 0 turns it off. */
+  /** Connections allowed per address and window; 0 means unlimited. */
   readonly maxConnectsPerIp: number
   /** In milliseconds. */
   readonly window: number
@@ -19,15 +19,15 @@ interface Count {
   connects: number
 }
 
-/** Client ids and addresses that are counted, and as many that are banned. The first makes room. */
+/** Bounds the counters and the bans. The oldest entry is evicted. */
 const COUNTS_MAX = 50_000
 
 export class Flapping {
   readonly #clock: Clock
   #settings: FlappingSettings
-  /** By `clientKey` or `addressKey`, in the order in which their windows began. Those who are banned are not in here. */
+  /** By `clientKey` or `addressKey`, oldest window first. Excludes banned keys. */
   readonly #counts = new Map<string, Count>()
-  /** Likewise, in the order in which they were banned. */
+  /** Ban expiry times by the same keys, oldest first. */
   readonly #bans = new Map<string, number>()
 
   constructor(clock: Clock, settings: FlappingSettings) {
@@ -52,10 +52,7 @@ export class Flapping {
     return this.#counts.size
   }
 
-  /**
-   * Counts a connection of an address, before anything else is known of it. False when it is not to be served: the address is banned, or is so from now
-   * on, or the client would be refused by `admit` if it is who it says to be.
-   */
+  /** Counts a connection against its address, before authentication. Returns false if the address or the claimed identity is banned. */
   receive(address: string, clientId: string, userName: string | undefined): boolean {
     const { enable, maxConnectsPerIp } = this.#settings
     if (!enable) return true
@@ -66,8 +63,8 @@ export class Flapping {
   }
 
   /**
-   * Counts a connection of a client that has proven who it is: nobody can get another's client banned. False when it is banned, or is so from now on. An
-   * empty client id is not counted.
+   * Counts a connection against its client id, after authentication, so that nobody can get another user's client banned. Returns
+   * false if the client is banned. An empty id is not counted.
    */
   admit(clientId: string, userName: string | undefined): boolean {
     const { enable, maxConnects } = this.#settings
@@ -82,7 +79,7 @@ export class Flapping {
     return untilMs !== undefined && untilMs > this.#clock.monotonic()
   }
 
-  /** True when it is too often. */
+  /** Returns true if this connection triggers a ban. */
   #count(key: string, connectsMax: number): boolean {
     const nowMs = this.#clock.monotonic()
     const before = this.#counts.get(key)
@@ -100,7 +97,7 @@ export class Flapping {
     return true
   }
 
-  /** Bans end in the order in which they began, but for a change of the settings, which makes some of them longer. */
+  /** Bans expire in insertion order, unless the ban time was changed. */
   #expire(): void {
     const nowMs = this.#clock.monotonic()
     for (const [key, untilMs] of this.#bans) {

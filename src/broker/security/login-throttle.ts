@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Slows down the guessing of passwords: after some wrong ones in a row for a user name from an address, the next attempt has to wait, longer after each.
-// Attempts that come together are looked at together only as far as all of them may be wrong; the others wait for what becomes of those.
+// Slows password guessing with exponential backoff per user name and address. Concurrent checks are limited to the failures still
+// allowed, and further attempts queue behind them.
 import { assert } from '#base/assert'
 import { backoffMs } from '#base/pace/backoff'
 import type { Clock } from '#base/port/clock'
@@ -9,13 +9,13 @@ export interface ThrottleSettings {
   /** Wrong passwords before the first wait; 0 turns it off. */
   readonly attemptsMax: number
   readonly backoffMaxMs: number
-  /** Attempts in one lane that may wait for others of the same user name and address, over all of these. */
+  /** The maximum number of queued attempts per lane. */
   readonly waitingMax: number
 }
 
-/** 'blocked': it has to be refused without a look. 'busy': too many wait, or those before it got no answer. */
+/** 'blocked': refuse without checking. 'busy': the queue is full, or an earlier attempt got no response. */
 export type AttemptTurn = 'go' | 'blocked' | 'busy'
-/** 'undecided': it was not looked at whether the password is right. 'unanswered': whoever was asked gave no answer. */
+/** 'undecided': the password was not checked. 'unanswered': the source failed. */
 export type AttemptOutcome = 'right' | 'wrong' | 'undecided' | 'unanswered'
 
 interface Record {
@@ -24,16 +24,16 @@ interface Record {
   blockedUntilMs: number
 }
 
-/** Attempts of one pair that are under way. */
+/** The attempts in flight for one address and user name. */
 interface Line {
   checking: number
   readonly waiting: ((turn: AttemptTurn) => void)[]
 }
 
-/** Pairs of address and user name remembered; the one that failed longest ago makes room. */
+/** Bounds the tracked pairs of address and user name. The least recently failed pair is evicted. */
 const PAIRS_MAX = 10_000
 const BACKOFF_FIRST_MS = 1_000
-/** After so many times the longest wait without a failure, a pair starts afresh. */
+/** A pair's failures reset after this many maximum backoffs without another. */
 const FORGIVEN_AFTER = 4
 
 export class LoginThrottle {
@@ -42,7 +42,7 @@ export class LoginThrottle {
   /** In the order of the last failure. */
   readonly #records = new Map<string, Record>()
   readonly #lines = new Map<string, Line>()
-  /** How many wait, by lane. */
+  /** Queued attempts by lane. */
   readonly #waiting = new Map<string, number>()
 
   constructor(clock: Clock, settings: ThrottleSettings) {
@@ -58,14 +58,14 @@ export class LoginThrottle {
     return this.#records.size
   }
 
-  /** Whether an attempt has to be refused without looking at it. */
+  /** Whether the pair is in backoff. */
   isBlocked(address: string, userName: string): boolean {
     return this.#isBlocked(keyOf(address, userName))
   }
 
   /**
-   * Resolves when it is the attempt's turn, or when it is to have none. After 'go', `end` must be called. `lane`: who is asked about the attempt. Those
-   * in one lane do not wait for who hangs in another, but wrong passwords count for all.
+   * Resolves when the attempt may run or is refused. After 'go', `end` must be called. `lane` identifies the authentication sources: a
+   * hung source blocks only its own lane, but failures count across lanes.
    */
   async begin(address: string, userName: string, lane = '', waitingMax = this.#settings.waitingMax): Promise<AttemptTurn> {
     const key = keyOf(address, userName)
@@ -89,7 +89,7 @@ export class LoginThrottle {
     })
   }
 
-  /** Returns the wait that follows, in ms; 0 for none. */
+  /** Returns the resulting backoff in ms, or 0. */
   end(address: string, userName: string, outcome: AttemptOutcome, lane = ''): number {
     const key = keyOf(address, userName)
     if (outcome === 'right') this.#records.delete(key)
@@ -97,7 +97,7 @@ export class LoginThrottle {
     const line = this.#lines.get(`${lane} ${key}`)
     assert(line !== undefined && line.checking > 0, 'an attempt that ends has begun')
     line.checking--
-    // Else those who wait would hang one after the other, each as long as the first.
+    // A failed source fails the whole queue; otherwise each attempt would time out in turn.
     this.#callNext(key, line, lane, outcome === 'unanswered' ? 'busy' : this.#isBlocked(key) ? 'blocked' : 'go')
     return waitMs
   }
@@ -113,7 +113,7 @@ export class LoginThrottle {
     if (line.checking === 0 && line.waiting.length === 0) this.#lines.delete(`${lane} ${key}`)
   }
 
-  /** Attempts that can all be wrong without one too many. */
+  /** How many attempts can fail without exceeding the limit. */
   #togetherMax(key: string): number {
     const { attemptsMax } = this.#settings
     return attemptsMax === 0 ? Number.POSITIVE_INFINITY : Math.max(attemptsMax - (this.#records.get(key)?.failures ?? 0), 1)

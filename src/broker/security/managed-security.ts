@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users, rules and bans that are made while nodes run: the cluster keeps them, and every node follows. Those of the configuration file stay in force beside them.
+// Users, ACL rules and bans that are managed at runtime. The cluster stores them, and every node watches them and merges them with its
+// configuration file.
 import { readRule, readUser, type UserRow } from '#base/config/security-table'
 import type { Clock, Timer } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
@@ -10,26 +11,25 @@ import type { SecuritySettings } from './security.ts'
 export type StoredTable = Readonly<Record<string, unknown>>
 
 export interface StoredRule {
-  /** Rules are looked at in this order, equal ones by name, and before those of the file. */
+  /** Rules are evaluated by ascending order, then name, and before the file's rules. */
   readonly order: number
   readonly table: StoredTable
 }
 
-/** Changes that come together are put in force together. */
 const GATHER_MS = 50
 
 export class ManagedSecurity {
   readonly users: ClusterTable<UserRow>
   readonly rules: ClusterTable<StoredRule>
   readonly bans: ClusterTable<Ban>
-  /** Whether clients without a user name are let in while there are users here. */
+  /** Whether anonymous clients are allowed while managed users exist. */
   readonly #choices: ClusterTable<boolean>
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   #timer: Timer | undefined
   #applying: Promise<void> = Promise.resolve()
 
-  /** `changed` is called after changes, one call at a time, and puts them in force. */
+  /** `changed` applies the current state. Calls never overlap. */
   constructor(tables: ClusterTables, clock: Clock, changed: () => Promise<void>) {
     this.users = tables.table('mqtt-users', (value) => rowOf(readUser(value as StoredTable)))
     this.rules = tables.table('mqtt-rules', readStoredRule)
@@ -39,7 +39,7 @@ export class ManagedSecurity {
     this.#changed = changed
   }
 
-  /** Resolves when what there is can be put in force. */
+  /** Resolves when the tables have loaded. */
   async start(): Promise<void> {
     await Promise.all([this.users, this.rules, this.bans, this.#choices].map((table) => table.follow(this.#gather)))
   }
@@ -48,7 +48,7 @@ export class ManagedSecurity {
     this.#timer?.cancel()
   }
 
-  /** Undefined until somebody has decided. */
+  /** Undefined until an operator sets it. */
   get allowsAnonymous(): boolean | undefined {
     return this.#choices.entries.get(CHOICE)
   }
@@ -57,14 +57,14 @@ export class ManagedSecurity {
     return this.#choices.put(CHOICE, allowed)
   }
 
-  /** Resolves when all changes up to now are in force on this node. */
+  /** Resolves when all changes so far have been applied on this node. */
   async inForce(): Promise<void> {
     this.#timer?.cancel()
     this.#apply()
     await this.#applying
   }
 
-  /** What is in force: the file's settings with what the cluster keeps. A user of the file counts more than one of the same name here. */
+  /** Returns the effective settings. A user in the file overrides a managed user of the same name. */
   mergeInto(settings: SecuritySettings): SecuritySettings {
     const { users, rules } = this
     if (users.entries.size === 0 && rules.entries.size === 0) return settings
@@ -79,12 +79,12 @@ export class ManagedSecurity {
     }
   }
 
-  /** Name of a rule by its place in `acl` of what is in force; undefined for one of the file. */
+  /** The name of the rule at an index of the effective ACL; undefined for a rule from the file. */
   ruleNameAt(place: number): string | undefined {
     return this.#ownRules()[place]?.name
   }
 
-  /** Those that the cluster keeps, in their order. */
+  /** The managed rules in evaluation order. */
   #ownRules() {
     return [...this.rules.entries]
       .sort(([nameA, a], [nameB, b]) => a.order - b.order || (nameA < nameB ? -1 : 1))

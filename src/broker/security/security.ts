@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Users and rules in force: who is let in, and what becomes of those inside when users or rules change.
+// Authenticates clients against the active users, sources and bans, and revalidates connected clients when these or the ACL change.
 
 import { orderOf } from '#base/config/authentication'
 import { ADMISSION_OF_NODE, admissionOf, type ListenerAdmission } from '#base/config/listener'
@@ -35,7 +35,7 @@ import { type Account, type OutsideAccount, UserTable } from './user-table.ts'
 export type SecuritySettings = Config['security'] & {
   /** Which name of a verified client certificate is the user name of its client. */
   readonly certificateIdentity: Config['tls']['identity']
-  /** Of the listeners that may have settings of their own. */
+  /** The per-listener overrides. */
   readonly admissions: readonly ListenerAdmission[]
   readonly authentication: Config['authentication']
 }
@@ -47,11 +47,11 @@ export const securitySettings = ({ security, authentication, tls, listener }: Co
   authentication,
 })
 
-/** 'throttled': refused without a look, because of wrong passwords before. */
+/** 'throttled': refused without a check because of earlier wrong passwords. */
 export type LoginVerdict = ChainVerdict | { readonly kind: 'throttled' }
 export type LoginStep = ExchangeStep | { readonly kind: 'throttled' | 'busy' }
 
-/** A message that was accepted, and is published later. */
+/** A will message or delayed message. */
 export interface LaterPublish {
   readonly clientId: string
   readonly topic: string
@@ -60,14 +60,14 @@ export interface LaterPublish {
   readonly author?: WillAuthor | undefined
 }
 
-/** What has become of a client's account since it logged in. 'expired': the client has to prove itself again. */
+/** The status of a logged-in client's account. 'expired': the client must reauthenticate. */
 export type Standing = 'good' | 'removed' | 'changed' | 'expired' | 'banned'
 
 export type SecurityPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources'>
 
 const SECRET_BYTES = 32
 const NOBODY: WillAuthor = Object.freeze({ userName: undefined, source: 'users', address: '' })
-/** Of a message that comes due later, its source has allowed what it was asked about: the rules of the node are asked again, and nobody else. */
+/** The external source authorized a deferred message when it was accepted, so only the node's rules are checked again. */
 const ALLOWED_BEFORE: OutsideAccount = Object.freeze({
   origin: '',
   rules: Object.freeze([new AccessRule({ permission: 'allow', action: 'publish' })]),
@@ -106,7 +106,10 @@ export class Security {
     this.#warn()
   }
 
-  /** Takes other users and rules, all of them at once. True when any differ: then those who are connected have to be reviewed. One call at a time. */
+  /**
+   * Replaces users and rules atomically. Returns whether anything changed, in which case connected clients must be reauthorized. Calls
+   * must not overlap.
+   */
   async reload(settings: SecuritySettings): Promise<boolean> {
     const { clock } = this.#ports
     if (await isEqual(clock, settings, this.#settings)) return false
@@ -122,27 +125,26 @@ export class Security {
     return true
   }
 
-  /** In force, in their order. */
+  /** The active rules in evaluation order. */
   get rules(): SecuritySettings['acl'] {
     return this.#settings.acl
   }
 
-  /** Closes the connections to those who know users. */
+  /** Closes the connections to external sources. */
   close(): void {
     this.#sources.close()
   }
 
-  /** Takes other bans. Those who are connected have to be reviewed. */
+  /** Replaces the bans. The caller must reauthorize connected clients. */
   setBans(bans: BanList): void {
     this.#bans = bans
   }
 
-  /** The ban that keeps the client out; undefined when there is none. */
   banOf(principal: Principal): Ban | undefined {
     return this.#bans.find(principal, this.#ports.clock.realtime())
   }
 
-  /** Raised by each reload. */
+  /** Incremented by each reload that changes something. */
   get version(): number {
     return this.#list.version
   }
@@ -151,17 +153,17 @@ export class Security {
     return allowAnonymous ?? this.#settings.allowAnonymous
   }
 
-  /** Whether nobody is let in without one: a browser shows its certificate for any page. */
+  /** Whether every client needs a password. A certificate is no substitute, because a browser presents it for any page. */
   needsPassword(admission: ListenerAdmission): boolean {
     return !this.allowsAnonymous(admission) && this.#identityOf(admission) === 'none'
   }
 
-  /** Whether user names mean anything to a listener: without users, nobody vouches for one. */
+  /** Whether the listener has any source against which to verify a user name. */
   hasUsers(admission: ListenerAdmission): boolean {
     return this.#orderOf(admission).some((name) => name !== BUILT_IN_USERS || this.#users.size > 0)
   }
 
-  /** Whether a password can say by itself who a client is. */
+  /** Whether the listener accepts a JWT as the password. */
   takesTokens(admission: ListenerAdmission): boolean {
     const order = this.#orderOf(admission)
     return this.#settings.authentication.jwt.some(({ name }) => order.includes(name))
@@ -172,7 +174,7 @@ export class Security {
     return this.#settings.deniedPublish === 'disconnect'
   }
 
-  /** Of a client whose certificate was verified and is to say who it is. */
+  /** The account for a verified certificate, if the listener takes identities from certificates. */
   accountOf(certificate: ClientCertificate | undefined, admission: ListenerAdmission): Account | undefined {
     const identity = this.#identityOf(admission)
     if (certificate === undefined || identity === 'none') return undefined
@@ -222,7 +224,7 @@ export class Security {
     }
   }
 
-  /** The step that shows whether the client knows the password: however many exchanges are open, each is an attempt only now. */
+  /** Verifies the client's proof. Only this step counts as a login attempt. */
   async #proof(exchange: Exchange, userName: string, data: Buffer | undefined, address: string): Promise<LoginStep> {
     const turn = await this.#throttle.begin(address, userName)
     if (turn !== 'go') return this.#count({ kind: turn === 'busy' ? 'busy' : 'throttled' })
@@ -236,7 +238,7 @@ export class Security {
     }
   }
 
-  /** Users may have changed while the client was proving itself: what it gets is the account of now, if its password is still the same. */
+  /** Users may change during authentication. Returns the current account, or a refusal if its password has changed. */
   #upToDate<V extends ChainVerdict | ExchangeStep>(verdict: V, admission = ADMISSION_OF_NODE): V | { readonly kind: 'refused' } {
     if (verdict.kind !== 'accepted') return verdict
     const { userName, source, revision, outside } = verdict.account
@@ -246,15 +248,18 @@ export class Security {
   }
 
   /**
-   * Whether a client may take over, end or take up the session of a user. Its own; that of a user who is no more, or has another name now; any, for a
-   * superuser. And any where nobody asks.
+   * Whether a client may take over, end or resume a user's session. Allowed for the same user, for a superuser, if the owner no longer
+   * exists, or if sessions are not bound to users.
    */
   mayHaveSessionOf(user: SessionUser, { principal, account }: Access): boolean {
     if (!this.#settings.bindSessions || account?.superuser === true) return true
     return user.userName === principal.userName || !this.isUser(user)
   }
 
-  /** Whether there is still such a user. Of names in certificates, and of outside sources, nobody can tell: there is, as long as such name users. */
+  /**
+   * Whether the user still exists. Certificate and external users cannot be looked up, so they are assumed to exist while their kind
+   * of source is configured.
+   */
   isUser({ userName, source }: SessionUser): boolean {
     return this.#accountNow(userName, source, this.#certifiesAnywhere) !== undefined
   }
@@ -264,13 +269,13 @@ export class Security {
     return new Access(this.#list, principal, account, admission)
   }
 
-  /** For people who ask why: what says whether a client may subscribe to a filter at QoS 0. */
+  /** For diagnostics: which rule decides a QoS 0 subscription to the filter. */
   decideSubscribe(principal: Principal, filter: string): SubscribeDecision {
     const isSuperuser = principal.userName !== undefined && this.#users.find(principal.userName)?.superuser === true
     return isSuperuser ? { allows: true, place: undefined } : this.#list.decideSubscribe(principal, filter, 0)
   }
 
-  /** Looks at the account of a client again; its access follows a change that leaves it in good standing. */
+  /** Revalidates a client's account, and updates `access` if the account has changed but is still valid. */
   review(access: Access): Standing {
     const { account, admission } = access
     if (this.banOf(access.principal) !== undefined) return 'banned'
@@ -284,7 +289,7 @@ export class Security {
     return 'good'
   }
 
-  /** Whether a will or a delayed message may be published now, when its author may be gone: the author must still be known, and the topic allowed (Q22). */
+  /** Whether a will message or delayed message may be published now. Its author must still exist and be authorized for the topic. */
   mayPublishLater(kind: 'will' | 'delayed', { clientId, author, topic, qos, retain }: LaterPublish): boolean {
     const { userName, source, address } = author ?? NOBODY
     const account = userName === undefined ? undefined : this.#accountNow(userName, source, this.#certifiesAnywhere)
@@ -316,7 +321,7 @@ export class Security {
     return authenticators?.includes('certificate') === false ? 'none' : (identity ?? this.#settings.certificateIdentity)
   }
 
-  // By which listener the author of a message came in is not known when it is published later: what any of them allows holds.
+  // A deferred message does not record its author's listener, so the most permissive listener applies.
   get #anonymousAnywhere(): boolean {
     return this.#settings.allowAnonymous || this.#settings.admissions.some((admission) => this.allowsAnonymous(admission))
   }

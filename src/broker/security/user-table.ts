@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The users of [[security.users]]. A change of the configuration makes another table; what a password costs to take apart is paid when its user comes.
+// The users of [[security.users]]. A configuration change builds a new table, and password hashes are parsed on first use.
 import { must } from '#base/assert'
 import type { Config } from '#base/config/schema'
 import { parseStoredPassword, type StoredPassword } from '#base/password'
@@ -9,25 +9,25 @@ import type { AccessRule } from './access-rule.ts'
 
 /** A user who can log in. */
 export interface Account {
-  /** In the form of `userNameOf`. */
+  /** Normalized by `userNameOf`. */
   readonly userName: string
-  /** Who vouches for it. */
+  /** How the user was authenticated. */
   readonly source: WillAuthor['source']
   readonly superuser: boolean
-  /** Equal as long as the password is the same. Not to be shown: it is the password, or its hash. */
+  /** Changes with the password. Never log it: it is the password or its hash. */
   readonly revision: string
   /** Undefined for a plain password. */
   readonly stored: StoredPassword | undefined
-  /** What only users of an outside source have. */
+  /** Set for users of an external source. */
   readonly outside?: OutsideAccount
 }
 
 export interface OutsideAccount {
   /** Name of the source. */
   readonly origin: string
-  /** What the source lets the user do, behind the rules that all have. */
+  /** The source's rules for this user, evaluated after the node's ACL. */
   readonly rules: readonly AccessRule[]
-  /** When the client has to prove itself again, in ms since 1970; Infinity for never. */
+  /** When the client must reauthenticate, in Unix ms; Infinity for never. */
   readonly expiresAtMs: number
 }
 
@@ -35,22 +35,22 @@ export type UserSettings = Config['security']['users']
 
 export class UserTable {
   readonly #users: UserSettings
-  /** Places in `#users`, by name. */
+  /** Indexes into `#users`, by name. */
   readonly #places = new Map<string, number>()
   readonly #accounts = new Map<number, Account>()
   #plainCount = 0
   #firstPlain = ''
   #firstStored = -1
 
-  /** `isComplete`: false for a table that is to be filled by `take`, in turns. */
+  /** With `isComplete` false, the caller fills the table incrementally through `load`. */
   constructor(users: UserSettings, isComplete = true) {
     this.#users = users
     if (isComplete) for (const place of users.keys()) this.take(place)
   }
 
-  /** Enters the user at this place of the settings. */
+  /** Adds the user at this index of the settings. */
   take(place: number): void {
-    const { userName, passwordHash } = must(this.#users[place], 'there is a user at the place')
+    const { userName, passwordHash } = must(this.#users[place], 'the user index is in range')
     this.#places.set(userNameOf(userName), place)
     if (passwordHash === undefined) {
       if (this.#plainCount++ === 0) this.#firstPlain = userName
@@ -67,31 +67,31 @@ export class UserTable {
     return place === undefined ? undefined : this.#account(place)
   }
 
-  /** The first stored password in the file. What is done for a user who does not exist must look like what is done for others. */
+  /** The first password hash, used as a timing decoy for unknown users. */
   firstStored(): StoredPassword | undefined {
     return this.#firstStored < 0 ? undefined : this.#account(this.#firstStored).stored
   }
 
-  /** Some user: the same one for the same number. Undefined when there is none. */
+  /** Picks a user deterministically from a number. Undefined if the table is empty. */
   some(number: number): Account | undefined {
     return this.size === 0 ? undefined : this.#account(number % this.#users.length)
   }
 
-  /** Users whose password anyone can read who can read the file. */
+  /** The number of users with plaintext passwords. */
   get plainCount(): number {
     return this.#plainCount
   }
 
-  /** Name of the first of them. */
+  /** The first user with a plaintext password. */
   get firstPlain(): string {
     return this.#firstPlain
   }
 
-  /** One object for each user: whoever has it can tell by it whether the table has changed. */
+  /** Cached, so that callers can detect a new table by comparing object identity. */
   #account(place: number): Account {
     let account = this.#accounts.get(place)
     if (account === undefined) {
-      account = accountOf(must(this.#users[place], 'there is a user at the place'))
+      account = accountOf(must(this.#users[place], 'the user index is in range'))
       this.#accounts.set(place, account)
     }
     return account

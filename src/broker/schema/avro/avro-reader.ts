@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goes through a value in the binary encoding of Avro without making anything of it. A library that builds the value would take the counts in it at their word: six bytes can say that
-// two thousand million items follow.
+// Validates Avro binary data without decoding it. A decoding library would trust the counts, and six bytes can claim two billion
+// items.
 //
 //   long := groups of 7 bits, the lowest first, zigzag        bytes, string := long length, bytes
 //   array := block* 0        block := long count, item*  |  long -count, long bytes, item*        map likewise, of string and value

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Payloads in Avro: one value in the binary encoding, as `toBuffer` of a library gives it, without a file around it.
+// Validates Avro payloads: a single binary-encoded value, without a container file.
 import type { Misfit, Payload } from '../payload.ts'
 import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema, WEIGHT } from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a later JSON Schema takes all that an earlier one took. That can't be decided for all schemas; what is not known here counts as an obstacle when it has changed.
-// One exception, since everybody adds properties: a payload of before may have had a property of the same name that meant something else.
+// Checks that a later JSON Schema accepts everything that an earlier one did. This cannot be decided in general, so any change that is
+// not understood counts as incompatible. Adding a property is allowed because it is so common, although an old payload could have used
+// the name differently.
 import { stringifyValue } from '#base/value/json'
 import { canonicalJson, ValueSet } from '../canonical-json.ts'
 import { compareNumbers, costOf, isInteger, isJsonNumber } from '../decimal.ts'
@@ -14,13 +15,13 @@ type JsonObject = Readonly<Record<string, unknown>>
 const LOWER: readonly string[] = ['minimum', 'exclusiveMinimum', 'minLength', 'minItems', 'minProperties', 'minContains']
 /** Bounds that may only rise. */
 const UPPER: readonly string[] = ['maximum', 'exclusiveMaximum', 'maxLength', 'maxItems', 'maxProperties', 'maxContains']
-/** They say nothing about payloads, or stand for others. */
+/** Annotations and structural keywords, which do not constrain payloads themselves. */
 const SILENT: readonly string[] = [
   ...['id', '$id', '$schema', '$comment', '$anchor', '$defs', 'definitions', 'title', 'description', 'default', 'examples', 'deprecated'],
   ...['readOnly', 'writeOnly', 'contentEncoding', 'contentMediaType', 'contentSchema'],
 ]
 
-/** The first thing that the later schema refuses and the earlier one took; undefined when there is none. Throws LimitExceeded. */
+/** Returns the first incompatibility, if any. Throws LimitExceeded. */
 export const obstacleBetween = (earlier: JsonObject, later: JsonObject, budget: WorkBudget): string | undefined =>
   new Comparison(earlier, later, budget).compare(earlier, later, '')
 
@@ -143,7 +144,7 @@ class Comparison {
     return this.compare(earlier['additionalProperties'], later['additionalProperties'], join(place, 'another property'))
   }
 
-  /** Each branch of before has one that takes it. */
+  /** Every earlier branch must be accepted by some later branch. */
   #compareBranches(before: unknown, now: unknown, where: string): string | undefined {
     const isTaken = (branch: unknown): boolean => listOf(now).some((other) => this.compare(branch, other, '') === undefined)
     if (before === undefined) return `${where} is new`

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goes through a message in the encoding of Protobuf without making anything of it. Libraries read a field as the type of the schema, whatever type the bytes say; here that is a mistake.
+// Validates a Protobuf message without decoding it. Unlike decoding libraries, it rejects a wire type that differs from the schema's.
 //
 //   message := (tag value)*        tag := varint, field number * 8 + wire type
 //   value := varint | 8 bytes | varint length, bytes | group | 4 bytes
@@ -12,7 +12,7 @@ const TAG_MAX = 0xffff_ffff
 
 export class MessageReader extends PayloadReader {
   #depth = 0
-  /** Some field of the outermost message is one of the schema. */
+  /** Whether any top-level field is declared in the schema. */
   isRecognized = false
 
   /** Whether a message of this shape fills the bytes up to `end`, or up to the end of the group `group`. */
@@ -52,7 +52,7 @@ export class MessageReader extends PayloadReader {
 
   #field(field: FieldShape, wire: number, end: number): boolean {
     if (wire !== field.wire) {
-      // Numbers of a list may stand together.
+      // Repeated numeric fields may be packed.
       const isPacked = wire === WIRE.length && field.isRepeated && field.wire !== WIRE.groupStart
       if (!isPacked) return this.fail(`it is no ${field.type}`)
       const packedEnd = this.#lengthEnd(end)
@@ -96,7 +96,7 @@ export class MessageReader extends PayloadReader {
     }
   }
 
-  /** Reads a length. Where the value ends; NaN when that is too far. */
+  /** Reads a length prefix and returns the value's end, or NaN if out of bounds. */
   #lengthEnd(end: number): number {
     const length = this.varint(end)
     if (length <= end - this.at) return this.at + length

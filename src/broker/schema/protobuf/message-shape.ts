@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What of a message definition says which bytes fit it.
+// The parts of a message definition that validation needs.
 
-/** How a value stands in the bytes; 2 has a length before it. */
+/** The Protobuf wire types. */
 export const WIRE = Object.freeze({ varint: 0, fixed64: 1, length: 2, groupStart: 3, groupEnd: 4, fixed32: 5 } as const)
 
 const WIRE_OF: ReadonlyMap<string, number> = new Map<string, number>([
@@ -23,7 +23,7 @@ export interface FieldShape {
   readonly isText: boolean
   readonly isRepeated: boolean
   readonly isRequired: boolean
-  /** Of a message, and of an entry of a map. */
+  /** Set for message and map fields. */
   readonly message: MessageShape | undefined
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Payloads in Protobuf: the first message of a .proto file. The others are its parts.
+// Validates Protobuf payloads, by default against the first message of a .proto file.
 import { type Misfit, misfit, type Payload } from '../payload.ts'
 import { PayloadReader } from '../payload-reader.ts'
 import { type Compilation, type CompiledSchema, DEPTH_MAX, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
@@ -46,11 +46,11 @@ function checkMessage(shape: MessageShape | undefined, payload: Payload): Misfit
   if (shape === undefined) return misfit('mismatch', 'the schema has no such message')
   const reader = new MessageReader(payload)
   if (!reader.message(shape, payload.end)) return reader.misfit
-  // A message has every field that it does not know, so that nearly any message could be taken for another one.
+  // Unknown fields are legal, so almost any message would pass unless one known field is required.
   return payload.start === payload.end || reader.isRecognized ? undefined : misfit('mismatch', `${shape.name} has none of its fields`)
 }
 
-/** Numbers keep their types, and nothing is demanded that was not there. `seen`: messages may contain themselves. */
+/** Field numbers must keep their types, and no required field may be added. `seen` ends recursion. */
 function obstacleBetween(
   earlier: MessageShape,
   later: MessageShape,

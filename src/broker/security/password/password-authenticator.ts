@@ -10,7 +10,7 @@ export class PasswordAuthenticator implements Authenticator {
   readonly #hashing: Hashing
   readonly #users: () => UserTable
 
-  /** `users`: the table of the moment. */
+  /** `users` returns the current table. */
   constructor(hashing: Hashing, users: () => UserTable) {
     this.#hashing = hashing
     this.#users = users
@@ -20,7 +20,7 @@ export class PasswordAuthenticator implements Authenticator {
     const users = this.#users()
     const account = users.find(userName)
     if (account === undefined) {
-      // Whether a user exists must not show in the time that the answer takes.
+      // Response time must not reveal whether a user exists.
       await this.#checkDecoy(users, password)
       return { kind: 'unknown' }
     }
@@ -30,7 +30,7 @@ export class PasswordAuthenticator implements Authenticator {
   async #isRight(users: UserTable, account: Account, password: Buffer): Promise<boolean> {
     if (account.stored !== undefined) return verifyPassword(this.#hashing, password, account.stored)
     await this.#checkDecoy(users, password)
-    // Compared as digests, which are of one length whatever the passwords are.
+    // Digests have equal length, which a constant-time comparison needs.
     const digest = (bytes: Buffer): Buffer => this.#hashing.hash('sha256', preparedPassword(bytes))
     return this.#hashing.isEqual(digest(password), digest(Buffer.from(account.revision)))
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The server's side of SCRAM (RFC 5802, RFC 7677): the client proves that it knows the password without sending it, and the server that it knew it.
+// The server side of SCRAM (RFC 5802, RFC 7677): mutual authentication without sending the password.
 import { hashForScram, SALT_BYTES, type ScramPassword } from '#base/password'
 import type { HashDigest, Hashing } from '#base/port/hashing'
 import type { Random } from '#base/port/random'
@@ -15,21 +15,20 @@ const DIGESTS: ReadonlyMap<string, HashDigest> = new Map([
 ])
 
 const NONCE_BYTES = 18
-/** Users looked at for one with a password for the mechanism. */
+/** Bounds the search for a user whose parameters a decoy can copy. */
 const MODELS_TRIED_MAX = 32
 
-/** What exchanges have in common. */
 export interface ScramGround {
   readonly hashing: Hashing
   readonly random: Random
   readonly users: UserTable
-  /** Of users with plain passwords, and of those that do not exist. */
+  /** Used for plaintext passwords and unknown users. */
   readonly iterations: number
-  /** Makes the same salt of the same name, which nobody else can. */
+  /** The key that derives a stable, unpredictable salt from a user name. */
   readonly secret: Buffer
 }
 
-/** Undefined when the method is none of SCRAM. */
+/** Undefined if the method is not a SCRAM mechanism. */
 export function beginScram(method: string, ground: ScramGround): ScramExchange | undefined {
   const digest = DIGESTS.get(method)
   return digest === undefined ? undefined : new ScramExchange(method, digest, ground)
@@ -41,7 +40,7 @@ interface Challenge {
   readonly serverFirst: string
   readonly nonce: string
   readonly verifier: ScramPassword
-  /** Undefined for a user who does not exist, or cannot use the mechanism: the exchange goes on and fails at its end. */
+  /** Undefined if the user is unknown or cannot use the mechanism. The exchange then fails only at its last step. */
   readonly account: Account | undefined
 }
 
@@ -64,7 +63,7 @@ export class ScramExchange implements Exchange {
 
   async respond(data: Buffer | undefined): Promise<ExchangeStep> {
     if (this.#challenge !== undefined) return this.#finish(this.#challenge, data ?? Buffer.alloc(0))
-    // A client that says nothing in CONNECT is asked to begin (RFC 4422 section 3).
+    // Without an initial response, the server sends an empty challenge (RFC 4422 section 3).
     return data === undefined ? { kind: 'challenge', data: undefined } : this.#begin(data)
   }
 
@@ -101,8 +100,8 @@ export class ScramExchange implements Exchange {
   }
 
   /**
-   * Undefined for a user who does not exist, or has a hash of another mechanism. Costs the same for everybody: a derivation as long as any user has a
-   * plain password, else none.
+   * Undefined if the user is unknown or has a hash for another mechanism. To keep timing uniform, every login derives a key if any
+   * user has a plaintext password.
    */
   async #verifierOf(account: Account | undefined, userName: string): Promise<ScramPassword | undefined> {
     const { hashing, iterations, users } = this.#ground
@@ -116,7 +115,7 @@ export class ScramExchange implements Exchange {
     return stored?.kind === 'scram' && stored.digest === this.#digest ? stored : undefined
   }
 
-  /** What a user who does not exist is told: the same at each attempt, and like what some other user is told. */
+  /** A fake verifier for an unknown user. It is stable across attempts and has a real user's parameters. */
   #decoy(userName: string): ScramPassword {
     const { hashing, secret, iterations } = this.#ground
     const storedKey = hashing.hmac(this.#digest, secret, `key ${userName}`)
@@ -125,7 +124,7 @@ export class ScramExchange implements Exchange {
     return { kind: 'scram', digest: this.#digest, iterations: like?.iterations ?? iterations, salt, storedKey, serverKey: storedKey }
   }
 
-  /** The stored password of a user whom this one is to look like; undefined for one with a plain password, or when none is found. */
+  /** The stored password that the decoy imitates; undefined if the chosen user's is plaintext or none is found. */
   #modelFor(userName: string): ScramPassword | undefined {
     const { hashing, secret, users } = this.#ground
     const first = hashing.hmac(this.#digest, secret, `like ${userName}`).readUInt32BE(0)

@@ -8,7 +8,7 @@
 //   server-final := 'v=' signature
 
 export interface ClientFirst {
-  /** Comes back in the last message of the client, so that nobody can change it on the way. */
+  /** Echoed in the client's final message, which detects tampering. */
   readonly gs2Header: string
   /** Everything after the header: a part of what is signed. */
   readonly bare: string
@@ -24,7 +24,6 @@ export interface ClientFinal {
   readonly proof: Buffer
 }
 
-/** What is wrong with a message. */
 export interface Flaw {
   readonly flaw: string
 }
@@ -38,7 +37,7 @@ const BASE64 = '(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?'
 
 const CLIENT_FIRST = new RegExp(`^((n|y|p=[A-Za-z0-9.-]+),(?:a=(${NAME}))?,)(n=(${NAME}),r=(${NONCE})${EXTENSIONS})$`, 'su')
 const CLIENT_FINAL = new RegExp(`^(c=(${BASE64}),r=(${NONCE})${EXTENSIONS}),p=(${BASE64})$`, 'su')
-/** An extension that the server must understand, and it understands none. */
+/** Marks a mandatory extension. None is supported. */
 const MANDATORY = /(^|,)m=/
 
 export function parseClientFirst(data: Buffer): ClientFirst | Flaw {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks an LDAP directory about users. What they may do is up to the rules.
+// Authenticates users against an LDAP directory. Permissions come from the ACL alone.
 import type { DirectoryClient } from '#base/port/source-client'
 import type { Credentials, Verdict } from '../authenticator.ts'
 import type { AccountMaker } from './token-source.ts'

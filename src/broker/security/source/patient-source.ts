@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A source as a chain asks it: with a time-out and a limit on the clients that wait, so that one which hangs holds up nobody else; and with its answers
-// remembered for a while, if that is wanted.
+// Wraps an authentication source with a timeout, a concurrency limit, a bounded queue and an optional cache, so that a hung source
+// affects only its own clients.
 
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,12 +11,12 @@ import type { Authenticator, Credentials, Verdict } from '../authenticator.ts'
 import type { UserSource } from './user-source.ts'
 
 export interface Patience {
-  /** From the moment that the client wants an answer. */
+  /** Includes time in the queue. */
   readonly timeoutMs: number
-  /** Questions at a time, and clients that may wait for theirs. */
+  /** The maximum number of concurrent requests. */
   readonly askingMax: number
   readonly waitingMax: number
-  /** How long an answer is remembered; 0 for not at all. */
+  /** The cache TTL; 0 disables caching. */
   readonly cacheMs: number
 }
 
@@ -25,14 +25,14 @@ interface Remembered {
   readonly untilMs: number
 }
 
-/** Answers remembered; the oldest makes room. */
+/** The oldest entry is evicted. */
 const REMEMBERED_MAX = 10_000
 
 export class PatientSource implements Authenticator {
   readonly name: string
   readonly #clock: Clock
   readonly #hashing: Hashing
-  /** Makes what is remembered useless to who reads the memory. */
+  /** The HMAC key for cache keys, which keeps passwords out of the cache. */
   readonly #secret: Buffer
   readonly #redact: Redact
   readonly #patience: Patience

@@ -10,11 +10,10 @@ import { type HashForm, matchesStored, type StoredHash } from './stored-hash.ts'
 import type { AccountMaker } from './token-source.ts'
 import { readRights, textOf, type UserSource } from './user-source.ts'
 
-/** How a database is asked. */
 export interface RecordQuestion {
-  /** What takes the open places of the query. */
+  /** The query's bind parameters. */
   values(credentials: Credentials): readonly string[]
-  /** Whether records say whose they are. They must where a database may take "ANN" for "ann". */
+  /** Whether records include the user name. Required where the database may match case-insensitively. */
   readonly isNamed: boolean
 }
 
@@ -24,7 +23,7 @@ export class RecordSource implements UserSource {
   readonly #form: HashForm
   readonly #hashing: Hashing
   readonly #accept: AccountMaker
-  /** Some stored password. What is done for a user who does not exist must look like what is done for others. */
+  /** A stored hash to verify for unknown users, so that timing does not reveal whether a user exists. */
   #decoy: StoredHash | undefined
 
   constructor(client: RecordClient, question: RecordQuestion, form: HashForm, hashing: Hashing, accept: AccountMaker) {
@@ -37,7 +36,7 @@ export class RecordSource implements UserSource {
 
   async check(credentials: Credentials): Promise<Verdict> {
     const { userName, password } = credentials
-    // Databases take no text with a zero in it.
+    // Databases reject strings that contain NUL.
     if (userName === '' || userName.includes('\0')) return { kind: 'unknown' }
     const records = await this.#client.find(this.#question.values(credentials))
     if (records.length > 1) throw new PlatformError(ERROR_CODES.invalid, 'the query gives more than one record for a user')

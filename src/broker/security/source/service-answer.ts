@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks a web service for a JSON object. Any other answer is a failure, whatever its status.
+// Requests a JSON object from a web service. Any other response is an error.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { HttpRequest } from '#base/port/http'

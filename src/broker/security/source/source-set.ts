@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The outside sources of the configuration, opened. One that a reload leaves as it is keeps its connections and what it remembers.
+// Opens the configured external authentication sources. A source that a reload leaves unchanged keeps its connections and cache.
 
 import { type AuthenticationSettings, SOURCE_LISTS } from '#base/config/authentication'
 import { isSame } from '#base/config/reload'
@@ -22,7 +22,7 @@ export type SourcePorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'files' |
 
 type Row<L extends (typeof SOURCE_LISTS)[number]> = AuthenticationSettings[L][number]
 
-/** What all sources that are asked about each client have in common. */
+/** The settings common to sources that are queried per login. */
 type Asked = Pick<Row<'http'>, 'name' | 'timeout' | 'connections' | 'cache'>
 
 interface OpenSource {
@@ -59,7 +59,7 @@ export class SourceSet {
     return this.#open.get(name)?.authenticator
   }
 
-  /** The same as long as what the source says of users rests on the same; undefined when there is no such source. Holds secrets, hashed. */
+  /** An HMAC of the source's settings other than timeout, connections and cache; undefined for an unknown source. */
   revisionOf(name: string): string | undefined {
     return this.#open.get(name)?.revision
   }
@@ -106,7 +106,7 @@ export class SourceSet {
     switch (list) {
       case 'jwt': {
         const row = rowOf('jwt')
-        // Tokens cost no question, unless the keys are missing: then all wait for the same one.
+        // Verifying a token needs no request unless the keys are missing, and then all logins share one.
         return {
           source: this.#tokens(row, accept),
           patience: { ...this.#patienceOf(row), askingMax: TOKENS_AT_ONCE, waitingMax: Math.max(this.#waitingMax, TOKEN_QUEUE_MAX) },
@@ -194,7 +194,7 @@ const formOf = ({ passwordFormat = 'described', iterations = 0 }: Pick<Row<'sql'
 const PLACEHOLDER_LENGTH = 2
 const PLACEHOLDER = /%[uca]/g
 
-/** A query with places in it for values that are sent beside it: nothing that a client says becomes a part of the text. */
+/** Converts placeholders to bind parameters, so that client input never becomes SQL text. */
 function openPlaces(query: string, isNumbered: boolean): { statement: string; values: (credentials: Credentials) => readonly string[] } {
   const names = query.match(PLACEHOLDER) ?? []
   let count = 0

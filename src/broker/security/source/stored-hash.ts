@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Passwords as the databases of other programs hold them.
+// Verifies passwords against the hash formats of external databases.
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,17 +11,17 @@ export type PasswordFormat = 'described' | 'sha256' | 'salt-sha256' | 'sha256-sa
 
 export interface StoredHash {
   readonly hash: string
-  /** Of a column of its own; empty without one. */
+  /** From a separate column; empty if there is none. */
   readonly salt: string
 }
 
 export interface HashForm {
   readonly format: PasswordFormat
-  /** Of pbkdf2. */
+  /** PBKDF2 only. */
   readonly iterations: number
 }
 
-/** Rejects with quotaExceeded, or with invalid when what is stored has not the form that it should have. */
+/** Rejects with quotaExceeded, or with invalid if the stored hash is malformed. */
 export async function matchesStored(hashing: Hashing, password: Buffer, stored: StoredHash, form: HashForm): Promise<boolean> {
   const { hash, salt } = stored
   const digestOf = (content: Buffer): boolean => hashing.isEqual(hashing.hash('sha256', content), bytesOf(hash))
@@ -40,7 +40,7 @@ export async function matchesStored(hashing: Hashing, password: Buffer, stored: 
       return verifyPassword(hashing, password, usable(pbkdf2Password(digest, form.iterations, Buffer.from(salt), bytesOf(hash))))
     }
     case 'plain': {
-      // Compared as digests, which are of one length whatever the passwords are.
+      // Digests have equal length, which a constant-time comparison needs.
       const plain = (bytes: Buffer): Buffer => hashing.hash('sha256', preparedPassword(bytes))
       return hashing.isEqual(plain(password), plain(Buffer.from(hash)))
     }
@@ -55,5 +55,5 @@ function usable(stored: StoredPassword | undefined): StoredPassword {
   )
 }
 
-/** Of hexadecimal or base64. */
+/** Decodes hexadecimal or base64. */
 const bytesOf = (text: string): Buffer => Buffer.from(text, /^([0-9a-f]{2}){16,64}$/i.test(text) ? 'hex' : 'base64')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys by which the tokens of one issuer are verified: one that is given, or those that the issuer publishes.
+// The keys that verify one issuer's tokens: a secret, a key file or a JWKS endpoint.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -10,7 +10,7 @@ import { askService, TOO_MANY_REQUESTS } from './service-answer.ts'
 import type { VerifyingKey } from './token.ts'
 
 export interface TokenKeys {
-  /** Those that may have signed a token with this key id. Rejects when they cannot be had. */
+  /** Returns the candidate keys for a key id. Rejects if they are unavailable. */
   find(keyId: string | undefined): Promise<readonly VerifyingKey[]>
   close(): void
 }
@@ -35,7 +35,7 @@ interface KeyPorts {
   readonly sources: SourceClients
 }
 
-/** How often a file is looked at, when its key is needed. */
+/** The minimum interval between checks of the key file. */
 const FILE_AGE_MS_MAX = 10_000
 
 /** A key in a file, which may change. */
@@ -69,10 +69,10 @@ export class FileKey implements TokenKeys {
   close(): void {}
 }
 
-/** From when on keys are asked for again while the old ones serve, and from when on these serve no more. */
+/** Keys are refreshed in the background after the first age, and expire after the second. */
 const KEYS_AGE_MS = 5 * 60_000
 const KEYS_AGE_MS_MAX = 60 * 60_000
-/** Anybody can name a key that does not exist: between two requests for keys passes so much time, and less after one that failed. */
+/** Rate-limits JWKS requests, because any client can send an unknown key id. Failed requests are retried sooner. */
 const REQUEST_PAUSE_MS = 30_000
 const RETRY_PAUSE_MS = 2_000
 const KEYS_MAX = 64
@@ -124,7 +124,7 @@ export class PublishedKeys implements TokenKeys {
     return this.#keys.filter(({ id }) => keyId === undefined || id === undefined || id === keyId).map(({ key }) => key)
   }
 
-  /** Asks the issuer, unless that was done a moment ago. All who want keys wait for one answer. Never rejects. */
+  /** Fetches the keys, subject to the rate limit. Concurrent callers share one request. Never rejects. */
   #refresh(): Promise<void> {
     if (this.#request !== undefined) return this.#request
     const isThrottled = isPlatformError(this.#failure) && this.#failure.detail['status'] === TOO_MANY_REQUESTS

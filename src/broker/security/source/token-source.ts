@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Knows users by tokens that an issuer has signed.
+// Authenticates users by JWT.
 import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
@@ -14,7 +14,7 @@ export interface TokenSettings extends TokenTerms {
   readonly rightsClaim: string | undefined
 }
 
-/** Of a source: makes the account of a user whom it vouches for. */
+/** Creates the account of a user whom a source has authenticated. */
 export type AccountMaker = (userName: string, rights: SourceRights, expiresAtMs?: number) => Extract<Verdict, { kind: 'accepted' }>
 
 const NAME_CHARACTERS_MAX = 1024

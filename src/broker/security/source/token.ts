@@ -52,13 +52,12 @@ export class TokenReader {
   }
 }
 
-/** What a token has to say of itself. */
 export interface TokenTerms {
   readonly audience: string | undefined
   readonly leewayMs: number
 }
 
-/** Why a token whose signature is right is not accepted now; undefined when it is. */
+/** Returns why the claims are not acceptable now, or undefined if they are. */
 export function objectionTo(claims: Token['claims'], { audience, leewayMs }: TokenTerms, nowMs: number): string | undefined {
   const { exp, nbf, aud } = claims
   if (exp !== undefined && !isTime(exp)) return 'has no time as its claim exp'
@@ -71,6 +70,6 @@ export function objectionTo(claims: Token['claims'], { audience, leewayMs }: Tok
 
 const isTime = (value: unknown): value is number => typeof value === 'number' && Number.isFinite(value)
 
-/** In ms since 1970; Infinity for never. Of claims to which there is no objection. */
+/** The expiry of validated claims in Unix ms; Infinity if there is none. */
 export const expiryOf = ({ exp }: Token['claims'], leewayMs: number): number =>
   typeof exp === 'number' ? exp * 1000 + leewayMs : Number.POSITIVE_INFINITY

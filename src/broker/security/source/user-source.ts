@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Somebody outside the cluster who knows users, and what he says that they may do.
+// The interface of external authentication sources, and the parser for the permissions that they return.
 import { nearest } from '#base/config/text/nearest'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,18 +9,17 @@ import { AccessRule } from '../access-rule.ts'
 import type { Credentials, Verdict } from '../authenticator.ts'
 
 export interface UserSource {
-  /** Rejects when it cannot tell. */
+  /** Rejects if the source fails. */
   check(credentials: Credentials): Promise<Verdict>
   close(): void
 }
 
-/** What a source says of a user beside the password. */
 export interface SourceRights {
   readonly superuser: boolean
   readonly rules: readonly AccessRule[]
 }
 
-/** Of one user and action. */
+/** Per user and action. */
 const FILTERS_MAX = 256
 
 const ACTIONS: readonly string[] = ['publish', 'subscribe']
@@ -34,7 +33,7 @@ const UNAMBIGUOUS_NAME = /^(pub|publish|subscribe|(pub|sub|publish|subscribe)(ac
 const TRUE: readonly unknown[] = [true, 1, '1', 'true', 't', 'yes']
 const FALSE: readonly unknown[] = [false, 0, '0', 'false', 'f', 'no', '', null, undefined]
 
-/** `given`: 'superuser', 'publish' and 'subscribe', as a database, a web service or a token has them. Throws invalid when they make no sense. */
+/** Parses 'superuser', 'publish' and 'subscribe' from a database row, HTTP response or token. Throws invalid for malformed values. */
 export function readRights(given: Readonly<Record<string, unknown>>): SourceRights {
   const misnamed = misnamedPermission(given)
   if (misnamed !== undefined)
@@ -82,7 +81,7 @@ const restrictsAllActions = (given: Readonly<Record<string, unknown>>): boolean 
 export const textOf = (value: unknown): unknown =>
   !Buffer.isBuffer(value) ? value : value.length === 1 && (value[0] ?? 0) <= 1 ? value[0] : value.toString('utf8')
 
-/** What is not among the filters is denied; without any list, other rules decide. */
+/** Allows the listed filters and denies the rest. Without a list, other rules decide. */
 function rulesFor(action: 'publish' | 'subscribe', given: unknown): readonly AccessRule[] {
   if (given === undefined || given === null) return []
   const topics = listOf(textOf(given))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Asks a web service about users.
+// Authenticates users through an HTTP service.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ServiceClient } from '#base/port/source-client'
@@ -10,7 +10,7 @@ import { readRights, type UserSource } from './user-source.ts'
 
 interface WebSettings {
   readonly url: string
-  /** The header of that name. */
+  /** The Authorization header. */
   readonly authorization: string | undefined
   readonly timeoutMs: number
 }
@@ -37,7 +37,7 @@ export class WebSource implements UserSource {
   async check({ userName, password, clientId, address }: Credentials): Promise<Verdict> {
     if (userName === '') return { kind: 'unknown' }
     const text = password.toString('utf8')
-    // JSON has no other way to hold it, and the service must not judge something similar.
+    // JSON cannot carry invalid UTF-8, and the service must not verify an altered password.
     if (!Buffer.from(text, 'utf8').equals(password)) return { kind: 'refused' }
     const body = JSON.stringify({ user_name: userName, password: text, client_id: clientId, address })
     const request = { method: 'POST', url: this.#url, headers: this.#headers, body, timeoutMs: this.#timeoutMs }
