@@ -4,12 +4,15 @@
 /** A filter without wildcards names exactly one topic. */
 export const hasWildcard = (filter: string): boolean => filter.includes('+') || filter.includes('#')
 
-const MISPLACED_WILDCARD = /[^/][+#]|\+[^/]|#./s
+const isWholeLevel = (filter: string, at: number): boolean =>
+  (at === 0 || filter[at - 1] === '/') && (at === filter.length - 1 || filter[at + 1] === '/')
 
 /** Whether wildcards stand alone in their level and '#' is last [MQTT-4.7.1-1] [MQTT-4.7.1-2]. Encoding and length are the codec's concern. */
 export function isValidFilter(filter: string): boolean {
   if (filter.length === 0) return false
-  return !hasWildcard(filter) || !MISPLACED_WILDCARD.test(filter)
+  for (let at = filter.indexOf('+'); at !== -1; at = filter.indexOf('+', at + 1)) if (!isWholeLevel(filter, at)) return false
+  const hash = filter.indexOf('#')
+  return hash === -1 || (hash === filter.length - 1 && isWholeLevel(filter, hash))
 }
 
 /** MQTT and the record format use a 16-bit length. */

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the fields of packets off the hot path. The first violation is sticky and later reads return empty values, so a decoder checks
 // for errors only once, at the end.
+import { countLevels } from '#base/topic-filter'
 import type { UserProperty } from '../packet.ts'
 import { PROBLEM, type ProtocolProblem } from '../problem.ts'
 import { isForwardedProperty, isNumberProperty, PROPERTY, type PropertyCursor } from '../property.ts'
-import { isText, levelCount, type TopicLimits, topicProblem } from '../text.ts'
+import { isText, type TopicLimits, topicProblem } from '../text.ts'
 
 const EMPTY = Buffer.alloc(0)
 /** These properties are decoded in one go, unlike those of a PUBLISH, which are passed on as bytes. */
@@ -108,7 +109,7 @@ export class FieldReader {
     const filter = this.#decode(start, end, undefined)
     // A packet may hold 16 MiB of filters, so UTF-8 is validated only when a cheap test leaves doubt.
     if ((filter.includes('\0') || filter.includes('\ufffd')) && !isText(this.bytes, start, end)) this.fail(PROBLEM.text)
-    const levels = levelCount(this.bytes, start, end)
+    const levels = countLevels(filter)
     if (levels > this.#limits.topicLevelsMax) this.fail(PROBLEM.filterShape)
     this.#filterLevels += levels
     if (this.#filterLevels > FILTER_LEVELS_MAX) this.fail(PROBLEM.filterLevels)
