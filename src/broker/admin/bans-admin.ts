@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about clients that are kept out.
+// Admin routes for bans.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -38,13 +38,13 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
         ...common,
         method: 'post',
         path: '/bans',
-        summary: 'Keep clients out; those that are connected are disconnected',
+        summary: 'Ban clients, and disconnect those that are connected',
         role: 'operator',
         body: z.strictObject({
           kind: KIND,
           value: VALUE.describe('Client id, user name, address, or network in CIDR notation.'),
           reason: z.string().max(1024).default(''),
-          until: TIME_GIVEN.optional().describe('Left out for no end.'),
+          until: TIME_GIVEN.optional().describe('Omit for a permanent ban.'),
         }),
         reply: BAN,
       },

@@ -12,7 +12,7 @@ const TRAFFIC = z.object({ sent: z.number().int(), received: z.number().int(), s
 const CLIENT = z
   .object({
     clientId: z.string(),
-    username: z.string().optional().describe('Missing for a client without an account.'),
+    username: z.string().optional().describe('Absent for an anonymous client.'),
     node: z.number().int().describe('Node whose broker serves it.'),
     address: z.string().describe('Host and port that it connects from.'),
     listener: z.string(),

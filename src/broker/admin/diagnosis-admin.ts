@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that says why a client gets no messages of a topic.
+// The admin route that explains why a client receives no messages on a topic.
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'

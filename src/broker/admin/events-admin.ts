@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that tells events of clients and sessions as they happen.
+// The admin route that streams client and session events.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -10,9 +10,9 @@ import type { EveryNode } from '#contract/client/cluster/every-node'
 import { type ApiRoute, eventRoute, NODE_QUERY, TIME } from '#contract/http/route'
 import { type BrokerEvent, type BrokerEvents, EVENT_NAMES, type EventName } from '../system/events.ts'
 
-/** Events that wait for a caller who reads slowly. */
+/** Events buffered for a slow reader. */
 const WAITING_MAX = 1_000
-/** Each holds a connection of the admin port. */
+/** Each stream occupies an admin connection. */
 const WATCHERS_MAX = 16
 
 const EVENT = z
@@ -25,7 +25,7 @@ const EVENT = z
       ),
     clientId: z.string().optional(),
     node: z.number().int().optional().describe('Node where it happened.'),
-    details: z.record(z.string(), z.union([z.string(), z.number(), z.boolean()])).describe('What belongs to the kind.'),
+    details: z.record(z.string(), z.union([z.string(), z.number(), z.boolean()])).describe('Fields that depend on the kind.'),
   })
   .meta({ id: 'Event' })
 
@@ -59,7 +59,7 @@ export function eventsRoute(nodes: EveryNode, events: Events, clock: Clock): Api
       method: 'get',
       path: '/events',
       tag: 'Events',
-      summary: 'Follow what happens to clients and sessions: connections, subscriptions, refusals, dropped messages',
+      summary: 'Stream client and session events: connections, subscriptions, refusals, dropped messages',
       role: 'viewer',
       query: z.object({
         clientId: z.string().optional().describe('Only of this client.'),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about sessions, also of clients that are away.
+// Routes about sessions, including offline ones.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -15,7 +15,7 @@ const SESSION = z
     node: z.number().int().optional().describe('Node whose broker serves the client, while it is connected.'),
     disconnectedAt: TIME.optional(),
     expiry: z.number().int().nullable().describe('Seconds for which the session outlives a connection; null for no end.'),
-    expiresAt: TIME.optional().describe('When the session of a client that is away ends.'),
+    expiresAt: TIME.optional().describe('When an offline session expires.'),
     hasWill: z.boolean(),
   })
   .meta({ id: 'Session' })
@@ -44,12 +44,12 @@ export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
         method: 'get',
         path: '/sessions',
         tag: 'Sessions',
-        summary: 'List sessions, also of clients that are away',
+        summary: 'List sessions, including offline ones',
         role: 'viewer',
         query: z.object({
           ...PAGE_QUERY,
           clientId: z.string().optional().describe('Part of the client id.'),
-          connected: FLAG_GIVEN.optional().describe('Only those whose client is connected; "false": is away.'),
+          connected: FLAG_GIVEN.optional().describe('"true" lists connected sessions, and "false" offline ones.'),
         }),
         reply: pageOf(SESSION),
       },
@@ -63,7 +63,7 @@ export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
         ...common,
         method: 'get',
         path: '/sessions/{clientId}',
-        summary: 'Show a session, and what waits for it',
+        summary: 'Show a session and its backlog',
         role: 'viewer',
         reply: DETAIL,
       },
@@ -74,7 +74,7 @@ export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
       },
     ),
     route(
-      { ...common, method: 'delete', path: '/sessions/{clientId}', summary: 'End a session, with what waits for it', role: 'operator' },
+      { ...common, method: 'delete', path: '/sessions/{clientId}', summary: 'Delete a session and its backlog', role: 'operator' },
       async ({ params: { clientId } }) => {
         if (!(await sessions.end(clientId))) throw noSession(clientId)
       },

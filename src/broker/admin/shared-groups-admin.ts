@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that lists shared groups.
+// The admin route that lists shared subscriptions.
 import { z } from 'zod'
 import type { SharedGroup, SharedGroupDirectory } from '#contract/client/directory/shared-group-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route } from '#contract/http/route'
@@ -12,10 +12,10 @@ const GROUP = z
     filter: z.string(),
     members: z.object({
       connected: z.number().int(),
-      away: z.number().int().describe('Members whose client is away and whose session goes on.'),
+      away: z.number().int().describe('Members with an offline persistent session.'),
     }),
-    inFlight: z.number().int().describe('QoS 1 and 2 messages that were given to a member and are not finished.'),
-    waiting: WAITING.describe('QoS 1 and 2 messages that were given to no member yet.'),
+    inFlight: z.number().int().describe('QoS 1 and 2 messages that are dispatched and not yet acknowledged.'),
+    waiting: WAITING.describe('QoS 1 and 2 messages that are not yet dispatched.'),
   })
   .meta({ id: 'SharedGroup' })
 
@@ -25,7 +25,7 @@ export const sharedGroupRoute = (groups: SharedGroupDirectory): ApiRoute =>
       method: 'get',
       path: '/shared-groups',
       tag: 'Subscriptions',
-      summary: 'List shared groups, with how many messages wait for them',
+      summary: 'List shared subscriptions and their backlog',
       role: 'viewer',
       query: z.object(PAGE_QUERY),
       reply: pageOf(GROUP),

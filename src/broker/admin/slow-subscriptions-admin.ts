@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that names the subscribers to whom messages take longest.
+// The admin route that lists the subscribers with the highest delivery latency.
 import { z } from 'zod'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
@@ -14,7 +14,7 @@ export interface SlowestDeliveries {
   /** The slowest first. */
   readonly slowest: readonly (SlowDelivery & { readonly node: number })[]
   readonly total: number
-  /** Nodes that did not answer. */
+  /** Nodes that did not respond. */
   readonly missing: readonly number[]
 }
 
@@ -36,7 +36,7 @@ export const slowSubscriptionRoute = (slow: { slowest(limit: number): Promise<Sl
       path: '/slow-subscriptions',
       tag: 'Subscriptions',
       summary:
-        'List the clients to which messages took longest, slowest first. Of each client one message at a time is measured (at QoS 0 one of 64), and remembered as `[mqtt.slow_subscriptions]` says',
+        'List the clients with the highest delivery latency. One message per client is sampled at a time (one in 64 at QoS 0); see `[mqtt.slow_subscriptions]`',
       role: 'viewer',
       query: z.object({ limit: PAGE_QUERY.limit }),
       reply: pageOf(SLOW),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that counts what goes on at the brokers. Whoever asks twice has rates.
+// The admin route for cluster-wide broker counters. Callers derive rates from two readings.
 import { z } from 'zod'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 import { type DelayCounts, percentilesOf, samplesIn } from '../metric/recent-latency.ts'
@@ -7,7 +7,7 @@ import type { Latencies } from '../system/system-values.ts'
 
 export interface Counts {
   readonly clients: number
-  /** Sessions of clients that are away. */
+  /** Offline sessions. */
   readonly away: number
   readonly subscriptions: number
   readonly retained: number
@@ -17,13 +17,13 @@ export interface Counts {
 
 export interface CountsOfNodes extends Counts {
   readonly latency: Latencies
-  /** Nodes that did not answer. */
+  /** Nodes that did not respond. */
   readonly missing: readonly number[]
 }
 
 const DELAYS = z.object({
   samples: z.number().int().describe('The others are missing when there are none.'),
-  p50Ms: z.number().optional().describe('Half of them took no longer.'),
+  p50Ms: z.number().optional().describe('The median.'),
   p95Ms: z.number().optional(),
   p99Ms: z.number().optional(),
 })
@@ -31,11 +31,11 @@ const COUNT = z.number().int()
 const STATS = z
   .object({
     clients: COUNT.describe('Connected now.'),
-    sessions: COUNT.describe('Also of clients that are away.'),
+    sessions: COUNT.describe('Includes offline sessions.'),
     subscriptions: COUNT.describe('Of connected clients.'),
     retained: COUNT.describe('Retained messages.'),
     messages: z
-      .object({ received: COUNT, sent: COUNT, dropped: COUNT.describe('That a subscriber did not get.') })
+      .object({ received: COUNT, sent: COUNT, dropped: COUNT.describe('Messages that were not delivered to a subscriber.') })
       .describe('Since the nodes started.'),
     bytes: z.object({ received: COUNT, sent: COUNT }).describe('Since the nodes started.'),
     latency: z
@@ -56,7 +56,7 @@ export const statsRoutes = (figures: { counts(node: number | undefined): Promise
       method: 'get',
       path: '/stats',
       tag: 'Node',
-      summary: 'Count clients, sessions, messages and bytes, at all nodes together',
+      summary: 'Count clients, sessions, messages and bytes across all nodes',
       role: 'viewer',
       query: z.object(NODE_QUERY),
       reply: STATS,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that lists subscriptions, also those of clients that are away.
+// The admin route that lists the subscriptions of connected and offline sessions.
 import { z } from 'zod'
 import { hasWildcard } from '#base/topic-filter'
 import type { ClientSubscription, SubscriptionDirectory, SubscriptionPlace } from '#contract/client/directory/subscription-directory'
@@ -9,9 +9,9 @@ import { parseShared } from '#messaging'
 const SUBSCRIPTION = z
   .object({
     clientId: z.string(),
-    node: z.number().int().optional().describe('Node whose broker serves the client. Missing while the client is away.'),
+    node: z.number().int().optional().describe('Node whose broker serves the client. Absent for an offline session.'),
     filter: z.string().describe('As the client gave it.'),
-    shareGroup: z.string().optional().describe('Name of the shared group.'),
+    shareGroup: z.string().optional().describe('Name of the shared subscription.'),
     qos: z.number().int().describe('Highest QoS at which messages are sent for it.'),
     noLocal: z.boolean(),
     retainAsPublished: z.boolean(),
@@ -21,7 +21,7 @@ const SUBSCRIPTION = z
   })
   .meta({ id: 'Subscription' })
 
-/** place := ('c' | 'a') length ':' client-id ['=' filter]        'c' connected, 'a' away; the length is that of the client id */
+/** cursor := ('c' | 'a') client-id-length ':' client-id ['=' filter], where 'c' is connected and 'a' offline */
 const PLACE = z
   .string()
   .max(8192)
@@ -43,19 +43,22 @@ export const subscriptionRoute = (subscriptions: SubscriptionDirectory): ApiRout
       method: 'get',
       path: '/subscriptions',
       tag: 'Subscriptions',
-      summary: 'List subscriptions: first of connected clients, then of those that are away',
+      summary: 'List subscriptions: first of connected clients, then of offline sessions',
       role: 'viewer',
       query: z.object({
         ...PAGE_QUERY,
         after: PLACE.optional().describe(PAGE_QUERY.after.description ?? ''),
         clientId: z.string().optional().describe('Of this client.'),
-        filter: z.string().optional().describe('With exactly this filter. "$share/GROUP/FILTER" gives the members of a shared group.'),
+        filter: z
+          .string()
+          .optional()
+          .describe('With exactly this filter. "$share/GROUP/FILTER" gives the members of a shared subscription.'),
         topic: z
           .string()
           .min(1)
           .refine((topic) => !hasWildcard(topic), 'expected a topic without wildcards')
           .optional()
-          .describe('That get the messages of this topic.'),
+          .describe('Only subscriptions that match this topic.'),
       }),
       reply: pageOf(SUBSCRIPTION),
     },

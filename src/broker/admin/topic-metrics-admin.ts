@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that measures how many messages come for topics.
+// The admin route that samples publish rates by topic.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, route } from '#contract/http/route'
 
-/** What came for a topic while it was measured. */
+/** A topic's traffic during a measurement. */
 export interface TopicFlow {
   readonly topic: string
   messages: number
-  /** Of payloads. */
+  /** Payload bytes. */
   bytes: number
-  /** By the second. */
+  /** Per second. */
   messageRate: number
   byteRate: number
 }
@@ -20,9 +20,9 @@ export interface BusiestTopics {
   /** The busiest first. */
   readonly topics: readonly TopicFlow[]
   readonly total: number
-  /** There were more topics than are told apart. */
+  /** The measurement reached its limit on distinct topics. */
   readonly isMore: boolean
-  /** Nodes that did not answer. */
+  /** Nodes that did not respond. */
   readonly missing: readonly number[]
 }
 
@@ -52,14 +52,14 @@ export const topicMetricsRoute = (traffic: Traffic): ApiRoute =>
       query: z.object({
         topic: z.string().refine(isValidFilter, 'expected a topic filter').default('#').describe('Topic or filter.'),
         seconds: z.coerce.number().int().min(1).max(SECONDS_MAX).default(1).describe('How long to count; the answer comes then.'),
-        limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).default(100).describe('The busiest so many topics.'),
+        limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).default(100).describe('How many of the busiest topics to list.'),
         ...NODE_QUERY,
       }),
       reply: z.object({
         data: z.array(TOPIC_METRICS).describe('The busiest first.'),
         meta: z.object({
           total: z.number().int().describe('Topics that got messages.'),
-          isMore: z.boolean().describe('There were more topics than one measurement tells apart.'),
+          isMore: z.boolean().describe('There were more topics than one measurement can track.'),
           ...MISSING_NODES,
         }),
       }),

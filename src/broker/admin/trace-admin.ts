@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route that shows the packets of some clients as they come and go.
+// The admin route that streams packet traces.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,9 +12,9 @@ import { type ApiRoute, eventRoute, NODE_QUERY, RequestProblem, TIME } from '#co
 import type { PacketTraces, Trace, TracedConnection, TracedPacket, TraceTarget } from '../trace/packet-traces.ts'
 import { PAYLOAD, payloadIn } from './message/payload-admin.ts'
 
-/** Packets that wait for a caller who reads slowly. */
+/** Packets buffered for a slow reader. */
 const WAITING_MAX = 1_000
-/** Each holds a connection of the admin port. */
+/** Each stream occupies an admin connection. */
 const TRACES_MAX = 8
 const MINUTES_MAX = 60
 const MINUTE_MS = 60_000
@@ -22,19 +22,15 @@ const MINUTE_MS = 60_000
 const PACKET = z
   .object({
     time: TIME,
-    lost: z
-      .number()
-      .int()
-      .optional()
-      .describe('So many packets came faster than they were read, and are left out. Nothing else is said then.'),
+    lost: z.number().int().optional().describe('Packets dropped because the stream was read too slowly. No packet fields are set then.'),
     silentNode: z
       .number()
       .int()
       .optional()
-      .describe('This node does not answer: packets of its clients are missing until it does. Nothing else is said then.'),
+      .describe('This node does not answer: packets of its clients are missing until it does. No packet fields are set then.'),
     node: z.number().int().optional().describe('Node whose broker serves the client.'),
     direction: z.enum(['in', 'out']).optional().describe('"in": from the client; "out": to the client.'),
-    clientId: z.string().optional().describe('Missing before the client has said it.'),
+    clientId: z.string().optional().describe('Absent before CONNECT.'),
     address: z.string().optional().describe('Host and port that the client connects from.'),
     packet: z.string().optional().describe('CONNECT, PUBLISH, PUBACK and so on.'),
     bytes: z.number().int().optional().describe('Size of the packet.'),
@@ -73,8 +69,7 @@ export function traceRoute(nodes: EveryNode, traces: PacketTraces, connections: 
       method: 'get',
       path: '/trace',
       tag: 'Events',
-      summary:
-        'Show the packets of a client, an address or a topic as they come and go, for some minutes; passwords and wills are left out',
+      summary: 'Trace the packets of a client, address or topic; passwords and will messages are omitted',
       role: 'operator',
       query: z.object({
         clientId: z
@@ -111,8 +106,7 @@ function feedOf(
   clock: Clock,
   lost: (count: number) => Shown,
 ): LiveFeed<TracedPacket, Shown> {
-  if (traces.size >= TRACES_MAX)
-    throw new PlatformError(ERROR_CODES.quotaExceeded, `${TRACES_MAX} traces are under way on this node already`)
+  if (traces.size >= TRACES_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `${TRACES_MAX} traces are running on this node already`)
   const feed = new LiveFeed<TracedPacket, Shown>({
     sizeMax: WAITING_MAX,
     show: (packet) => shownOf(packet, node),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about users of MQTT and the rules that say what they may do. What they change binds connected clients within a second.
+// Admin routes for users and ACL rules. Changes apply to connected clients within a second.
 
 import { z } from 'zod'
 import type { UserRow } from '#base/config/security-table'
@@ -13,7 +13,7 @@ import { userNameOf } from '#base/text/saslprep'
 import { type ApiRoute, FIRST_QUERY, firstOf, listOf, RequestProblem, route } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
 
-/** Users and rules of the configuration file, which are shown and not changed here. */
+/** Users and ACL rules from the configuration file, which are read-only here. */
 export interface FileSecurity {
   readonly users: readonly UserRow[]
   readonly acl: readonly object[]
@@ -24,7 +24,7 @@ const NAME = z.string().min(1).max(1024)
 const USER = z.object({ username: z.string(), superuser: z.boolean(), source: SOURCE }).meta({ id: 'User' })
 
 const RULE_BODY = z.strictObject({
-  order: z.number().int().default(0).describe('Lower ones are looked at first, equal ones by name; the first that matches decides.'),
+  order: z.number().int().default(0).describe('Rules are evaluated in ascending order, then by name; the first that matches decides.'),
   permission: z.enum(['allow', 'deny']),
   action: z.enum(['publish', 'subscribe', 'all']),
   topics: z.array(z.string()).min(1).optional().describe('Topic filters; %u is the user name, %c the client id. All topics when left out.'),
@@ -39,7 +39,7 @@ const RULE = z.object({ name: z.string().optional(), source: SOURCE, ...RULE_BOD
 
 type PasswordPorts = Pick<Ports, 'hashing' | 'random'>
 
-/** `connected`: clients without a user name. */
+/** `connected` counts the anonymous clients. */
 export function userRoutes(
   managed: ManagedSecurity,
   file: () => FileSecurity,
@@ -72,17 +72,14 @@ export function userRoutes(
         ...common,
         method: 'post',
         path: '/users',
-        summary: 'Create a user of MQTT',
+        summary: 'Create a user',
         body: z
           .strictObject({
             username: NAME,
             password: z.string().min(1).max(1024).optional(),
             passwordHash: z.string().optional().describe('In place of the password, as `robustmq --hash-password` writes it.'),
-            superuser: z.boolean().default(false).describe('No rule concerns a superuser.'),
-            allowAnonymous: z
-              .boolean()
-              .optional()
-              .describe('Asked for with the first user: whether clients without a user name are still let in.'),
+            superuser: z.boolean().default(false).describe('A superuser bypasses the ACL.'),
+            allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
           })
           .meta({ examples: [{ username: 'meter-7', password: 'correct horse', allowAnonymous: true }] }),
         reply: USER,
@@ -112,7 +109,7 @@ function changeRoutes(managed: ManagedSecurity, ports: PasswordPorts): readonly 
         ...common,
         method: 'put',
         path: '/users/{username}',
-        summary: 'Change the password or role of a user of MQTT',
+        summary: 'Change the password or role of a user',
         body: z
           .strictObject({
             password: z.string().min(1).max(1024).optional(),
@@ -141,7 +138,7 @@ function changeRoutes(managed: ManagedSecurity, ports: PasswordPorts): readonly 
         ...common,
         method: 'delete',
         path: '/users/{username}',
-        summary: 'Delete a user of MQTT; its clients are disconnected',
+        summary: 'Delete a user; its clients are disconnected',
       },
       async ({ params: { username } }) => {
         if (!(await managed.users.remove(userNameOf(username)))) throw noUser(username)
@@ -159,7 +156,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
         method: 'get',
         path: '/rules',
         tag: 'Rules',
-        summary: 'List access rules, in the order in which they are looked at',
+        summary: 'List ACL rules in evaluation order',
         role: 'viewer',
         query: z.object(FIRST_QUERY),
         reply: listOf(RULE),
@@ -177,7 +174,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
         ...common,
         method: 'put',
         path: '/rules/{name}',
-        summary: 'Set or change an access rule',
+        summary: 'Set or change an ACL rule',
         body: RULE_BODY.meta({ examples: [RULE_EXAMPLE] }),
       },
       async ({ params: { name }, body: { order, ...table } }) => {
@@ -190,7 +187,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
       },
     ),
     route(
-      { ...common, method: 'delete', path: '/rules/{name}', summary: 'Delete an access rule', failures: [ERROR_CODES.notFound] },
+      { ...common, method: 'delete', path: '/rules/{name}', summary: 'Delete an ACL rule', failures: [ERROR_CODES.notFound] },
       async ({ params: { name } }) => {
         if (!(await managed.rules.remove(name)))
           throw new PlatformError(ERROR_CODES.notFound, `there is no rule '${name}' that can be deleted here`)
@@ -213,7 +210,7 @@ function requireNew({ users }: FileSecurity, userName: string): void {
     throw new PlatformError(ERROR_CODES.conflict, `the configuration file has a user '${userName}'`)
 }
 
-/** What the first user means for clients without one is decided knowingly. */
+/** Creating the first user would lock out anonymous clients, so the operator must decide explicitly. */
 const firstUser = (anonymousCount: number): PlatformError =>
   new PlatformError(
     ERROR_CODES.conflict,

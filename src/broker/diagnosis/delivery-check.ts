@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gathers from all nodes what is known of one client and one topic, and lets the findings judge it.
+// Collects the facts about one client and topic from all nodes, and derives a diagnosis.
 import { hostOf } from '#base/address'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
@@ -22,16 +22,14 @@ import { differenceOf } from './topic-difference.ts'
 
 export interface Diagnosis {
   readonly findings: readonly Finding[]
-  /** Nodes that did not answer. */
+  /** Nodes that did not respond. */
   readonly missing: readonly number[]
 }
 
-/** What is asked for the facts. */
 export interface DiagnosedParts {
   readonly clock: Clock
   readonly clients: ConnectedClients
   readonly past: ClientPast
-  /** Of all nodes. */
   readonly allClients: Pick<ClientDirectory, 'find'>
   readonly sessions: Pick<SessionDirectory, 'find'>
   readonly topics: Pick<TopicDirectory, 'topicPage'>
@@ -49,10 +47,10 @@ interface Traffic {
   ): Promise<{ readonly topics: readonly { readonly topic: string; readonly messageRate: number }[] }>
 }
 
-/** Names that are told of those that nearly fit. */
+/** Near matches to report. */
 const NEAR_MAX = 5
 const MATCHING_MAX = 10
-/** Subscriptions and topics that are compared with the topic letter by letter. */
+/** Maximum subscriptions and topics to search for near matches. */
 const COMPARED_MAX = 20_000
 const TOPICS_PAGE = 5_000
 
@@ -65,7 +63,7 @@ export class DeliveryCheck {
     this.#nodes = nodes.share('deliveryClues', questionsOf(parts))
   }
 
-  /** Listens for `listenMs` for messages of the topic, or of one that is nearly called so. */
+  /** Samples traffic on the topic, and on similarly named ones, for `listenMs`. */
   async explain(clientId: string, topic: string, listenMs: number): Promise<Diagnosis> {
     const { allClients, sessions } = this.#parts
     const [{ answers, missing }, client, detail, published] = await Promise.all([
@@ -121,7 +119,7 @@ export class DeliveryCheck {
     return { rate, last, near: now.length > 0 ? now : await this.#storedNear(topic) }
   }
 
-  /** All topics, since the one that is meant may have another name. Undefined when too many measure already. */
+  /** Measures all topics, since the intended one may be misspelled. Undefined if too many measurements are running. */
   async #listen(listenMs: number) {
     if (listenMs === 0) return undefined
     const measured = await this.#parts.traffic.measure('#', listenMs, undefined).catch(unlessBroken)
@@ -156,7 +154,6 @@ export class DeliveryCheck {
   }
 }
 
-/** What each node is asked. */
 const questionsOf = ({ clients, past }: Pick<DiagnosedParts, 'clients' | 'past'>) => ({
   clues: async (clientId: string, topic: string): Promise<NodeClues> => {
     const window = clients.windowOf(clientId)
@@ -200,11 +197,11 @@ const waitingOf = (detail: SessionDetail | undefined): DeliveryFacts['waiting'] 
   isMore: detail?.backlog.some(({ isMore }) => isMore) ?? false,
 })
 
-/** The latest; of a session that expires when its client leaves, the end of the session. */
+/** The latest event. If a session expired on disconnect, the expiry wins. */
 const lastOf = (ends: readonly PastEnd[]): PastEnd | undefined =>
   ends.toSorted((a, b) => b.timeMs - a.timeMs || Number(b.isOfSession) - Number(a.isOfSession))[0]
 
-/** What a part cannot say is left out; a bug is not. */
+/** An unavailable source is skipped, but a bug is rethrown. */
 function unlessBroken(error: unknown): undefined {
   if (!isPlatformError(error)) throw error
   return undefined

@@ -1,27 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// All that is known of why messages of a topic reach a client, or do not.
+// The facts from which a delivery diagnosis is derived.
 import type { Session, Subscription } from '#contract/record/session'
 import type { PastEnd, PastRefusal } from '../metric/client-past.ts'
 import type { ClientWindow } from '../network/connected-clients.ts'
 
-/** Subscriptions of one client, as far as they concern the topic. */
+/** A client's subscriptions in relation to the topic. */
 export interface TopicClaims {
-  /** All that the client has. */
+  /** The client's total number of subscriptions. */
   readonly count: number
-  /** That match the topic; a few of them when there are many. */
+  /** The first few that match the topic. */
   readonly matching: readonly Subscription[]
-  /** That nearly match. */
   readonly near: readonly NearName[]
 }
 
-/** A filter or topic that nearly fits. */
+/** A filter or topic that almost matches. */
 export interface NearName {
   readonly name: string
-  /** 'in upper and lower case' */
+  /** Completes the sentence "it differs …". */
   readonly difference: string
 }
 
-/** What one node can say. */
+/** The facts that one node contributes. */
 export interface NodeClues {
   /** Undefined where the client is not connected. */
   readonly connection: { readonly window: ClientWindow; readonly claims: TopicClaims } | undefined
@@ -32,12 +31,12 @@ export interface NodeClues {
 export interface DeliveryFacts {
   readonly clientId: string
   readonly topic: string
-  /** Undefined: the client has none. */
+  /** Undefined if the client has no session. */
   readonly session: Session | undefined
-  /** Messages that wait for the session. */
+  /** The session's backlog. */
   readonly waiting: { readonly messages: number; readonly isMore: boolean }
   readonly claims: TopicClaims
-  /** Undefined while the client is away, or its node does not answer. */
+  /** Undefined if the client is offline or its node does not respond. */
   readonly window: ClientWindow | undefined
   /** The node that serves the client does not answer. */
   readonly isSilent: boolean
@@ -46,22 +45,22 @@ export interface DeliveryFacts {
   readonly refusals: readonly PastRefusal[]
   /** Whether the client may subscribe to the topic. */
   readonly right: SubscribeRight
-  /** A subscription that would match the topic and was refused lately, and what the rules of now say of it. */
+  /** A recently refused subscription that would match the topic, and the current ACL's verdict on it. */
   readonly refused: { readonly filter: string; readonly timeMs: number; readonly right: SubscribeRight } | undefined
   readonly published: PublishedFacts
 }
 
 export interface SubscribeRight {
   readonly allows: boolean
-  /** What says so: "rule 'plant'". */
+  /** The source of the decision, such as "rule 'plant'". */
   readonly by: string
 }
 
 export interface PublishedFacts {
-  /** Messages per second while it was listened for them; undefined when that was not possible. */
+  /** Messages per second during the measurement; undefined without one. */
   readonly rate: number | undefined
-  /** The last stored one; undefined when none is. */
+  /** The last stored message, if any. */
   readonly last: { readonly timeMs: number; readonly qos: number } | undefined
-  /** Topics to which messages come in place of this one. */
+  /** Similarly named topics that do receive messages. */
   readonly near: readonly NearName[]
 }

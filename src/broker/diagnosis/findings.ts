@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Says why a client gets no messages of a topic, and what to do: the rules by which somebody who knows the broker would judge the facts.
+// Turns delivery facts into findings: why a client receives no messages on a topic, and what to do about it.
 
 import { EXPIRY_NEVER, type Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
@@ -9,9 +9,9 @@ import type { DeliveryFacts, NearName } from './delivery-facts.ts'
 export const FINDING_KINDS = ['cause', 'hint', 'good'] as const
 
 export interface Finding {
-  /** 'cause': it keeps messages from the client. 'hint': it may, or it explains. 'good': so far all is well. */
+  /** 'cause' blocks delivery. 'hint' may block or explain it. 'good' is a check that passed. */
   readonly kind: (typeof FINDING_KINDS)[number]
-  /** For programs, and the same for ever: 'window-full'. */
+  /** A stable identifier for programs, such as 'window-full'. */
   readonly code: string
   readonly text: string
   /** What to do. */
@@ -26,7 +26,7 @@ export function findingsOf(facts: DeliveryFacts): readonly Finding[] {
   return found.sort((a, b) => FINDING_KINDS.indexOf(a.kind) - FINDING_KINDS.indexOf(b.kind))
 }
 
-/** Whether it is there, and takes what it is sent. */
+/** Checks that the client is connected, reading and acknowledging. */
 function ofClient(facts: DeliveryFacts): readonly Finding[] {
   const { session, window, waiting, end, clientId } = facts
   if (session === undefined) return [...noSession(facts), ...refusedConnections(facts)]
@@ -38,7 +38,7 @@ function ofClient(facts: DeliveryFacts): readonly Finding[] {
       kind: 'cause',
       code: 'away',
       text: `The client is not connected. Its session ${ends}, and ${amount} for it.`,
-      advice: 'It gets what waits when it connects again with the same client id, and without a clean start.',
+      advice: 'It gets the backlog when it connects again with the same client id, and without a clean start.',
       sinceMs: session.disconnectedAtMs,
     }
     return [away, ...refusedConnections(facts)]
@@ -46,7 +46,7 @@ function ofClient(facts: DeliveryFacts): readonly Finding[] {
   if (window === undefined) {
     const text = facts.isSilent
       ? `Node ${session.owner.node}, to which the client is connected, does not answer: little is known of it.`
-      : 'The client is coming or leaving at this moment.'
+      : 'The client is connecting or disconnecting at this moment.'
     return [{ kind: 'hint', code: facts.isSilent ? 'node-silent' : 'in-between', text, advice: 'Look again in a moment.' }]
   }
   if (window.inFlight >= window.inFlightMax) {
@@ -55,7 +55,7 @@ function ofClient(facts: DeliveryFacts): readonly Finding[] {
         kind: 'cause',
         code: 'window-full',
         text: `The client does not acknowledge: it has got ${window.inFlight} messages of QoS 1 and 2, as many as it takes at once, and gets no more before it answers.${waiting.messages === 0 ? '' : ` Behind them ${amount}.`}`,
-        advice: `Look at the program of the client: it must acknowledge each message (PUBACK, PUBCOMP), and may hang. When it connects again, it gets them again.`,
+        advice: `Check the client application: it must acknowledge each message (PUBACK, PUBCOMP), and may hang. When it connects again, it gets them again.`,
         sinceMs: window.waitsSinceMs,
       },
     ]
@@ -66,7 +66,7 @@ function ofClient(facts: DeliveryFacts): readonly Finding[] {
         kind: 'cause',
         code: 'not-reading',
         text: 'The client does not read from its connection, or the network to it is too slow: what was sent to it has not left yet.',
-        advice: 'Look at the program of the client and its network. Messages of QoS 0 are dropped meanwhile.',
+        advice: 'Check the client application and its network. Messages of QoS 0 are dropped meanwhile.',
       },
     ]
   }
@@ -93,7 +93,7 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
       code: 'session-not-kept',
       text: `The client has left (${(end.reason ?? 'closed').replaceAll('_', ' ')}), and its session ended with the connection: nothing is kept for it.`,
       advice:
-        'It must connect and subscribe again. To get what it misses while away it must ask for a session that is kept: a Session Expiry in MQTT 5, no clean session in 3.1.1.',
+        'It must connect and subscribe again. To receive messages published while it is offline, it needs a persistent session: a Session Expiry in MQTT 5, no clean session in 3.1.1.',
       sinceMs: end.timeMs,
     },
   ]
@@ -102,13 +102,13 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
 const sessionLost = (timeMs: number): Finding => ({
   kind: 'cause',
   code: 'session-expired',
-  text: 'The session of the client has expired while it was away, and its subscriptions and waiting messages with it.',
+  text: 'The session of the client has expired while it was offline, and its subscriptions and waiting messages with it.',
   advice:
-    'The client must subscribe again whenever CONNACK says that no session is present. To be away for longer, it must ask for a longer Session Expiry; mqtt.session_expiry_max is the limit.',
+    'The client must subscribe again whenever CONNACK says that no session is present. To stay offline longer, it must ask for a longer Session Expiry; mqtt.session_expiry_max is the limit.',
   sinceMs: timeMs,
 })
 
-/** Since the client left. */
+/** Connection attempts refused since the client's last disconnect. */
 const refusedConnections = ({ refusals, clientId, end, session }: DeliveryFacts): readonly Finding[] =>
   refusals
     .filter(({ timeMs }) => timeMs >= Math.max(session?.disconnectedAtMs ?? 0, end?.timeMs ?? 0) - SAME_MOMENT_MS)
@@ -122,10 +122,10 @@ const refusedConnections = ({ refusals, clientId, end, session }: DeliveryFacts)
       advice: 'Look at users, rules and bans.',
     }))
 
-/** A client is refused, and then its connection ends. */
+/** A refusal this close to a disconnect belongs to the same event. */
 const SAME_MOMENT_MS = 5_000
 
-/** Whether it asked for the topic, and was allowed to. */
+/** Checks that the client has a matching, permitted subscription. */
 function ofSubscriptions(facts: DeliveryFacts): readonly Finding[] {
   const { claims, session, topic, right, refused } = facts
   if (claims.matching.length > 0) return claims.matching.slice(0, SHOWN_MAX).map(ofSubscription)
@@ -134,9 +134,7 @@ function ofSubscriptions(facts: DeliveryFacts): readonly Finding[] {
   const [near] = claims.near
   if (near !== undefined) {
     const text = `The client is subscribed to '${near.name}', which does not match the topic: it differs ${near.difference}.`
-    return [
-      { kind: 'cause', code: 'filter-differs', text, advice: 'Correct the filter in the client, or the topic in the one that publishes.' },
-    ]
+    return [{ kind: 'cause', code: 'filter-differs', text, advice: 'Correct the filter in the client, or the topic in the publisher.' }]
   }
   return [
     {
@@ -159,7 +157,7 @@ function denied({ clientId, topic, refused, right }: DeliveryFacts): Finding {
   const [filter, by] = refused === undefined ? [topic, right] : [refused.filter, refused.right]
   const common = { kind: 'cause', code: 'denied', sinceMs: refused?.timeMs } as const
   if (by.allows) {
-    const text = `The client was refused its subscription to '${filter}'. The rules of now allow it.`
+    const text = `The client was refused its subscription to '${filter}'. The current ACL allows it.`
     return { ...common, text, advice: 'It must subscribe again: disconnect it, and most clients do.' }
   }
   return {
@@ -173,7 +171,7 @@ const SHOWN_MAX = 3
 
 function ofSubscription({ filter, qos, noLocal }: Subscription): Finding {
   if (parseShared(filter) !== undefined) {
-    const text = `It is subscribed to '${filter}' at QoS ${qos}: of a shared group each message goes to one member only.`
+    const text = `It is subscribed to '${filter}' at QoS ${qos}: in a shared subscription each message goes to one member only.`
     return { kind: 'hint', code: 'shared', text, advice: 'Look at the other members of the group: they may get the messages.' }
   }
   if (noLocal) {
@@ -183,7 +181,7 @@ function ofSubscription({ filter, qos, noLocal }: Subscription): Finding {
   return { kind: 'good', code: 'subscribed', text: `It is subscribed to '${filter}' at QoS ${qos}.` }
 }
 
-/** Whether there is anything to get. */
+/** Checks that messages are published to the topic. */
 function ofTopic({ topic, published: { rate, last, near }, refusals }: DeliveryFacts): readonly Finding[] {
   if (rate !== undefined && rate > 0)
     return [
@@ -202,7 +200,7 @@ function ofTopic({ topic, published: { rate, last, near }, refusals }: DeliveryF
             kind: 'cause',
             code: 'publish-refused',
             text: `Messages of '${refused.clientId}' to the topic are refused. ${sentence(refused)}`,
-            advice: 'Look at the rules for the client that publishes.',
+            advice: 'Check the ACL rules for the publisher.',
             sinceMs: refused.timeMs,
           },
         ]
@@ -211,7 +209,7 @@ function ofTopic({ topic, published: { rate, last, near }, refusals }: DeliveryF
     return [...denied, { kind: 'good', code: 'published', text, sinceMs: last.timeMs }]
   }
   if (near.length > 0) return [...denied, publishedElsewhere(topic, near)]
-  const text = `Nothing was published to '${topic}' while this was looked at, and no message of it is stored; most of QoS 0 never are.`
+  const text = `Nothing was published to '${topic}' during this check, and no message of it is stored; most of QoS 0 never are.`
   const advice = 'Compare the topic with the one that the publishing device uses, or look for a longer time with a trace.'
   return [...denied, { kind: 'hint', code: 'not-published', text, advice }]
 }
@@ -219,7 +217,7 @@ function ofTopic({ topic, published: { rate, last, near }, refusals }: DeliveryF
 function publishedElsewhere(topic: string, [first, ...others]: readonly NearName[]): Finding {
   const more = others.length === 0 ? '' : `, and ${others.length} more like it`
   const text = `Nobody publishes to '${topic}', but to '${first?.name}'${more}: it differs ${first?.difference}.`
-  return { kind: 'cause', code: 'topic-differs', text, advice: 'Correct the topic in the one that publishes, or the filter in the client.' }
+  return { kind: 'cause', code: 'topic-differs', text, advice: 'Correct the topic in the publisher, or the filter in the client.' }
 }
 
 const sentence = ({ what, filter, topic, count }: PastRefusal): string => {

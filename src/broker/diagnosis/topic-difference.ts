@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Filters and topics that nearly fit: the mistakes of which people see nothing when they look at both.
+// Finds easily overlooked differences between a filter and a topic, such as letter case.
 import { matches } from '#base/topic-filter'
 
-/** What keeps a filter from matching a topic, and the text without it. */
+/** Each kind of difference, with a normalization that removes it. */
 const DIFFERENCES: readonly (readonly [name: string, without: (text: string) => string])[] = [
   ['in upper and lower case', (text) => text.toLowerCase()],
   ['by a slash at the beginning', (text) => text.replace(/^\/+/, '')],
@@ -17,10 +17,7 @@ const DIFFERENCES: readonly (readonly [name: string, without: (text: string) => 
   ],
 ]
 
-/**
- * How a filter differs from one that matches the topic: 'in upper and lower case'. Undefined when it matches, and when there is more to it than such
- * trifles. A topic is a filter too.
- */
+/** Describes why a filter (or topic) narrowly fails to match a topic. Undefined if it matches, or differs more substantially. */
 export function differenceOf(filter: string, topic: string): string | undefined {
   if (matches(filter, topic)) return undefined
   if (!fits(filter, topic, DIFFERENCES)) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The clients that are connected to any broker of the cluster. Whoever wants one client asks the node that has its session.
+// The clients connected to any broker of the cluster. Requests about one client go to the node that owns its session.
 
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
@@ -7,7 +7,6 @@ import type { MetaClient } from '#contract/client/meta-client'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { compareKeys, mergePages } from './merged-page.ts'
 
-/** What the broker of one node is asked about its clients. */
 const questionsOf = (clients: ConnectedClients) => ({
   page: (after: string | undefined, limit: number, filter: ClientFilter) => clients.page(after, limit, filter),
   count: () => clients.count(),
@@ -16,7 +15,7 @@ const questionsOf = (clients: ConnectedClients) => ({
   disconnect: (clientId: string) => clients.disconnect(clientId),
 })
 
-/** The session of a client that leaves is saved before the answer comes. */
+/** Includes the time to save the session. */
 const DISCONNECT_MS = 10_000
 const ORDER = {
   placeOf: ({ clientId }: ConnectedClient) => clientId,
@@ -47,7 +46,6 @@ export class AllClients implements ClientDirectory {
     return answers.reduce((sum, { value }) => sum + value, 0)
   }
 
-  /** Clients without an account. */
   async anonymousCount(): Promise<number> {
     const { answers } = await this.#nodes.all('anonymousCount', [])
     return answers.reduce((sum, { value }) => sum + value, 0)

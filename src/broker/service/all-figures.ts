@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The counts of all brokers together.
+// Sums the counters of all brokers.
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { Counts, CountsOfNodes } from '../admin/stats-admin.ts'
 import { type DelayCounts, sumOf } from '../metric/recent-latency.ts'
@@ -35,7 +35,7 @@ export class AllFigures {
     const all = (read: (latency: Latencies) => DelayCounts): DelayCounts => sumOf(latencies.answers.map(({ value }) => read(value)))
     const values = answers.map(({ value }) => value)
     const sum = (read: (counts: Counts) => number): number => values.reduce((total, counts) => total + read(counts), 0)
-    // Every node knows the sessions of all clients that are away, and all retained messages.
+    // Every node knows all offline sessions and retained messages, so those are not summed.
     const [own] = values
     return {
       clients: sum(({ clients }) => clients),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The shared groups of the cluster: each is listed by the broker that hands it out.
+// The cluster's shared subscriptions. Each is listed by the broker that dispatches it.
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
 import { compareKeys, mergePages } from './merged-page.ts'
@@ -8,12 +8,12 @@ const questionsOf = (groups: SharedGroupDirectory) => ({
   page: (after: string | undefined, limit: number) => groups.page(after, limit),
 })
 
-/** What waits for the groups of a page is counted in the logs. */
+/** Includes the time to count a page's backlogs in the logs. */
 const ANSWER_MS = 3_000
 const ORDER = {
   placeOf: ({ name }: SharedGroup) => name,
   compare: compareKeys,
-  // A group that is being taken over may be with two brokers for a moment.
+  // During a failover, two brokers may briefly list the same group.
   newer: (a: SharedGroup, b: SharedGroup) => (a.connected < b.connected ? b : a),
 }
 

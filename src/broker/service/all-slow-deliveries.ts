@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The subscribers of all brokers to whom messages take longest.
+// Merges the slowest subscribers of all brokers.
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { SlowDelivery, SlowestDeliveries } from '../admin/slow-subscriptions-admin.ts'
 

@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
-// How many messages come for topics, at all brokers together. Each counts those that were published to it.
+// Measures publish rates by topic across the cluster. Each broker counts the messages that it receives from clients.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { TopicCount, TopicTraffic } from '#messaging'
 import type { BusiestTopics, TopicFlow } from '../admin/topic-metrics-admin.ts'
 
-/** Each goes through all messages. */
+/** Limited, because each measurement inspects every message. */
 const MEASUREMENTS_MAX = 4
-/** The busiest topics that one node tells another. */
+/** Maximum topics in one node's response. */
 const TOLD_MAX = 10_000
-/** Beyond the time of the measurement. */
+/** Added to the duration of the measurement. */
 const ANSWER_MS = 2_000
 
 const questionsOf = (traffic: TopicTraffic) => ({
   measure: async (filter: string, durationMs: number) => {
     if (traffic.size >= MEASUREMENTS_MAX)
-      throw new PlatformError(ERROR_CODES.quotaExceeded, `${MEASUREMENTS_MAX} measurements are under way already`)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `${MEASUREMENTS_MAX} measurements are running already`)
     const { topics, seconds, isMore } = await traffic.measure(filter, durationMs)
     return {
       topics: topics.toSorted(byTraffic).slice(0, TOLD_MAX),

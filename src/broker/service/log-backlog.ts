@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Counts what waits in a log for a reader.
+// Counts a reader's backlog in a log.
 
 import type { LogBacklog } from '#contract/client/directory/session-directory'
 import type { LogId, Position } from '#contract/client/engine-client'

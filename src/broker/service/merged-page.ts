@@ -1,24 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// One page of a list, made of the pages that several nodes gave for the same place. Exact, and as cheap as the pages.
+// Merges the pages that several nodes returned for one cursor into a single exact page.
 
-/** What one node has behind a place. */
+/** One node's entries after a cursor. */
 export interface NodePage<E, P> {
-  /** In the order of their places. */
+  /** In cursor order. */
   readonly entries: readonly E[]
-  /** Everything up to here is on the page; undefined when nothing follows. */
+  /** The node has scanned up to this cursor. Undefined at the end of its list. */
   readonly next: P | undefined
 }
 
 export interface PageOrder<E, P> {
-  /** Behind which the page goes on that ends with this entry. */
+  /** The cursor of a page that ends with this entry. */
   placeOf(entry: E): P
-  /** As of `sort`. */
   compare(a: P, b: P): number
-  /** Two nodes have an entry in the same place, as when a client moves from one to the other: which of them counts. */
+  /** Picks one of two entries with the same cursor, as when a client moves between nodes. */
   newer(a: E, b: E): E
 }
 
-/** What lies behind the place to which the least advanced node has looked is left for the next page. */
+/** Entries beyond the lowest `next` are left for the following page, since that node may have earlier ones. */
 export function mergePages<E, P>(pages: readonly NodePage<E, P>[], limit: number, order: PageOrder<E, P>): NodePage<E, P> {
   let horizon: P | undefined
   for (const { next } of pages) if (next !== undefined && (horizon === undefined || order.compare(next, horizon) < 0)) horizon = next
@@ -36,5 +35,5 @@ export function mergePages<E, P>(pages: readonly NodePage<E, P>[], limit: number
   return { entries: merged.map((one) => one.entry), next: horizon }
 }
 
-/** Of keys, by code unit. */
+/** Compares by UTF-16 code unit. */
 export const compareKeys = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What those who operate a broker see of it, and what keeps it standing: put together here, started and stopped with the broker.
+// Wires the broker's monitoring and overload protection: alarms, events, $SYS and telemetry.
 import type { Alarm, Alarms } from '#base/alarms'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
@@ -20,7 +20,7 @@ import { type SystemFigures, SystemValues } from '../system/system-values.ts'
 import { MessageSpans } from '../telemetry/message-spans.ts'
 import { SpanExporter } from '../telemetry/span-exporter.ts'
 
-/** Figures that are not counted by metrics. */
+/** Statistics that do not come from metrics. */
 export type OtherFigures = Pick<SystemFigures, 'connected' | 'sessions' | 'subscriptions' | 'sharedGroups' | 'retained' | 'retainedBytes'>
 
 export interface OperationParts {

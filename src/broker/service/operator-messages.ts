@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages that operators publish and look at: the same logs as for clients, without a session.
+// Publishes and reads messages for the admin API, on the clients' logs but without a session.
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -20,9 +20,9 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { storedMessageOf } from '#contract/record/stored-message'
 import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#messaging'
 
-/** Of one read of a log; a page has at most so much of each. */
+/** Maximum bytes read per log for one page. */
 const READ_BYTES_MAX = 1024 * 1024
-/** Records at the end of a log that are looked through first for the newest messages; then eight times as many, and so on. */
+/** The number of trailing records searched first for the newest messages. It grows eightfold per attempt. */
 const NEWEST_SPAN = 256
 
 /** What a decoded user property takes on the heap besides its text. */
@@ -44,7 +44,7 @@ interface Reading {
   readonly next: Position
 }
 
-/** How far reading has got, by log. Logs that are not there begin at their first message. */
+/** The next position in each log. An unlisted log is read from its start. */
 type Places = Map<LogId, Position>
 
 export class OperatorMessages implements MessageClient {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shared groups as operators see them: their members, and what waits in the logs.
+// Lists this node's shared subscriptions for the admin API, with their members and backlog.
 import type { LogBacklog } from '#contract/client/directory/session-directory'
 import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
 import type { ShardStore, ShareGroup, ShareRegistry } from '#messaging'
 import { countBacklog } from './log-backlog.ts'
 
-/** Messages that are counted for one group in one log. A page has many groups. */
+/** Backlog counting stops here per group and log, because a page has many groups. */
 const COUNTED_MAX = 1_000
 
 export class SharedGroupList implements SharedGroupDirectory {

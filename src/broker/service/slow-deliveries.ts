@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The slowest subscribers as operators see them: those that were slow to acknowledge a message, and those that have not done so yet.
+// Lists this node's slowest subscribers, including those whose sampled message is still unacknowledged.
 import type { Clock } from '#base/port/clock'
 import type { SlowDelivery } from '../admin/slow-subscriptions-admin.ts'
 import type { DeliverySample } from '../metric/delivery-sample.ts'
@@ -21,7 +21,7 @@ export class SlowDeliveries {
     this.#sessions = sessions
   }
 
-  /** The slowest first. Looks at all sessions whose client is connected. */
+  /** Scans all connected sessions, and returns the slowest first. */
   list(): readonly SlowDelivery[] {
     const timeMs = this.#clock.realtime()
     const measured = new Map(this.#slow.list().map((delivery) => [keyOf(delivery), { ...delivery, isAcknowledged: true }]))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sessions as operators see them: what the metadata keeps, and what waits in the logs.
+// Lists, shows and deletes sessions for the admin API, including their backlog.
 import { isPlatformError } from '#base/error'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
 import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
@@ -9,20 +9,20 @@ import { beginIn, isShared, type ShardStore } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { countBacklog } from './log-backlog.ts'
 
-/** Sessions that one page looks at, when a filter leaves most of them out, and those that are read at once. */
+/** Maximum sessions scanned for one filtered page. */
 const LOOKED_AT_MAX = 10_000
 const SESSIONS_READ = 1_000
-/** Messages that are counted in one log. */
+/** Backlog counting stops here per log. */
 const COUNTED_MAX = 10_000
 
-/** Ends a session whose client is away. False when there is none. */
+/** `expire` ends an offline session, and returns false if there is none. */
 export interface SessionExpiry {
   expire(key: SessionKey): Promise<boolean>
 }
 
 type Clients = Pick<ConnectedClients, 'disconnect' | 'subscriberOf'>
 
-/** What the broker that serves a session is asked about it. */
+/** Queries for the broker that owns a session. */
 const questionsOf = (tenant: string, clients: Clients, away: SessionExpiry) => ({
   subscriptions: async (clientId: string) => clients.subscriberOf(clientId),
   end: async (clientId: string) => {
@@ -31,7 +31,7 @@ const questionsOf = (tenant: string, clients: Clients, away: SessionExpiry) => (
   },
 })
 
-/** A session is saved, and its will published, before the answer comes. */
+/** Includes the time to save the session and publish its will message. */
 const END_MS = 10_000
 
 export class StoredSessions implements SessionDirectory {
@@ -86,7 +86,7 @@ export class StoredSessions implements SessionDirectory {
     return (await this.#nodes.at(stored?.session.owner?.node ?? this.#self, 'end', [clientId], END_MS)) === true
   }
 
-  /** Those of a session that ends with its connection are not stored: the broker that serves the client knows them. Undefined when it does not answer. */
+  /** A non-persistent session's subscriptions are known only to its broker. Undefined if that broker does not respond. */
   async #liveSubscriptions({ session: { clientId, owner } }: StoredSession): Promise<readonly Subscription[] | undefined> {
     if (owner === undefined) return undefined
     try {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Subscriptions as operators see them: the brokers are asked for those of connected clients, the others are read from the metadata.
+// Lists subscriptions for the admin API: those of connected clients from their brokers, and those of offline sessions from the meta
+// service.
 import { lowest } from '#base/collection/lowest'
 import { matches } from '#base/topic-filter'
 import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
@@ -16,7 +17,7 @@ import { parseShared } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { compareKeys, mergePages } from './merged-page.ts'
 
-/** What one page looks at when a filter leaves most out: subscriptions of connected clients, and stored sessions. */
+/** Maximum live subscriptions and stored sessions scanned for one filtered page. */
 const LOOKED_AT_MAX = 20_000
 const SESSIONS_MAX = 1_000
 const SESSIONS_READ = 100
@@ -24,7 +25,7 @@ const PLACE_LENGTH_MAX = 1_000
 
 type Clients = Pick<ConnectedClients, 'subscribers' | 'subscriberOf'>
 
-/** What each broker is asked: the subscriptions of its connected clients behind a place. */
+/** Each broker returns the subscriptions of its connected clients after a cursor. */
 const questionsOf = (node: number, clients: Clients) => ({
   page: async (after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> => {
     const page = new Page(after, limit, filter)
@@ -84,7 +85,7 @@ export class SubscriptionList implements SubscriptionDirectory {
     page.breakOff()
   }
 
-  /** A client that has just left this node is away, though its session may still be being saved. */
+  /** A client that has just disconnected here counts as offline, even while its session is being saved. */
   #addStored(page: Page, { session: { clientId, owner }, subscriptions }: StoredSession): boolean {
     const isConnected = owner !== undefined && (owner.node !== this.#self || this.#clients.subscriberOf(clientId) !== undefined)
     return page.add(clientId, undefined, isConnected ? [] : subscriptions)
@@ -93,7 +94,7 @@ export class SubscriptionList implements SubscriptionDirectory {
 
 const NONE: SubscriptionPage = Object.freeze({ subscriptions: [], next: undefined })
 
-/** Of connected clients. A place without a filter is behind all subscriptions of its client. */
+/** The order of live subscriptions. A cursor without a filter follows all subscriptions of its client. */
 const ORDER = {
   placeOf: ({ clientId, subscription: { filter } }: ClientSubscription): SubscriptionPlace => ({ isAway: false, clientId, filter }),
   compare: (a: SubscriptionPlace, b: SubscriptionPlace): number =>
@@ -104,7 +105,7 @@ const ORDER = {
   newer: (_: ClientSubscription, b: ClientSubscription) => b,
 }
 
-/** Stops when the page is full, or has looked at enough. */
+/** Stops when the page is full or the scan limit is reached. */
 function addConnected(page: Page, node: number, clients: Clients, after: SubscriptionPlace | undefined): void {
   let lookedAt = 0
   for (const [clientId, subscriptions] of clients.subscribers(after?.clientId)) {
@@ -117,17 +118,17 @@ function addConnected(page: Page, node: number, clients: Clients, after: Subscri
   }
 }
 
-/** A page as it fills. */
+/** Builds one page. */
 class Page {
   readonly #after: SubscriptionPlace | undefined
   readonly #limit: number
   readonly #filter: SubscriptionFilter
   readonly #found: ClientSubscription[]
-  /** The last client that was looked at. */
+  /** The last client scanned. */
   #last: SubscriptionPlace | undefined
   #isBrokenOff = false
 
-  /** `found`: what it begins with. */
+  /** `found`: the page's initial entries. */
   constructor(after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter, found: readonly ClientSubscription[] = []) {
     this.#found = [...found]
     this.#after = after
@@ -135,21 +136,21 @@ class Page {
     this.#filter = filter
   }
 
-  /** Takes what fits of the subscriptions of a client. False when there is more than the page has room for. */
+  /** Adds a client's matching subscriptions. Returns false if they do not all fit. */
   add(clientId: string, node: number | undefined, subscriptions: readonly Subscription[]): boolean {
     const isAway = node === undefined
     const after = this.#after?.clientId === clientId && this.#after.isAway === isAway ? this.#after : undefined
     const fitting = subscriptions.filter(
       (subscription) => fits(subscription, this.#filter) && (after === undefined || isBehind(subscription.filter, after)),
     )
-    // One more than there is room for shows that another page follows.
+    // One extra entry shows that another page follows.
     for (const subscription of lowest(fitting, this.#limit + 1 - this.#found.length, ({ filter }) => filter))
       this.#found.push({ clientId, node, subscription })
     this.#last = { isAway, clientId, filter: undefined }
     return this.#found.length <= this.#limit
   }
 
-  /** It has looked at enough, and more follows. */
+  /** Ends the page early, at the scan limit. */
   breakOff(): void {
     this.#isBrokenOff = true
   }
@@ -166,7 +167,7 @@ class Page {
   }
 }
 
-/** A place is part of an address, which may not be as long as a filter. Filters with the same long beginning are passed over. */
+/** A cursor is part of a URL, so a long filter is truncated. Other filters with the same long prefix are skipped. */
 const placeOf = (filter: string): string =>
   filter.length <= PLACE_LENGTH_MAX ? filter : `${filter.slice(0, PLACE_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')}\uffff`
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about messages that wait for the time at which they are to be published.
+// Admin routes for delayed messages.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -13,7 +13,7 @@ interface DelayedMessages {
   cancel(key: DelayedKey): Promise<boolean>
 }
 
-/** When it is due, in ms since 1970, and its number: also the order of the list. */
+/** The due time in Unix milliseconds and a sequence number. The list is sorted by it. */
 const ID = z
   .string()
   .regex(/^\d{1,15}-\d{1,15}$/, 'expected the id of a delayed message')

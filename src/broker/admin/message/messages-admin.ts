@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Routes about messages: publishing one, and looking at or searching those that are stored.
+// Admin routes for publishing messages, and for browsing and searching stored ones.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
@@ -13,9 +13,9 @@ import { type ApiRoute, COUNT_GIVEN, RequestProblem, route, TIME, TIME_GIVEN, wi
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
 
-/** Room for the largest payloads that people publish by hand, in base64. */
+/** Allows for base64 encoding of the largest payloads. */
 const PUBLISH_BYTES_MAX = 24 * 1024 * 1024
-/** Of one answer: a page of large messages has fewer. */
+/** Messages per response. A page of large messages has fewer. */
 const PAGE_MAX = 1000
 const EXPIRY_SECONDS_MAX = 4_294_967_295
 /** The length of a field in an MQTT packet has two bytes. */
@@ -77,7 +77,7 @@ const NEW_MESSAGE = z
       .describe('Refuses a payload of another size, such as a truncated one. Not checked for "json".'),
     qos: z.union([z.literal(0), z.literal(1), z.literal(2)]).default(0),
     retain: z.boolean().default(false).describe('With an empty payload, the retained message of the topic is removed.'),
-    expiry: z.number().int().min(1).max(EXPIRY_SECONDS_MAX).optional().describe('Seconds after which nobody gets it any more.'),
+    expiry: z.number().int().min(1).max(EXPIRY_SECONDS_MAX).optional().describe('Message Expiry Interval, in seconds.'),
     expiresAt: TIME_GIVEN.optional().describe('Applies when `expiry` is left out.'),
     properties: PROPERTIES.default({}),
     storedAt: TIME_GIVEN.optional().describe(IGNORED),
@@ -133,7 +133,7 @@ const READ_QUERY = z.object({
     .string()
     .default('newest')
     .describe(`"newest": the last ones; "earliest", an offset, or a time: ${TIME_FORMS}. A number is a time only together with \`to\`.`),
-  to: z.string().optional().describe('The first time that is left out.'),
+  to: z.string().optional().describe('End of the time range, exclusive.'),
   where: WHERE,
   order: z.enum(['oldest', 'newest']).optional().describe('Which come first. By default the newest, unless `from` says where to begin.'),
   after: AFTER.describe('`meta.next` of an earlier page: goes on behind it, outside a search also with what has been published since.'),
@@ -141,7 +141,7 @@ const READ_QUERY = z.object({
 })
 type ReadQuery = z.output<typeof READ_QUERY>
 
-/** With `to`, `where` or `order` the request is a search, which has an end and a budget. Without them it pages through the logs for ever (D-940). */
+/** With `to`, `where` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
 function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
   const share = new LoopShare(clock)
   return route(
@@ -149,7 +149,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       method: 'get',
       path: '/messages',
       tag: 'Messages',
-      summary: 'Look at stored messages, or search them with `where`, `to` or `order`',
+      summary: 'Browse stored messages, or search them with `where`, `to` or `order`',
       role: 'viewer',
       query: READ_QUERY,
       reply: z.object({ data: z.array(MESSAGE), meta: COVERAGE.partial() }),

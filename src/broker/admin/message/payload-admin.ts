@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Payloads in answers of the admin API. They are any bytes, and may be large.
+// Renders payloads, which may be binary or large, in admin API responses.
 import { z } from 'zod'
 import { isValidJson } from '#base/text/json-outline'
 import { decodeUtf8Start } from '#base/text/utf8'
@@ -31,8 +31,8 @@ export interface ShownPayload {
 }
 
 /**
- * A payload that is not JSON is shown as text, and one that is no text in base64, whatever form is asked for. `payloadBytes`: its size, where `payload` is
- * its beginning only.
+ * Falls back from JSON to text to base64 when the payload does not fit the requested form. `payloadBytes` is the full size of a
+ * truncated `payload`.
  */
 export function payloadIn(form: PayloadForm, payload: Buffer, payloadBytes = payload.length): ShownPayload {
   const shown = payload.subarray(0, SHOWN_BYTES_MAX)

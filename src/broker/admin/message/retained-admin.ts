@@ -29,7 +29,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
   const params = z.object({ topic: z.string() })
   const find = async (topic: string): Promise<RetainedValue> => {
     const [found] = await meta.retained(topic, undefined, 1, clock.realtime())
-    // Wildcards find the message of another topic.
+    // A wildcard in `topic` could match another topic's message.
     if (found?.topic !== topic) throw new PlatformError(ERROR_CODES.notFound, `'${topic}' has no retained message`)
     return found
   }
@@ -82,7 +82,7 @@ async function readPage(meta: RetainedMeta, clock: Clock, share: LoopShare, { to
   let bytes = 0
   let next = after
   do {
-    // Pages of the metadata are as long as their messages are small.
+    // The meta service limits pages by size, so one read may return fewer messages than requested.
     const values = await meta.retained(topic, next, limit - data.length, clock.realtime())
     for (const value of values) {
       await share.enter()

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The route of series, and what it has in common with the search for messages.
+// The admin route for time series, and the parameters that it shares with message search.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -30,11 +30,11 @@ export const SEARCH_FAILURES = [ERROR_CODES.tooLarge, ERROR_CODES.quotaExceeded,
 
 /** Members of `meta` in the answer to a search. */
 export const COVERAGE = z.object({
-  next: z.string().optional().describe('Give it as `after`, with the same question, to go on. Missing when all has been looked at.'),
+  next: z.string().optional().describe('Pass as `after` with the same query to continue. Absent when the scan is complete.'),
   partial: z.boolean().describe('The request ended early: what is not in this answer may still be there.'),
   reason: z.string().optional().describe('Why the answer is partial.'),
-  scanned: z.number().int().describe('Messages of the topics and the time that were looked at.'),
-  skipped: z.number().int().describe('Those of them that an expression does not fit: no JSON, a missing field, another type.'),
+  scanned: z.number().int().describe('Messages scanned in the topics and time range.'),
+  skipped: z.number().int().describe('Scanned messages on which an expression failed: invalid JSON, a missing field or a wrong type.'),
 })
 
 export const coverageOf = ({ next, cutShort, scanned, skipped }: Coverage): z.input<typeof COVERAGE> => ({
@@ -45,7 +45,7 @@ export const coverageOf = ({ next, cutShort, scanned, skipped }: Coverage): z.in
   skipped,
 })
 
-/** Throws RequestProblem for a question that was refused. */
+/** Throws RequestProblem for a rejected query. */
 export function accepted<T extends Coverage>(outcome: T | Mistake): T {
   if ('mistakeIn' in outcome) throw problemIn(outcome.mistakeIn, outcome.message)
   return outcome
@@ -71,7 +71,7 @@ const EVERY = z.string().transform((text, check) => {
 const SERIES_QUERY = z.object({
   topic: FILTER,
   from: z.string().optional().describe(`${TIME_FORMS}. An hour before \`to\` by default.`),
-  to: z.string().default('now').describe('The first time that is left out.'),
+  to: z.string().default('now').describe('End of the time range, exclusive.'),
   every: EVERY.optional().describe('Length of the intervals: "30s", "1d", or milliseconds. By default one that gives up to about 240.'),
   where: WHERE,
   value: EXPRESSION.describe('An expression (CEL) that gives a number: `payload.temp`.'),
@@ -99,7 +99,7 @@ export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
       method: 'get',
       path: '/series',
       tag: 'Messages',
-      summary: 'Count stored messages, or sum up a value of them, by interval',
+      summary: 'Count or aggregate stored messages by interval',
       role: 'viewer',
       query: SERIES_QUERY,
       reply: z.object({ data: z.array(ROW), meta }),
