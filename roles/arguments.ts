@@ -5,14 +5,14 @@ import type { RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { editDistance, nearest } from '#base/config/text/nearest'
 import {
-  type ArchiveRestoreOrder,
-  archiveRestoreOrder,
-  type CtlParsing,
+  type ArchiveRestoreOptions,
+  type CtlParseResult,
   longNames,
   nounOf,
   type Option,
   option,
   ParsedArgs,
+  parseArchiveRestore,
   parseCtl,
   tokenize,
 } from '#cli'
@@ -36,24 +36,24 @@ export interface StartOptions {
 export const WORKER_OPTION = '--worker'
 
 /** The authentication mechanism that a password is hashed for. */
-export type PasswordForm = (typeof PASSWORD_FORMS)[number]
-const PASSWORD_FORMS = ['scrypt', 'scram-sha-256', 'scram-sha-512'] as const
+export type HashAlgorithm = (typeof HASH_ALGORITHMS)[number]
+const HASH_ALGORITHMS = ['scrypt', 'scram-sha-256', 'scram-sha-512'] as const
 
 export type Command =
   /** With `isCheck`, the backup is only verified. */
   | ({ readonly kind: 'restore'; readonly backup: string; readonly isCheck: boolean } & ConfigOptions)
   | ({ readonly kind: 'recover' } & ConfigOptions)
-  | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOrder)
+  | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOptions)
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
   | { readonly kind: 'version' | 'help' }
   /** Internal: only a node starts workers. */
   | { readonly kind: 'worker' }
-  | { readonly kind: 'hash-password'; readonly form: PasswordForm }
+  | { readonly kind: 'hash-password'; readonly form: HashAlgorithm }
   | { readonly kind: 'misused'; readonly problem: string }
   /** An admin API command, which parses its own arguments. */
   | { readonly kind: 'shell'; readonly words: readonly string[] }
   | { readonly kind: 'message'; readonly verb: 'pub' | 'sub' | 'bench'; readonly words: readonly string[] }
-  | CtlParsing
+  | CtlParseResult
 
 export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]...
        robustmq restore BACKUP [[--config] FILE] [--set section.key=value]...
@@ -90,55 +90,59 @@ const OPTIONS: readonly Option[] = [
   option('help', '-h --help'),
 ]
 
-export function parseArguments(words: readonly string[]): Command {
-  if (words[0] === 'ctl') return ctl(words.slice(1))
-  if (words[0] === 'pub' || words[0] === 'sub' || words[0] === 'bench') return { kind: 'message', verb: words[0], words: words.slice(1) }
-  if (words[0] === 'restore') return restore(words.slice(1))
-  if (words[0] === 'recover') return recover(words.slice(1))
-  if (words[0] === WORKER_OPTION) return { kind: 'worker' }
-  const args = new ParsedArgs(tokenize(words, OPTIONS), hintFor)
+export function parseArguments(argv: readonly string[]): Command {
+  if (argv[0] === 'ctl') return ctl(argv.slice(1))
+  if (argv[0] === 'pub' || argv[0] === 'sub' || argv[0] === 'bench') return { kind: 'message', verb: argv[0], words: argv.slice(1) }
+  if (argv[0] === 'restore') return restore(argv.slice(1))
+  if (argv[0] === 'recover') return recover(argv.slice(1))
+  if (argv[0] === WORKER_OPTION) return { kind: 'worker' }
+  const args = new ParsedArgs(tokenize(argv, OPTIONS), hintFor)
   const settings = args.texts('set')
   if (args.has('help')) return { kind: 'help' }
   if (args.has('version')) return { kind: 'version' }
   // Checked first: the stray argument in `--set key value` may be a secret, which no error message may echo.
   if (settings.some((setting) => !setting.includes('=')))
-    return misused('--set takes section.key=value as one argument; quote it if it contains spaces')
+    return invalidUsage('--set takes section.key=value as one argument; quote it if it contains spaces')
   const stray = args.positionals.find((word, index) => index > 0 || args.has('config') || !looksLikeFile(word))
   if (stray !== undefined)
-    return misused(looksLikeFile(stray) ? `${stray}: only one configuration file is allowed` : `${stray} is not an option${hintFor(stray)}`)
-  if (args.error !== undefined) return misused(args.error)
+    return invalidUsage(
+      looksLikeFile(stray) ? `${stray}: only one configuration file is allowed` : `${stray} is not an option${hintFor(stray)}`,
+    )
+  if (args.error !== undefined) return invalidUsage(args.error)
   if (args.has('hashPassword')) return hashPassword(args.texts('hashPassword'))
-  if (args.has('check') && args.has('printConfig')) return misused('--check and --print-config are mutually exclusive')
+  if (args.has('check') && args.has('printConfig')) return invalidUsage('--check and --print-config are mutually exclusive')
   const kind = args.has('check') ? 'check' : args.has('printConfig') ? 'print-config' : 'run'
   return { kind, file: args.text('config') ?? args.positionals[0], settings, ...(args.has('createSecret') && { createSecret: true }) }
 }
 
-function ctl(words: readonly string[]): Command {
-  if (nounOf(words) === 'cluster') return parseCtl(words)
-  const order = archiveRestoreOrder(words)
-  return order === undefined ? { kind: 'shell', words } : { kind: 'archive-restore', ...order }
+function ctl(argv: readonly string[]): Command {
+  if (nounOf(argv) === 'cluster') return parseCtl(argv)
+  const order = parseArchiveRestore(argv)
+  return order === undefined ? { kind: 'shell', words: argv } : { kind: 'archive-restore', ...order }
 }
 
 function restore([backup, ...options]: readonly string[]): Command {
   if (backup === undefined || backup.startsWith('-'))
-    return misused('restore takes the backup file first: robustmq restore BACKUP [CONFIG]')
+    return invalidUsage('restore takes the backup file first: robustmq restore BACKUP [CONFIG]')
   const rest = parseArguments(options)
   if (rest.kind !== 'run' && rest.kind !== 'check')
-    return rest.kind === 'misused' || rest.kind === 'help' ? rest : misused('restore takes only a configuration, and --check')
+    return rest.kind === 'misused' || rest.kind === 'help' ? rest : invalidUsage('restore takes only a configuration, and --check')
   return { kind: 'restore', backup, isCheck: rest.kind === 'check', file: rest.file, settings: rest.settings }
 }
 
 function recover(options: readonly string[]): Command {
   const rest = parseArguments(options)
   if (rest.kind === 'run') return { kind: 'recover', file: rest.file, settings: rest.settings }
-  return rest.kind === 'misused' || rest.kind === 'help' ? rest : misused('recover takes only the configuration of the surviving node')
+  return rest.kind === 'misused' || rest.kind === 'help' ? rest : invalidUsage('recover takes only the configuration of the surviving node')
 }
 
 /** An invalid argument may be the password itself, so the error does not echo it. */
 function hashPassword([word = 'scrypt', ...more]: readonly string[]): Command {
-  const form = PASSWORD_FORMS.find((known) => known === word.toLowerCase().replaceAll('_', '-'))
+  const form = HASH_ALGORITHMS.find((known) => known === word.toLowerCase().replaceAll('_', '-'))
   return form === undefined || more.length > 0
-    ? misused(`--hash-password takes one of ${PASSWORD_FORMS.join(', ')} and nothing else; the password itself is read from standard input`)
+    ? invalidUsage(
+        `--hash-password takes one of ${HASH_ALGORITHMS.join(', ')} and nothing else; the password itself is read from standard input`,
+      )
     : { kind: 'hash-password', form }
 }
 
@@ -154,4 +158,4 @@ function hintFor(word: string): string {
   return path === undefined ? '' : `: did you mean --set ${path}=VALUE?`
 }
 
-const misused = (problem: string): Command => ({ kind: 'misused', problem })
+const invalidUsage = (problem: string): Command => ({ kind: 'misused', problem })

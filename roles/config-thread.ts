@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import type { ConfigOptions } from './arguments.ts'
-import { piecesOf } from './configuration/config-pieces.ts'
+import { configChunks } from './configuration/config-pieces.ts'
 import { readConfig } from './configuration/configuration.ts'
 
 /** The `workerData` that `runThread` passes. */
@@ -13,5 +13,5 @@ interface Task {
 }
 
 const { input, output } = workerData as Task
-for (const piece of piecesOf(readConfig(input, { environment: process.env, readFile: (name) => readFileSync(name) })))
+for (const piece of configChunks(readConfig(input, { environment: process.env, readFile: (name) => readFileSync(name) })))
   output.postMessage(piece)

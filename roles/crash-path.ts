@@ -20,19 +20,19 @@ export interface CrashPathEffects {
 export class CrashPath {
   readonly #effects: CrashPathEffects
   #store: Pick<Kv, 'close'> | undefined
-  #begun = false
+  #isExiting = false
 
   constructor(effects: CrashPathEffects) {
     this.#effects = effects
   }
 
   /** True once the final line is written; nothing may be logged after it. */
-  get begun(): boolean {
-    return this.#begun
+  get isExiting(): boolean {
+    return this.#isExiting
   }
 
   /** Registers the store to close before exiting. */
-  closes(store: Pick<Kv, 'close'>): void {
+  closeOnExit(store: Pick<Kv, 'close'>): void {
     this.#store = store
   }
 
@@ -43,7 +43,7 @@ export class CrashPath {
    * anything acknowledged meanwhile is durable in the log. Any other error is a bug, and exits immediately.
    */
   crash(reason: unknown, exitCode: number): void {
-    this.#end(`fatal: ${lastWords(reason)}`, exitCode, isPlatformError(reason) ? this.#store : undefined)
+    this.#end(`fatal: ${formatFatal(reason)}`, exitCode, isPlatformError(reason) ? this.#store : undefined)
   }
 
   /** Like `crash`, with a preformatted message. */
@@ -52,8 +52,8 @@ export class CrashPath {
   }
 
   #end(line: string, exitCode: number, store: Pick<Kv, 'close'> | undefined): void {
-    if (this.#begun) return
-    this.#begun = true
+    if (this.#isExiting) return
+    this.#isExiting = true
     const { say, after, exit, kill } = this.#effects
     say(line)
     const leave = (): void => exit(exitCode)
@@ -67,7 +67,7 @@ export class CrashPath {
 }
 
 /** Formats an error on one line: the message of a `PlatformError`, or the stack trace of a bug. */
-export function lastWords(reason: unknown): string {
+export function formatFatal(reason: unknown): string {
   if (!(reason instanceof Error)) return `a non-Error value was thrown: ${String(reason)}`
   const words = isPlatformError(reason) ? reason.message : (reason.stack ?? reason.message)
   return words.replaceAll(/\s*\n\s*/g, ' | ')

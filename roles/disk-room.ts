@@ -5,21 +5,21 @@
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { roomToStart } from '#raft'
+import { waitForDiskSpace } from '#raft'
 import { NodeDisk } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './wiring/admin-port.ts'
 
-const CHECKS_PER_LINE = 30
+const CHECKS_PER_LOG_LINE = 30
 
 export async function openDisk(clock: Clock, logger: Logger, config: Config): Promise<NodeDisk> {
   const disk = await NodeDisk.open(config.dataPath)
   let checks = 0
   let reason = ''
   let health: HttpServer | undefined
-  await roomToStart({ disk, clock }, (waitsFor) => {
+  await waitForDiskSpace({ disk, clock }, (waitsFor) => {
     reason = waitsFor
-    if (checks++ % CHECKS_PER_LINE === 0) logger.log('error', reason)
+    if (checks++ % CHECKS_PER_LOG_LINE === 0) logger.log('error', reason)
     if (health !== undefined || config.httpPort === 0) return
     const app = createAdminApp({ logger, unready: () => [`disk: ${reason}`], metrics: undefined })
     health = new HttpServer(clock, adminPortOf({ clock, logger }, config), app.fetch)
@@ -36,6 +36,6 @@ export const storeSpace = (disk: NodeDisk, clock: Clock, logger: Logger) => ({
   freeBytes: async () => (await disk.space()).freeBytes,
   untilEnough: () => {
     logger.log('warn', 'the disk is full: the store reopens when space is available', { path: disk.fullPath('') })
-    return roomToStart({ disk, clock }, () => undefined)
+    return waitForDiskSpace({ disk, clock }, () => undefined)
   },
 })

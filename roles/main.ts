@@ -10,17 +10,17 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { CTL_USAGE, type CtlCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
 import { createSecretFile, NodeFileReader, readProgramFile } from '#runtime'
-import { type Command, type ConfigOptions, HELP, type PasswordForm, parseArguments } from './arguments.ts'
+import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
 import { openShell } from './command/shell.ts'
-import { askPassword } from './command/typed-password.ts'
-import { type ConfigReading, readConfig } from './configuration/configuration.ts'
-import { LONG_BYTES, readLong } from './configuration/long-configuration.ts'
+import { promptForPassword } from './command/typed-password.ts'
+import { type ConfigResult, readConfig } from './configuration/configuration.ts'
+import { LARGE_CONFIG_BYTES, readLargeConfig } from './configuration/long-configuration.ts'
 import { CrashPath } from './crash-path.ts'
 import { EXIT } from './exit.ts'
 
 const crashPath = new CrashPath({
-  say,
+  say: printError,
   after: (delayMs, fire) => setTimeout(fire, delayMs),
   exit: (code) => process.exit(code),
   kill: () => process.kill(process.pid, 'SIGKILL'),
@@ -33,14 +33,14 @@ void main(parseArguments(process.argv.slice(2)))
 async function main(command: Command): Promise<void> {
   switch (command.kind) {
     case 'misused':
-      say(`${command.problem} (robustmq --help shows the options)`)
+      printError(`${command.problem} (robustmq --help shows the options)`)
       return process.exit(EXIT.usage)
     case 'ctl':
-      return await flushAndExit((await administer(command)) ? EXIT.clean : EXIT.failure)
+      return await flushAndExit((await runClusterCommand(command)) ? EXIT.clean : EXIT.failure)
     case 'shell':
       return await flushAndExit(await runAdminCommand(command.words, shell()))
     case 'ctl-misused':
-      say(command.problem)
+      printError(command.problem)
       process.stderr.write(CTL_USAGE)
       return process.exit(EXIT.usage)
     case 'ctl-help':
@@ -60,7 +60,7 @@ async function main(command: Command): Promise<void> {
       process.stdout.write(renderEffective(load(command).settings))
       return await flushAndExit(EXIT.clean)
     case 'run': {
-      const loaded = await loadAll(command)
+      const loaded = await loadForNode(command)
       if (command.createSecret) await createSecret(loaded.config.cluster)
       const { runNode } = await import('./run-node.ts')
       return runNode(loaded, {
@@ -68,19 +68,19 @@ async function main(command: Command): Promise<void> {
         crash,
         readAgain: (clock, running, runtime) => readAgain({ ...command, runtime }, clock, running),
         version: version(),
-        say,
+        say: printError,
       })
     }
     case 'worker': {
       const { runWorker } = await import('./run-worker.ts')
-      if (await runWorker({ crashPath, crash, version: version(), say })) return
-      say('--worker is for processes that a node starts itself: set broker.workers')
+      if (await runWorker({ crashPath, crash, version: version(), say: printError })) return
+      printError('--worker is for processes that a node starts itself: set broker.workers')
       return process.exit(EXIT.usage)
     }
     case 'recover':
     case 'restore':
     case 'archive-restore':
-      return process.exit(await finished(restore(command)))
+      return process.exit(await printOutcome(restore(command)))
     case 'message': {
       const { openMessageShell } = await import('./command/message-shell.ts')
       const shell = openMessageShell(process)
@@ -95,12 +95,12 @@ async function main(command: Command): Promise<void> {
 /** Whether the configuration, and the files that it names, are valid. */
 async function check(command: ConfigOptions): Promise<boolean> {
   const { checkFiles } = await import('./configuration/check-files.ts')
-  const { withNumbersOfData } = await import('./cluster/shared-numbers.ts')
+  const { withStoredCounts } = await import('./cluster/shared-numbers.ts')
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
   const files = new NodeFileReader()
-  const loaded = await withAssignedId(files, await loadAll(command))
-  const problems = await checkFiles(files, (await withNumbersOfData(files, loaded)).config)
-  for (const problem of problems) say(problem)
+  const loaded = await withAssignedId(files, await loadForNode(command))
+  const problems = await checkFiles(files, (await withStoredCounts(files, loaded)).config)
+  for (const problem of problems) printError(problem)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
   return problems.length === 0
 }
@@ -120,78 +120,78 @@ async function restore(command: Extract<Command, { readonly kind: 'recover' | 'r
 }
 
 /** Reads a password and prints its hash. Returns false if none was entered. */
-async function hash(form: PasswordForm): Promise<boolean> {
+async function hash(form: HashAlgorithm): Promise<boolean> {
   const { stdin, stderr } = process
-  const password = stdin.isTTY ? await askPassword(stdin, (text) => stderr.write(text)) : await readPassword(stdin)
+  const password = stdin.isTTY ? await promptForPassword(stdin, (text) => stderr.write(text)) : await readPassword(stdin)
   const isGiven = password !== undefined && password.length > 0
   if (isGiven) process.stdout.write(await hashPassword(form, password))
-  else say('no password was given')
+  else printError('no password was given')
   return isGiven
 }
 
 /** Prints the report or the error, and returns the exit code. */
-async function finished(work: Promise<string>): Promise<number> {
+async function printOutcome(work: Promise<string>): Promise<number> {
   try {
     const text = await work
     await new Promise((resolve) => process.stdout.write(text, resolve))
     return EXIT.clean
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    say(error.message)
+    printError(error.message)
     return error.code === ERROR_CODES.configInvalid ? EXIT.usage : EXIT.failure
   }
 }
 
 /** Loads the configuration, or prints all its errors and exits. */
 function load(options: ConfigOptions, requiredSecrets?: readonly string[]): LoadedConfig {
-  return accepted(read(options, requiredSecrets))
+  return configOrExit(read(options, requiredSecrets))
 }
 
 /** Like `load`, but also validates the connectors. */
-async function loadAll(options: ConfigOptions): Promise<LoadedConfig> {
-  return accepted(await withConnectors(read(options)))
+async function loadForNode(options: ConfigOptions): Promise<LoadedConfig> {
+  return configOrExit(await withConnectors(read(options)))
 }
 
-function accepted(reading: ConfigReading): LoadedConfig {
+function configOrExit(reading: ConfigResult): LoadedConfig {
   if (reading.kind === 'loaded') return reading
-  for (const problem of reading.problems) say(problem)
+  for (const problem of reading.problems) printError(problem)
   process.exit(EXIT.usage)
 }
 
-function read(options: ConfigOptions, requiredSecrets?: readonly string[]): ConfigReading {
+function read(options: ConfigOptions, requiredSecrets?: readonly string[]): ConfigResult {
   return readConfig(options, { environment: process.env, readFile: (name) => readFileSync(name), requiredSecrets })
 }
 
 /** Exits if the file cannot be created. */
 async function createSecret({ secretFile }: Config['cluster']): Promise<void> {
   if (secretFile === '') {
-    say('--create-secret needs cluster.secret_file, which names the file')
+    printError('--create-secret needs cluster.secret_file, which names the file')
     return process.exit(EXIT.usage)
   }
   try {
-    if (await createSecretFile(secretFile)) say(`wrote a new secret for the cluster to ${secretFile}`)
+    if (await createSecretFile(secretFile)) printError(`wrote a new secret for the cluster to ${secretFile}`)
   } catch (error) {
     if (!isPlatformError(error)) throw error
-    say(error.message)
+    printError(error.message)
     process.exit(EXIT.usage)
   }
 }
 
-async function readAgain(options: ConfigOptions, clock: Clock, running: LoadedConfig): Promise<ConfigReading> {
-  return await withConnectors(isLong(options) ? await readLong(options, clock, running) : read(options))
+async function readAgain(options: ConfigOptions, clock: Clock, running: LoadedConfig): Promise<ConfigResult> {
+  return await withConnectors(isLargeConfig(options) ? await readLargeConfig(options, clock, running) : read(options))
 }
 
 /** Validates the connector tables. The connector code is only loaded if there are any. */
-async function withConnectors(reading: ConfigReading): Promise<ConfigReading> {
+async function withConnectors(reading: ConfigResult): Promise<ConfigResult> {
   if (reading.kind === 'refused' || reading.config.connector.length === 0) return reading
   const { checkConnectors } = await import('./configuration/check-connectors.ts')
   const problems = await checkConnectors(reading, process.env)
   return problems.length === 0 ? reading : { kind: 'refused', problems }
 }
 
-function isLong({ file }: ConfigOptions): boolean {
+function isLargeConfig({ file }: ConfigOptions): boolean {
   try {
-    return file !== undefined && statSync(file).size >= LONG_BYTES
+    return file !== undefined && statSync(file).size >= LARGE_CONFIG_BYTES
   } catch {
     // `readConfig` reports why the file is unreadable.
     return false
@@ -211,7 +211,7 @@ function shell(): Shell {
   return openShell({ environment, input, output, errors }, (options) => load(options, []).config)
 }
 
-async function administer(command: CtlCommand): Promise<boolean> {
+async function runClusterCommand(command: CtlCommand): Promise<boolean> {
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
   const { config } = await withAssignedId(new NodeFileReader(), load(command.options, ['cluster.secret', 'cluster.join_token']))
   const { runOperatorCommand } = await import('./command/ctl.ts')
@@ -222,12 +222,12 @@ async function administer(command: CtlCommand): Promise<boolean> {
     })
   } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.configInvalid)) throw error
-    say(error.message)
+    printError(error.message)
     return process.exit(EXIT.usage)
   }
 }
 
-function say(line: string): void {
+function printError(line: string): void {
   process.stderr.write(`robustmq: ${line}\n`)
 }
 

@@ -11,8 +11,9 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
-import { isRecordKey } from '#engine'
+import { isRunKey } from '#engine'
 import {
+  budgetDescriptors,
   CryptoRandom,
   descriptorLimit,
   JsonLogger,
@@ -29,7 +30,6 @@ import {
   nodeThreads,
   PrometheusMetrics,
   RocksdbKv,
-  shareDescriptors,
 } from '#runtime'
 import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
 import { recordRoles } from './cluster/role-change.ts'
@@ -62,7 +62,7 @@ export const logComponent = ({ logger }: EarlyPorts): Component => ({
 })
 
 /** Earlier versions did not expand "~/data" and created a directory named `~`. Refuses to start empty while data remains there. */
-function refuseLeftData(dataPath: string, home: string): void {
+function refuseLegacyTildePath(dataPath: string, home: string): void {
   if (home === '' || !dataPath.startsWith(`${home}/`)) return
   const left = `./${join('~', dataPath.slice(home.length))}`
   const hasData = (directory: string): boolean => existsSync(join(directory, IDENTITY_FILE))
@@ -82,12 +82,12 @@ export async function openStore(
   { clock, disk, crash }: Pick<Ports, 'clock' | 'disk' | 'crash'>,
   dataPath: string,
   options: { readonly tablesOpenMax: number; readonly space?: ReturnType<typeof storeSpace> } = {
-    tablesOpenMax: shareDescriptors(descriptorLimit()).tables,
+    tablesOpenMax: budgetDescriptors(descriptorLimit()).tables,
   },
 ): Promise<RocksdbKv> {
   await disk.makeDirectory(KV_DIRECTORY)
   const bufferBytes = storeBufferBytes((await disk.space()).sizeBytes)
-  return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, crash, isolates: isRecordKey, bufferBytes, ...options })
+  return RocksdbKv.open(join(dataPath, KV_DIRECTORY), { clock, crash, isolates: isRunKey, bufferBytes, ...options })
 }
 
 /** Resource sharing between a node and its worker processes. */
@@ -97,18 +97,18 @@ export interface SharedProcess {
   openNetwork(logger: Logger, socketsMax: number): Network
 }
 
-const ALONE: SharedProcess = { processes: 1, openNetwork: (logger, socketsMax) => new NodeNetwork(logger, socketsMax) }
+const SINGLE_PROCESS: SharedProcess = { processes: 1, openNetwork: (logger, socketsMax) => new NodeNetwork(logger, socketsMax) }
 
 /** Rejects with configInvalid, dataLocked, dataDamaged, dataVersion, diskFull or diskFailed. */
 export async function openPorts(
   { clock, logger }: EarlyPorts,
   config: Config,
   crash: (reason: Error) => void,
-  shared = ALONE,
+  shared = SINGLE_PROCESS,
 ): Promise<RealPorts> {
   const { dataPath } = config
-  refuseLeftData(dataPath, process.env['HOME'] ?? '')
-  const { tables: tablesOpenMax, sockets } = shareDescriptors(descriptorLimit())
+  refuseLegacyTildePath(dataPath, process.env['HOME'] ?? '')
+  const { tables: tablesOpenMax, sockets } = budgetDescriptors(descriptorLimit())
   const random = new CryptoRandom()
   const disk = await openDisk(clock, logger, config)
   await refuseUnfinished(disk)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a node from startup to process exit. Loaded lazily, so that other commands do not load the server.
-import { onlyServesClients } from '#base/broker-node'
+import { isBrokerOnly } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
@@ -9,23 +9,23 @@ import { fitToDisk } from '#base/disk-limits'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { PatientDisk } from '#raft'
-import { compileEarly, descriptorLimit, NodeFileReader, openDescriptors, programFiles, takeMemoryVariables } from '#runtime'
+import { RetryingDisk } from '#raft'
+import { applyMemoryVariables, compileEarly, descriptorLimit, NodeFileReader, openDescriptors, programFiles } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { withAssignedId } from './cluster/assigned-id.ts'
-import { enterCluster } from './cluster/broker-node.ts'
+import { joinAsBroker } from './cluster/broker-node.ts'
 import { openClusterGrpc } from './cluster/cluster-grpc.ts'
 import { checkDisk } from './cluster/disk-check.ts'
 import { joinAsEngine } from './cluster/engine-node.ts'
-import { takeSecret } from './cluster/join-token.ts'
-import { withNumbers } from './cluster/shared-numbers.ts'
+import { redeemJoinToken } from './cluster/join-token.ts'
+import { withClusterCounts } from './cluster/shared-numbers.ts'
 import { yieldToRecovery } from './command/recover/node-side.ts'
 import { composeNode } from './compose/node.ts'
-import type { ConfigReading } from './configuration/configuration.ts'
-import { type ReadAgain, Reloader } from './configuration/reloader.ts'
+import type { ConfigResult } from './configuration/configuration.ts'
+import { Reloader, type RereadConfig } from './configuration/reloader.ts'
 import { RuntimeTarget } from './configuration/runtime-target.ts'
 import { readRuntimeValues } from './configuration/runtime-values.ts'
-import { type CrashPath, lastWords } from './crash-path.ts'
+import { type CrashPath, formatFatal } from './crash-path.ts'
 import { EXIT } from './exit.ts'
 import { Node } from './node.ts'
 import { type EarlyPorts, logComponent, openEarlyPorts, openPorts, type RealPorts, type SharedProcess, storeComponent } from './ports.ts'
@@ -40,30 +40,30 @@ export interface RunPorts {
   /** Logs a fatal error and exits. */
   readonly crash: (reason: unknown) => void
   /** Rereads the file, environment and arguments. */
-  readonly readAgain: (clock: Clock, ...now: Parameters<ReadAgain>) => Promise<ConfigReading>
+  readonly readAgain: (clock: Clock, ...now: Parameters<RereadConfig>) => Promise<ConfigResult>
   readonly version: string
   readonly say: (line: string) => void
   /** Set if this process is a worker. */
-  readonly worker?: WorkerSide
+  readonly worker?: ParentNode
 }
 
 /** A worker's view of its parent node. */
-export interface WorkerSide extends SharedProcess {
+export interface ParentNode extends SharedProcess {
   /** The worker's number, starting at 1. */
   readonly worker: number
   /** The cluster-wide runtime settings. */
   readonly runtime: RuntimeValues
   /** True if the parent is stopping and is the cluster's only node. */
   readonly isAlone: boolean
-  follow(duties: WorkerDuties): void
+  attach(duties: WorkerControl): void
   /** Reports the node id that the cluster assigned to this worker. */
-  entered(node: number): void
+  reportJoined(node: number): void
   /** Reports that the worker accepts clients. */
   ready(metrics: MetricsSource): void
 }
 
 /** The commands that a node sends to its worker. */
-export interface WorkerDuties {
+export interface WorkerControl {
   stop(): void
   /** Applies the configuration that `readAgain` now returns. */
   reload(): void
@@ -71,15 +71,19 @@ export interface WorkerDuties {
 
 /** Resolves once the node is serving, or was stopped during startup. */
 export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain, version, say, worker }: RunPorts): Promise<void> {
-  takeMemoryVariables()
+  applyMemoryVariables()
   // A closed log pipe must not crash the node.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
-  const early = openEarlyPorts(given.config, (line) => crashPath.begun || process.stderr.write(line), worker && `worker${worker.worker}`)
+  const early = openEarlyPorts(
+    given.config,
+    (line) => crashPath.isExiting || process.stderr.write(line),
+    worker && `worker${worker.worker}`,
+  )
   const node = new Node(early.clock, early.logger)
   const reloader = new Reloader(early.logger, (...now) => readAgain(early.clock, ...now), node, given)
   process.on('SIGHUP', () => reloader.request())
   const stop = stopOnSignals(node, early, say)
-  worker?.follow({ stop, reload: () => reloader.request() })
+  worker?.attach({ stop, reload: () => reloader.request() })
   const { nodeId, roles, dataPath } = given.config
   const hasOwnId = roles.includes('meta') || given.settings.get('node_id')?.source.kind !== 'default'
   early.logger.log('info', 'starting', { version, ...(hasOwnId && { node: nodeId }), roles: roles.join(' '), data: dataPath })
@@ -87,23 +91,23 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     await yieldToRecovery({ ...early, crash }, given)
     const files = new NodeFileReader()
     const identified = await withAssignedId(files, given, { mayListen: true })
-    await takeSecret({ ...early, files }, identified.config)
+    await redeemJoinToken({ ...early, files }, identified.config)
     const runtime = worker?.runtime ?? (await readRuntimeValues(files, dataPath))
-    const read = (values: RuntimeValues): Promise<ConfigReading> => readAgain(early.clock, reloader.running, values)
-    const current = runtime.version === 0 ? identified : await withAssignedId(files, accepted(await read(runtime)))
-    const loaded = await joinAsEngine({ ...early, files }, await withNumbers({ ...early, files }, current))
+    const read = (values: RuntimeValues): Promise<ConfigResult> => readAgain(early.clock, reloader.running, values)
+    const current = runtime.version === 0 ? identified : await withAssignedId(files, configOrThrow(await read(runtime)))
+    const loaded = await joinAsEngine({ ...early, files }, await withClusterCounts({ ...early, files }, current))
     reloader.complete(loaded, runtime)
     const workers = loaded.config.broker.workers > 1 ? new NodeWorkers(early, reloader, loaded.config.broker.workers) : undefined
     const { config: own } = workers?.asMember(loaded) ?? loaded
     const isStandalone = loaded.config.metaAddrs.length === 0
-    const enter = onlyServesClients(own.roles) ? enterCluster : checkDisk
+    const enter = isBrokerOnly(own.roles) ? joinAsBroker : checkDisk
     const config = isStandalone ? own : await enter({ ...early, files }, own)
-    worker?.entered(config.nodeId)
+    worker?.reportJoined(config.nodeId)
     const ports = await openPorts(early, config, crash, worker ?? workers)
-    crashPath.closes(ports.kv)
+    crashPath.closeOnExit(ports.kv)
     early.logger.log('info', 'opened the data', { disk: ports.identity.diskId })
     declareInfo(ports, config, version)
-    const disk = new PatientDisk(ports.disk, ports.clock, async () => {})
+    const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const target = new RuntimeTarget(disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
     const view = { ...viewOf(node, early, { running: () => reloader.running, target }, metrics), console: await openConsole(ports) }
@@ -119,12 +123,12 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
   } catch (error) {
-    crashPath.end(`cannot start: ${lastWords(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
+    crashPath.end(`cannot start: ${formatFatal(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
   }
 }
 
 /** Throws if the saved runtime settings conflict with the current configuration file. */
-function accepted(reading: ConfigReading): LoadedConfig {
+function configOrThrow(reading: ConfigResult): LoadedConfig {
   if (reading.kind === 'loaded') return reading
   throw new PlatformError(ERROR_CODES.configInvalid, reading.problems.join('\n'))
 }

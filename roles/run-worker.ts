@@ -5,50 +5,50 @@ import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
-import { GivenNetwork, NodeLink, type ReceivedSocket, type ToWorker, type WorkerOrder } from '#runtime'
+import { PrimaryLink, type ReceivedSocket, type ToWorker, WorkerNetwork, type WorkerSetup } from '#runtime'
 import type { MetricsSource } from '#server'
-import { ConfigAssembly, type ConfigPiece } from './configuration/config-pieces.ts'
-import type { ConfigReading } from './configuration/configuration.ts'
+import { ConfigAssembler, type ConfigChunk } from './configuration/config-pieces.ts'
+import type { ConfigResult } from './configuration/configuration.ts'
 import { EXIT } from './exit.ts'
-import { type RunPorts, runNode, type WorkerDuties, type WorkerSide } from './run-node.ts'
+import { type ParentNode, type RunPorts, runNode, type WorkerControl } from './run-node.ts'
 
 /** Resolves once the worker is serving or stopped. Returns false if the process was not started by a node. */
 export async function runWorker(ports: Omit<RunPorts, 'readAgain' | 'worker'>): Promise<boolean> {
-  const side = new NodeSide()
-  const link = NodeLink.open({
-    told: (message, socket) => side.take(message, socket),
-    left: () => ports.crashPath.end('the node of this worker is gone', EXIT.failure),
+  const parent = new ParentConnection()
+  const link = PrimaryLink.open({
+    onMessage: (message, socket) => parent.receive(message, socket),
+    onDisconnect: () => ports.crashPath.end('the node of this worker is gone', EXIT.failure),
   })
   if (link === undefined) return false
-  side.link = link
-  const loaded = await side.begun
-  await runNode(loaded, { ...ports, readAgain: async () => side.latest, worker: side })
+  parent.link = link
+  const loaded = await parent.configured
+  await runNode(loaded, { ...ports, readAgain: async () => parent.latest, worker: parent })
   return true
 }
 
 const NO_CONFIG: LoadedConfig = { config: {} as LoadedConfig['config'], settings: new Map() }
 
-class NodeSide implements WorkerSide {
-  link: NodeLink | undefined
+class ParentConnection implements ParentNode {
+  link: PrimaryLink | undefined
   /** Resolves with the first configuration. */
-  readonly begun: Promise<LoadedConfig>
-  #begin: (loaded: LoadedConfig) => void = () => undefined
+  readonly configured: Promise<LoadedConfig>
+  #resolveConfigured: (loaded: LoadedConfig) => void = () => undefined
   #latest: LoadedConfig = NO_CONFIG
-  #assembly = new ConfigAssembly(NO_CONFIG)
-  #order: WorkerOrder | undefined
-  #duties: WorkerDuties | undefined
+  #assembly = new ConfigAssembler(NO_CONFIG)
+  #order: WorkerSetup | undefined
+  #control: WorkerControl | undefined
   #isStopped = false
   isAlone = false
-  #network: GivenNetwork | undefined
+  #network: WorkerNetwork | undefined
   #metrics: MetricsSource | undefined
 
   constructor() {
-    this.begun = new Promise((resolve) => {
-      this.#begin = resolve
+    this.configured = new Promise((resolve) => {
+      this.#resolveConfigured = resolve
     })
   }
 
-  get latest(): ConfigReading {
+  get latest(): ConfigResult {
     return { kind: 'loaded', ...this.#latest }
   }
 
@@ -65,25 +65,25 @@ class NodeSide implements WorkerSide {
   }
 
   openNetwork(logger: Logger, socketsMax: number): Network {
-    this.#network = new GivenNetwork(logger, socketsMax, (message) => this.link?.tell(message))
+    this.#network = new WorkerNetwork(logger, socketsMax, (message) => this.link?.send(message))
     return this.#network
   }
 
-  follow(duties: WorkerDuties): void {
-    this.#duties = duties
-    if (this.#isStopped) duties.stop()
+  attach(control: WorkerControl): void {
+    this.#control = control
+    if (this.#isStopped) control.stop()
   }
 
-  entered(node: number): void {
-    this.link?.tell({ kind: 'entered', node })
+  reportJoined(node: number): void {
+    this.link?.send({ kind: 'entered', node })
   }
 
   ready(metrics: MetricsSource): void {
     this.#metrics = metrics
-    this.link?.tell({ kind: 'ready' })
+    this.link?.send({ kind: 'ready' })
   }
 
-  take(message: ToWorker, socket: ReceivedSocket | undefined): void {
+  receive(message: ToWorker, socket: ReceivedSocket | undefined): void {
     switch (message.kind) {
       case 'client':
         if (socket !== undefined) this.#network?.take(socket, message.id, message.listener)
@@ -92,34 +92,34 @@ class NodeSide implements WorkerSide {
         this.#network?.decide(message.id, message.isAdmitted)
         break
       case 'piece':
-        this.#assembly.take(message.piece as ConfigPiece)
+        this.#assembly.add(message.piece as ConfigChunk)
         break
       case 'configuration':
         this.#configure(message)
         break
       case 'measure':
-        void this.#measure(message.question)
+        void this.#sendMetrics(message.question)
         break
       case 'stop':
         this.#isStopped = true
         this.isAlone = message.isAlone
-        this.#duties?.stop()
+        this.#control?.stop()
         break
     }
   }
 
-  #configure(order: WorkerOrder): void {
+  #configure(order: WorkerSetup): void {
     const reading = this.#assembly.finish()
     if (reading.kind === 'refused') return
     const isFirst = this.#order === undefined
     this.#order = order
     this.#latest = reading
-    this.#assembly = new ConfigAssembly(reading)
-    if (isFirst) this.#begin(reading)
-    else this.#duties?.reload()
+    this.#assembly = new ConfigAssembler(reading)
+    if (isFirst) this.#resolveConfigured(reading)
+    else this.#control?.reload()
   }
 
-  async #measure(question: number): Promise<void> {
-    this.link?.tell({ kind: 'measured', question, text: (await this.#metrics?.exposition()) ?? '' })
+  async #sendMetrics(question: number): Promise<void> {
+    this.link?.send({ kind: 'measured', question, text: (await this.#metrics?.exposition()) ?? '' })
   }
 }

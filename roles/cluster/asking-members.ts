@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Queries the cluster's members during startup, before the node is composed, and retries until one responds.
 import { hostOf, isLoopback, isWildcard, portOf } from '#base/address'
-import { BROKER_NODES_FROM, onlyServesClients } from '#base/broker-node'
+import { BROKER_NODES_FROM, isBrokerOnly } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -20,17 +20,17 @@ export const ADMISSION_MS = 10_000
 const AWAITING_ADMISSION = 'waiting for admission to the cluster'
 const PAUSE_MS = 1_000
 /** A waiting node logs one warning per this many attempts. */
-const ROUNDS_QUIET = 10
+const ATTEMPTS_PER_WARNING = 10
 
-export interface AskingPorts {
+export interface StartupPorts {
   readonly files: FileReader
   readonly clock: Clock
   readonly logger: Logger
 }
 
 /** What the node is waiting for, worded for /health/ready and for the log. */
-export interface Waiting {
-  readonly told: string
+export interface WaitReason {
+  readonly status: string
   readonly logged: string
 }
 
@@ -38,36 +38,36 @@ export interface Waiting {
 export type Reply<Answer> = { readonly answer: Answer } | { readonly problem: string }
 
 /** Opens an operator connection and retries `query` until it succeeds. Rejects if `query`, `linkOptions` or `withHealth` does. */
-export async function askMembers<Answer>(
-  ports: AskingPorts,
+export async function queryMembers<Answer>(
+  ports: StartupPorts,
   config: Config,
-  waiting: Waiting,
-  ask: (operator: OperatorClient) => Promise<Reply<Answer>>,
+  waiting: WaitReason,
+  query: (operator: OperatorClient) => Promise<Reply<Answer>>,
 ): Promise<Answer> {
-  const self = { clusterName: config.clusterName, nodeId: onlyServesClients(config.roles) ? BROKER_NODES_FROM : config.nodeId }
+  const self = { clusterName: config.clusterName, nodeId: isBrokerOnly(config.roles) ? BROKER_NODES_FROM : config.nodeId }
   const clientPorts = { clock: ports.clock, random: new CryptoRandom(), logger: SILENT }
   const operator = createOperatorClient(clientPorts, self, await linkOptions(ports.files, { ...config, ...self }))
   try {
-    return await untilAnswered(ports, config, waiting, () => ask(operator))
+    return await retryUntilAnswered(ports, config, waiting, () => query(operator))
   } finally {
     operator.close()
   }
 }
 
 /** Retries `query` until it succeeds, and serves the health endpoints meanwhile. */
-export function untilAnswered<Answer>(
-  { clock, logger }: Omit<AskingPorts, 'files'>,
+export function retryUntilAnswered<Answer>(
+  { clock, logger }: Omit<StartupPorts, 'files'>,
   config: Config,
-  { told, logged }: Waiting,
-  ask: () => Promise<Reply<Answer>>,
+  { status, logged }: WaitReason,
+  query: () => Promise<Reply<Answer>>,
 ): Promise<Answer> {
-  return withHealth({ clock, logger }, config, async (tell) => {
-    tell(told)
+  return withHealth({ clock, logger }, config, async (setStatus) => {
+    setStatus(status)
     for (let round = 0; ; round++) {
-      const outcome = await ask()
+      const outcome = await query()
       if ('answer' in outcome) return outcome.answer
-      tell(`${told}: ${outcome.problem}`)
-      if (round % ROUNDS_QUIET === 0) logger.log('warn', logged, { reason: outcome.problem })
+      setStatus(`${status}: ${outcome.problem}`)
+      if (round % ATTEMPTS_PER_WARNING === 0) logger.log('warn', logged, { reason: outcome.problem })
       await sleep(clock, PAUSE_MS)
     }
   })
@@ -77,12 +77,12 @@ export function untilAnswered<Answer>(
  * Calls `admit` with each member of `meta_addrs` in turn until one call succeeds. `nodeIp` is where that member can reach this node.
  * A rejection with configInvalid is final; other platform errors are retried.
  */
-export function askForAdmission<Answer>(
-  ports: AskingPorts,
+export function requestAdmission<Answer>(
+  ports: StartupPorts,
   config: Config,
   admit: (operator: OperatorClient, member: number, nodeIp: string) => Promise<Answer>,
 ): Promise<Answer> {
-  return askMembers(ports, config, { told: AWAITING_ADMISSION, logged: AWAITING_ADMISSION }, async (operator) => {
+  return queryMembers(ports, config, { status: AWAITING_ADMISSION, logged: AWAITING_ADMISSION }, async (operator) => {
     operator.setPeers(new Map(config.metaAddrs.map(({ node, address }) => [node, address])))
     const problems = new Set<string>()
     for (const { node, address } of config.metaAddrs) {

@@ -3,8 +3,8 @@
 import { hostOf, portOf } from '#base/address'
 import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/broker-node'
 import { mayBeAssignedId } from '#base/config/check/cluster-check'
-import { type LoadedConfig, settle } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { finalizeConfig, type LoadedConfig } from '#base/config/load'
+import { formatConfigError } from '#base/config/problem'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -37,8 +37,8 @@ export function withMembership(loaded: LoadedConfig, node: number, nodeIp: strin
   ] as const
   for (const [path, value] of values)
     if (settings.get(path)?.value !== value) settings.set(path, { value, source: { kind: 'stored', name: 'the cluster' } })
-  const outcome = settle(settings)
-  if (outcome.kind === 'refused') throw new PlatformError(ERROR_CODES.configInvalid, outcome.problems.map(formatProblem).join('\n'))
+  const outcome = finalizeConfig(settings)
+  if (outcome.kind === 'refused') throw new PlatformError(ERROR_CODES.configInvalid, outcome.problems.map(formatConfigError).join('\n'))
   return outcome
 }
 

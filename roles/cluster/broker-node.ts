@@ -6,7 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { RpcAdminClient } from '#meta'
 import { emptyDirectory } from '#runtime'
-import { ADMISSION_MS, type AskingPorts, askForAdmission } from './asking-members.ts'
+import { ADMISSION_MS, requestAdmission, type StartupPorts } from './asking-members.ts'
 import { IDENTITY_FILE } from './identity.ts'
 
 /** A separate subdirectory of data_path, so that emptying it cannot destroy the data of a node whose roles were changed. */
@@ -16,13 +16,13 @@ const DIRECTORY = 'broker'
  * Returns the configuration with the assigned id, waiting indefinitely for the cluster. Rejects with configInvalid if data_path holds
  * a node's data.
  */
-export async function enterCluster(ports: AskingPorts, config: Config): Promise<Config> {
+export async function joinAsBroker(ports: StartupPorts, config: Config): Promise<Config> {
   if ((await ports.files.stamp(`${config.dataPath}/${IDENTITY_FILE}`)) !== undefined)
     throw new PlatformError(
       ERROR_CODES.configInvalid,
       `data_path ${config.dataPath} has the data of a node, but a node with roles = ["broker"] is stateless: use another directory`,
     )
-  const entry = await askForAdmission(ports, config, async ({ client }, member, nodeIp) => {
+  const entry = await requestAdmission(ports, config, async ({ client }, member, nodeIp) => {
     const nodeId = await new RpcAdminClient(client, member, ADMISSION_MS).admitBroker(joinAddress(nodeIp, config.grpcPort))
     return { nodeId, nodeIp }
   })

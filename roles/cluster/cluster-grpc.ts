@@ -3,12 +3,12 @@
 import { joinAddress } from '#base/address'
 import { BROKER_NODES_FROM } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
-import { sharedNumbersOf } from '#base/config/shared-numbers'
+import { groupCountsOf } from '#base/config/shared-numbers'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
 import { directSocket } from '#runtime'
 import { type ClusterTls, checkClusterTls, createClusterGrpc, type GrpcServerOptions, PeerFile } from '#server'
-import type { ClusterParts } from '../compose/member.ts'
+import type { ClusterLinks } from '../compose/member.ts'
 import type { RealPorts } from '../ports.ts'
 import { readClusterSecret } from './cluster-secret.ts'
 import { firstLineage } from './data-directory.ts'
@@ -17,19 +17,19 @@ import { DiskGuard } from './disk-guard.ts'
 /** Lower bound of the message size limit. Raft batches entries up to this size, and always sends at least one record. */
 const MESSAGE_BYTES_MIN = 16 * 1024 * 1024
 /** Allowance for the framing around the largest record. */
-const MESSAGE_BYTES_AROUND = 1024 * 1024
+const MESSAGE_OVERHEAD_BYTES = 1024 * 1024
 
 /**
  * Increments the boot epoch, so it must be called once per process. A standalone node's only peers are its workers. Rejects with
  * configInvalid for an unusable secret or certificate.
  */
-export async function openClusterGrpc(ports: RealPorts, config: Config, isStandalone: boolean): Promise<ClusterParts> {
+export async function openClusterGrpc(ports: RealPorts, config: Config, isStandalone: boolean): Promise<ClusterLinks> {
   const book = await PeerFile.open(ports.disk, ports.clock, await firstLineage(ports.disk, ports.random))
   const isSoleFounder = !isStandalone && !config.join && config.metaAddrs.length === 1
   const guard = new DiskGuard(ports, config.nodeId, book, isSoleFounder)
   const { clusterName, nodeId } = config
   const address = config.metaAddrs.find(({ node }) => node === nodeId)?.address ?? joinAddress(config.nodeIp, config.grpcPort)
-  const self = { clusterName, nodeId, diskId: ports.identity.diskId, bootEpoch: book.bootEpoch, address, numbers: sharedNumbersOf(config) }
+  const self = { clusterName, nodeId, diskId: ports.identity.diskId, bootEpoch: book.bootEpoch, address, numbers: groupCountsOf(config) }
   const { server, transport, client, joins, relays } = createClusterGrpc(ports, { ...self, observer: guard }, book, {
     host: config.nodeIp,
     port: config.grpcPort,
@@ -46,7 +46,7 @@ export async function linkOptions(
 ): Promise<Pick<GrpcServerOptions, 'protection' | 'messageBytesMax' | 'directSocket'>> {
   return {
     protection: { secret: await readClusterSecret(files, config.cluster), tls: await readTls(files, config) },
-    messageBytesMax: Math.max(MESSAGE_BYTES_MIN, config.mqtt.maxPacketSize + MESSAGE_BYTES_AROUND),
+    messageBytesMax: Math.max(MESSAGE_BYTES_MIN, config.mqtt.maxPacketSize + MESSAGE_OVERHEAD_BYTES),
     directSocket,
   }
 }

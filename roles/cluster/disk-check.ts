@@ -8,12 +8,12 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
-import { replacementOf } from '#base/replacement'
+import { lostNodeAdvice } from '#base/replacement'
 import type { RejoinState } from '#contract/client/cluster/rejoin-client'
 import { RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeDisk } from '#runtime'
 import { type Hello, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'
-import { type AskingPorts, askMembers, type Reply } from './asking-members.ts'
+import { queryMembers, type Reply, type StartupPorts } from './asking-members.ts'
 import {
   clearRefusal,
   firstLineage,
@@ -27,8 +27,8 @@ import {
 import { acceptIdentity, IDENTITY_FILE } from './identity.ts'
 
 /** A member that takes longer counts as unreachable. The handshakes of the running node still apply its evidence. */
-const ANSWER_MS = 3_000
-const WAITING = { told: 'checking its disk with the members', logged: 'waiting to be readmitted by the cluster' }
+const RESPONSE_TIMEOUT_MS = 3_000
+const WAITING = { status: 'checking its disk with the members', logged: 'waiting to be readmitted by the cluster' }
 
 interface LocalData {
   readonly disk: Disk
@@ -41,27 +41,27 @@ interface LocalData {
   readonly refusal: Refusal | undefined
 }
 
-interface MemberAnswer {
+interface MemberResponse {
   readonly hello: Hello
   /** Undefined on an ordinary restart, or if the member is starting, has no quorum, or runs an earlier release. */
   readonly state: RejoinState | undefined
 }
 
 /** Returns the configuration to run with. Rejects with dataDamaged if the disk is refused, or with an error of `acceptIdentity`. */
-export async function checkDisk(ports: AskingPorts, config: Config): Promise<Config> {
+export async function checkDisk(ports: StartupPorts, config: Config): Promise<Config> {
   const local = await inspect(ports, config)
   const named = [...(local.refusal?.witnesses ?? []), ...config.metaAddrs].map(({ node, address }) => [node, address] as const)
   const members = new Map([...local.peers.addresses, ...named].filter(([node]) => node !== config.nodeId && !isBrokerNode(node)))
-  return await askMembers(ports, config, WAITING, async (operator) => {
+  return await queryMembers(ports, config, WAITING, async (operator) => {
     operator.setPeers(members)
-    const replies = await Promise.all([...members.keys()].map((member) => ask(ports.clock, operator, member, config.nodeId, local)))
-    const answers = replies.filter((reply) => reply !== undefined)
+    const replies = await Promise.all([...members.keys()].map((member) => queryMember(ports.clock, operator, member, config.nodeId, local)))
+    const responses = replies.filter((reply) => reply !== undefined)
     // The directory is not locked yet. Reading it after the responses keeps it from looking stale when another process is using it.
-    return await conclude(ports, config, await inspect(ports, config), answers)
+    return await decideStartup(ports, config, await inspect(ports, config), responses)
   })
 }
 
-async function inspect({ clock, files }: AskingPorts, config: Config): Promise<LocalData> {
+async function inspect({ clock, files }: StartupPorts, config: Config): Promise<LocalData> {
   const disk = await NodeDisk.open(config.dataPath)
   const identity = (await disk.exists(IDENTITY_FILE)) ? await files.read(disk.fullPath(IDENTITY_FILE)) : undefined
   const hasLog = await hasRaftLog(disk)
@@ -75,37 +75,45 @@ async function inspect({ clock, files }: AskingPorts, config: Config): Promise<L
   }
 }
 
-async function ask(
+async function queryMember(
   clock: Clock,
   operator: OperatorClient,
   member: number,
   self: number,
   local: LocalData,
-): Promise<MemberAnswer | undefined> {
-  const inTime = <Answer>(call: Promise<Answer>): Promise<Answer | undefined> =>
+): Promise<MemberResponse | undefined> {
+  const withTimeout = <Answer>(call: Promise<Answer>): Promise<Answer | undefined> =>
     new Promise((resolve, reject) => {
-      const timer = clock.after(ANSWER_MS, () => resolve(undefined))
+      const timer = clock.after(RESPONSE_TIMEOUT_MS, () => resolve(undefined))
       void call.then(resolve, (error: unknown) => (isPlatformError(error) ? resolve(undefined) : reject(error))).then(() => timer.cancel())
     })
-  const hello = await inTime(operator.handshake(member))
+  const hello = await withTimeout(operator.handshake(member))
   if (hello === undefined) return undefined
   const mayRejoin = !local.hasLog || (hello.evidence?.record.generation ?? 0) > local.peers.lineage.generation
-  return { hello, state: mayRejoin ? await inTime(new RpcRejoinClient(operator.client, member, ANSWER_MS).state(self)) : undefined }
+  return {
+    hello,
+    state: mayRejoin ? await withTimeout(new RpcRejoinClient(operator.client, member, RESPONSE_TIMEOUT_MS).state(self)) : undefined,
+  }
 }
 
-async function conclude(ports: AskingPorts, config: Config, local: LocalData, answers: readonly MemberAnswer[]): Promise<Reply<Config>> {
+async function decideStartup(
+  ports: StartupPorts,
+  config: Config,
+  local: LocalData,
+  responses: readonly MemberResponse[],
+): Promise<Reply<Config>> {
   const { nodeId: node } = config
-  const witnesses = answers.map(({ hello }) => ({ node: hello.node, address: hello.address }))
-  const readmission = openReadmission(local, answers)
+  const witnesses = responses.map(({ hello }) => ({ node: hello.node, address: hello.address }))
+  const readmission = openReadmission(local, responses)
   if (readmission !== undefined) {
     // Until the new generation is durable, what is left of the old data must not run.
     await recordRefusal(local.disk, { node, witnesses, text: 'a rejoin was interrupted: start this node while the other members run' })
     await beginGeneration(ports, local.disk, readmission)
     return { answer: config }
   }
-  if (!local.hasLog && answers.some(({ state }) => state?.isRemoved === true))
+  if (!local.hasLog && responses.some(({ state }) => state?.isRemoved === true))
     return { problem: `node ${node} was removed from the cluster; readmit it with: robustmq ctl cluster add ${node} HOST:PORT` }
-  const text = evidenceAgainst(config, local, answers)
+  const text = evidenceAgainst(config, local, responses)
   const refusal = text === undefined ? local.refusal : { node, text, witnesses }
   if (refusal !== undefined) {
     if (local.refusal === undefined) await recordRefusal(local.disk, refusal)
@@ -119,25 +127,29 @@ async function conclude(ports: AskingPorts, config: Config, local: LocalData, an
       `join = true, but ${config.dataPath} has the data of a standalone node: a node joins a cluster with an empty data_path`,
     )
   // A cluster that began with the data of one node has no other founders, whatever meta_addrs says.
-  const isFounded = answers.some(({ hello }) => hello.evidence?.origin === 'standalone' || hello.evidence?.origin === 'restored')
+  const isFounded = responses.some(({ hello }) => hello.evidence?.origin === 'standalone' || hello.evidence?.origin === 'restored')
   return { answer: isFounded && !local.hasLog ? { ...config, join: true } : config }
 }
 
 /** Finds a newer generation of this node's id that no disk has claimed. Never discards the data of a different multi-node cluster. */
-function openReadmission({ peers }: LocalData, answers: readonly MemberAnswer[]): RejoinState | undefined {
+function openReadmission({ peers }: LocalData, responses: readonly MemberResponse[]): RejoinState | undefined {
   const { clusterId, generation, origin } = peers.lineage
   const isExpendable = clusterId === '' || (peers.isAlone && origin === 'empty')
   const isClaimed = (offered: number): boolean =>
-    answers.some(({ hello }) => {
+    responses.some(({ hello }) => {
       const record = hello.evidence?.record
       return record !== undefined && (record.generation > offered || (record.generation === offered && record.disk !== ''))
     })
-  return answers
+  return responses
     .flatMap(({ state }) => state ?? [])
     .find((state) => state.generation > generation && (isExpendable || state.clusterId === clusterId) && !isClaimed(state.generation))
 }
 
-async function beginGeneration({ clock, logger }: AskingPorts, disk: Disk, { clusterId, generation, indexes }: RejoinState): Promise<void> {
+async function beginGeneration(
+  { clock, logger }: StartupPorts,
+  disk: Disk,
+  { clusterId, generation, indexes }: RejoinState,
+): Promise<void> {
   const directory = `discarded-${Math.floor(clock.realtime())}`
   if (await setAside(disk, directory))
     logger.log('warn', 'moved the previous data aside; delete it to free disk space', { directory: disk.fullPath(directory) })
@@ -150,13 +162,13 @@ async function beginGeneration({ clock, logger }: AskingPorts, disk: Disk, { clu
 function evidenceAgainst(
   { clusterName, nodeId, dataPath }: Config,
   local: LocalData,
-  answers: readonly MemberAnswer[],
+  responses: readonly MemberResponse[],
 ): string | undefined {
   const { diskId, peers, hasLog, isStandalone } = local
   if (!hasLog && peers.addresses.size > 0)
-    return `node ${nodeId} has been a member of a cluster, but its log is missing from ${dataPath}. ${replacementOf(nodeId)}`
+    return `node ${nodeId} has been a member of a cluster, but its log is missing from ${dataPath}. ${lostNodeAdvice(nodeId)}`
   const registry = new PeerRegistry({ clusterName, nodeId, diskId, bootEpoch: peers.bootEpoch, address: '' }, peers)
-  for (const { hello } of answers) {
+  for (const { hello } of responses) {
     const verdict = registry.compare(hello)
     // Standalone data needs no quorum, so it would serve as a second cluster while the dispute lasts.
     if (verdict.kind === 'stop' || (verdict.kind === 'dispute' && isStandalone)) return refusalText(verdict, nodeId, hello.node)

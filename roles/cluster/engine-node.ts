@@ -4,7 +4,7 @@
 // The file `admission` is checked JSON {"version", "key"}. The random key is durable before an id is claimed for it, so a crash never
 // costs a second id. The id itself is stored in the identity file, which is created once the engine is a member.
 import { joinAddress } from '#base/address'
-import { ASSIGNED_ENGINES_FROM, isAssignedEngine, onlyServesClients } from '#base/broker-node'
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine, isBrokerOnly } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -16,7 +16,7 @@ import { type AdmissionAccess, admitEngine, RpcAdminClient, RpcKvClient } from '
 import { CryptoRandom } from '#runtime'
 import type { OperatorClient } from '#server'
 import { openDisk } from '../disk-room.ts'
-import { ADMISSION_MS, type AskingPorts, askForAdmission } from './asking-members.ts'
+import { ADMISSION_MS, requestAdmission, type StartupPorts } from './asking-members.ts'
 import { withMembership } from './assigned-id.ts'
 
 const ADMISSION_FILE = 'admission'
@@ -28,13 +28,13 @@ const PROBE_MS = 2_000
  * Adds the engine's id and current address to the result of `withAssignedId`; other nodes' configurations are unchanged. Waits
  * indefinitely for a quorum. Rejects with configInvalid, dataDamaged or dataVersion.
  */
-export async function joinAsEngine(ports: AskingPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
+export async function joinAsEngine(ports: StartupPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
   const { config } = loaded
   // A worker inherits the id of its node.
-  if (!isAssignedEngine(config.nodeId) || onlyServesClients(config.roles)) return loaded
+  if (!isAssignedEngine(config.nodeId) || isBrokerOnly(config.roles)) return loaded
   const known = config.nodeId === ASSIGNED_ENGINES_FROM ? undefined : config.nodeId
   const key = await openKey(ports, config, known === undefined)
-  return await askForAdmission(ports, config, async (operator, member, nodeIp) => {
+  return await requestAdmission(ports, config, async (operator, member, nodeIp) => {
     // Validates the address before it is registered.
     const located = withMembership(loaded, config.nodeId, nodeIp)
     const address = joinAddress(nodeIp, config.grpcPort)
@@ -44,7 +44,7 @@ export async function joinAsEngine(ports: AskingPorts, loaded: LoadedConfig): Pr
   })
 }
 
-async function openKey({ files, clock, logger }: AskingPorts, config: Config, mayCreate: boolean): Promise<string> {
+async function openKey({ files, clock, logger }: StartupPorts, config: Config, mayCreate: boolean): Promise<string> {
   const path = `${config.dataPath}/${ADMISSION_FILE}`
   const exists = (await files.stamp(path)) !== undefined
   if (!exists && mayCreate) {

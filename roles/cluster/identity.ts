@@ -4,7 +4,7 @@
 // The file has two lines: JSON {"version", "diskId", "settings"}, and its CRC-32C in hexadecimal. It is written once, before any other
 // data, and is read first at every start.
 import { assert } from '#base/assert'
-import { type Config, type KeyPlace, keysOf, SCHEMA } from '#base/config/schema'
+import { type Config, keysOf, SCHEMA, type SchemaKey } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
@@ -19,7 +19,7 @@ export interface Identity {
   readonly settings: ReadonlyMap<string, unknown>
 }
 
-export interface IdentityPlace {
+export interface DataLocation {
   /** The path as configured, for error messages. */
   readonly dataPath: string
   /** The node has data if any of these directories is not empty. */
@@ -29,17 +29,17 @@ export interface IdentityPlace {
 export const IDENTITY_FILE = 'identity'
 const VERSION = 1
 const BYTES_MAX = 65_536
-const FIXED: readonly KeyPlace[] = keysOf(SCHEMA).filter(({ key }) => key.fixed)
+const FIXED: readonly SchemaKey[] = keysOf(SCHEMA).filter(({ key }) => key.fixed)
 
 /**
  * Reads the identity, or creates it on an empty disk. Rejects with configInvalid if the configuration does not match the data,
  * dataDamaged if the file is missing or corrupt, and dataVersion if a newer version wrote it.
  */
-export async function openIdentity(disk: Disk, random: Random, config: Config, place: IdentityPlace): Promise<Identity> {
-  const { dataPath } = place
+export async function openIdentity(disk: Disk, random: Random, config: Config, location: DataLocation): Promise<Identity> {
+  const { dataPath } = location
   if (!(await disk.exists(IDENTITY_FILE))) {
-    await requireNoData(disk, place)
-    const identity = { diskId: drawUuid(random), settings: new Map(FIXED.map((fixed) => [fixed.path, configured(config, fixed)])) }
+    await requireNoData(disk, location)
+    const identity = { diskId: generateUuid(random), settings: new Map(FIXED.map((fixed) => [fixed.path, configured(config, fixed)])) }
     await replaceFile(disk, IDENTITY_FILE, encodeIdentity(identity))
     return identity
   }
@@ -65,7 +65,7 @@ export function acceptIdentity(bytes: Buffer, config: Config, dataPath: string):
   return identity
 }
 
-async function requireNoData(disk: Disk, { dataPath, dataDirectories }: IdentityPlace): Promise<void> {
+async function requireNoData(disk: Disk, { dataPath, dataDirectories }: DataLocation): Promise<void> {
   for (const directory of dataDirectories) {
     if ((await disk.list(directory)).length === 0) continue
     throw new PlatformError(
@@ -85,7 +85,7 @@ function mismatchesOf({ settings }: Identity, config: Config): readonly string[]
   })
 }
 
-const configured = (config: Config, { names }: KeyPlace): unknown =>
+const configured = (config: Config, { names }: SchemaKey): unknown =>
   names.reduce<unknown>((section, name) => (section as Readonly<Record<string, unknown>>)[name], config)
 
 async function readIdentity(disk: Disk): Promise<Buffer> {
@@ -113,7 +113,7 @@ export function decodeIdentity(bytes: Buffer): Identity | 'damaged' | 'newer' {
 }
 
 /** Version 4 of RFC 9562. */
-function drawUuid(random: Random): string {
+function generateUuid(random: Random): string {
   const bytes = random.bytes(16)
   bytes.writeUInt8((bytes.readUInt8(6) & 0x0f) | 0x40, 6)
   bytes.writeUInt8((bytes.readUInt8(8) & 0x3f) | 0x80, 8)

@@ -6,19 +6,19 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { createSecretFile } from '#runtime'
 import { JoinRequest } from '#server'
-import { type AskingPorts, untilAnswered } from './asking-members.ts'
+import { retryUntilAnswered, type StartupPorts } from './asking-members.ts'
 import { readTls } from './cluster-grpc.ts'
 
-const WAITING = { told: 'waiting for the cluster secret', logged: 'waiting for a member to send the cluster secret' }
+const WAITING = { status: 'waiting for the cluster secret', logged: 'waiting for a member to send the cluster secret' }
 
 /** Does nothing without a token or if the file exists. Rejects with configInvalid if the cluster refuses the token. */
-export async function takeSecret(ports: AskingPorts, config: Config): Promise<void> {
+export async function redeemJoinToken(ports: StartupPorts, config: Config): Promise<void> {
   const { joinToken, secretFile } = config.cluster
   const token = readJoinToken(joinToken)
   if (token === undefined || (await ports.files.stamp(secretFile)) !== undefined) return
   const request = new JoinRequest(ports.clock, token, await readTls(ports.files, config))
   try {
-    const secret = await untilAnswered(ports, config, WAITING, () => request.ask())
+    const secret = await retryUntilAnswered(ports, config, WAITING, () => request.send())
     await createSecretFile(secretFile, secret)
     ports.logger.log('info', 'received the cluster secret', { file: secretFile })
   } catch (error) {

@@ -1,38 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the group and stripe counts, which must match on all nodes. Counts that are not configured come from the node's data or
 // from the cluster it joins: data created with other counts could never join.
-import { onlyServesClients } from '#base/broker-node'
+import { isBrokerOnly } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
-import { disagreement, type SharedNumbers, sharedNumbersOf, withSharedNumbers } from '#base/config/shared-numbers'
+import { type ClusterGroupCounts, findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/shared-numbers'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 import { RpcAdminClient } from '#meta'
-import { type AskingPorts, askMembers } from './asking-members.ts'
+import { queryMembers, type StartupPorts } from './asking-members.ts'
 import { decodeIdentity, IDENTITY_FILE, type Identity } from './identity.ts'
 
-const ASK_MS = 5_000
-const WAITING = { told: 'waiting to join the cluster', logged: 'waiting to join the cluster' }
+const QUERY_TIMEOUT_MS = 5_000
+const WAITING = { status: 'waiting to join the cluster', logged: 'waiting to join the cluster' }
 
 /** Applies the counts recorded in the node's data, if there is any. */
-export async function withNumbersOfData(files: FileReader, loaded: LoadedConfig): Promise<LoadedConfig> {
+export async function withStoredCounts(files: FileReader, loaded: LoadedConfig): Promise<LoadedConfig> {
   const identity = await identityOf(files, loaded.config.dataPath)
-  return identity === undefined ? loaded : withSharedNumbers(loaded, identity.settings, 'the data')
+  return identity === undefined ? loaded : withGroupCounts(loaded, identity.settings, 'the data')
 }
 
 /**
  * Applies the counts of the node's data or, for a joining node without data, of the cluster. Waits indefinitely for a member. Rejects
  * with configInvalid if the configured counts differ.
  */
-export async function withNumbers(ports: AskingPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
+export async function withClusterCounts(ports: StartupPorts, loaded: LoadedConfig): Promise<LoadedConfig> {
   const { config } = loaded
-  const hasNone = onlyServesClients(config.roles) || (config.join && (await identityOf(ports.files, config.dataPath)) === undefined)
-  if (!hasNone) return withNumbersOfData(ports.files, loaded)
-  const numbers = await askCluster(ports, config)
-  const agreed = withSharedNumbers(loaded, numbers, 'the cluster')
-  const different = disagreement(sharedNumbersOf(agreed.config), numbers)
+  const hasNone = isBrokerOnly(config.roles) || (config.join && (await identityOf(ports.files, config.dataPath)) === undefined)
+  if (!hasNone) return withStoredCounts(ports.files, loaded)
+  const numbers = await queryCluster(ports, config)
+  const agreed = withGroupCounts(loaded, numbers, 'the cluster')
+  const different = findCountMismatch(groupCountsOf(agreed.config), numbers)
   if (different === undefined) return agreed
   const { path, own, others } = different
   throw new PlatformError(
@@ -53,20 +53,20 @@ export async function identityOf(files: FileReader, dataPath: string): Promise<I
 }
 
 /** Meta-only nodes do not know every count, so members are queried until the set is complete. */
-async function askCluster(ports: AskingPorts, config: Config): Promise<SharedNumbers> {
+async function queryCluster(ports: StartupPorts, config: Config): Promise<ClusterGroupCounts> {
   const addresses = new Map(config.metaAddrs.map(({ node, address }) => [node, address]))
   const forgetSelf = (): void => {
-    if (!onlyServesClients(config.roles)) addresses.delete(config.nodeId)
+    if (!isBrokerOnly(config.roles)) addresses.delete(config.nodeId)
   }
   forgetSelf()
   const numbers = new Map<string, number>()
-  const isComplete = (): boolean => [...sharedNumbersOf(config).keys()].every((path) => numbers.has(path))
-  return await askMembers(ports, config, WAITING, async (operator) => {
+  const isComplete = (): boolean => [...groupCountsOf(config).keys()].every((path) => numbers.has(path))
+  return await queryMembers(ports, config, WAITING, async (operator) => {
     let problem = addresses.size === 0 ? 'meta_addrs names no node but this one' : undefined
     // Members discovered during the loop are queried in the same round.
     for (const node of addresses.keys()) {
       operator.setPeers(addresses)
-      problem = (await askMember(new RpcAdminClient(operator.client, node, ASK_MS), numbers, addresses)) ?? problem
+      problem = (await queryMember(new RpcAdminClient(operator.client, node, QUERY_TIMEOUT_MS), numbers, addresses)) ?? problem
       forgetSelf()
       if (isComplete()) break
     }
@@ -75,7 +75,7 @@ async function askCluster(ports: AskingPorts, config: Config): Promise<SharedNum
 }
 
 /** Adds the member's response to `numbers` and `addresses`. Returns the error message if the query fails. */
-async function askMember(
+async function queryMember(
   admin: MetaAdminClient,
   numbers: Map<string, number>,
   addresses: Map<number, string>,

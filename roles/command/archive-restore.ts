@@ -4,13 +4,13 @@ import { chooseCluster, type FoundCluster, findClusters, type RestoredGroup, req
 import { must } from '#base/assert'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
-import { SHARED_NUMBERS } from '#base/config/shared-numbers'
+import { GROUP_COUNT_KEYS } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
-import type { ArchiveRestoreOrder } from '#cli'
+import type { ArchiveRestoreOptions } from '#cli'
 import type { Archive } from '#contract/client/pack-store'
-import { continuesPacks, KnownLogs, kindOfLog, type LogKind, RESTORED_INDEX, RestoredLog, searchPacks } from '#engine'
+import { continuesPacks, kindOfLog, type LogKind, RESTORED_INDEX, RestoredLog, SnapshotLogs, searchPacks } from '#engine'
 import { RestoredMeta } from '#meta'
 import { CryptoRandom, NodeBackends, NodeClock, NodeDisk, NodeFileReader, NodeHashing } from '#runtime'
 import { ConfiguredArchives } from '#storage'
@@ -22,13 +22,13 @@ import { GROUP } from '../wiring/group-ids.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { type RestoreReport, reportRestore, restoreText } from './archive-restore-report.ts'
 import { directoryOfLog } from './log-directory.ts'
-import { requireFirst, withNumbersOf } from './restore.ts'
+import { requireSoleFounder, withBackupCounts } from './restore.ts'
 import { RestoredIds } from './restored-ids.ts'
 
 /** Collects the metadata and the log states of one snapshot. */
-class Survey {
+class SnapshotScan {
   readonly meta: RestoredMeta
-  readonly logs = new KnownLogs()
+  readonly logs = new SnapshotLogs()
   readonly ids = new RestoredIds()
   readonly #archives: readonly Archive[]
 
@@ -52,7 +52,7 @@ class Survey {
 interface Plan {
   /** The configuration with the old cluster's group and stripe counts. */
   readonly config: Config
-  readonly cluster: FoundCluster<Survey>
+  readonly cluster: FoundCluster<SnapshotScan>
   readonly logs: readonly RestoredLog[]
   readonly groups: readonly RestoredGroup[]
   readonly report: RestoreReport
@@ -63,7 +63,7 @@ interface Plan {
  * empty, or with an archive's error.
  */
 export async function restoreFromArchives(
-  order: ArchiveRestoreOrder,
+  options: ArchiveRestoreOptions,
   loaded: LoadedConfig,
   environment: Readonly<Record<string, string | undefined>>,
   crash: (reason: Error) => void,
@@ -73,14 +73,14 @@ export async function restoreFromArchives(
     const text = 'pass the configuration of the new node, with its [[archive]] tables and the role engine'
     throw new PlatformError(ERROR_CODES.configInvalid, text)
   }
-  if (!order.isCheck) requireFirst(config)
+  if (!options.isCheck) requireSoleFounder(config)
   const [clock, random] = [new NodeClock(), new CryptoRandom()]
-  const disk = order.isCheck ? undefined : await NodeDisk.open(config.dataPath)
+  const disk = options.isCheck ? undefined : await NodeDisk.open(config.dataPath)
   if (disk !== undefined) await requireEmpty(disk)
   const outside = { hashing: new NodeHashing(1), files: new NodeFileReader(), backends: new NodeBackends(), environment }
   const archives = new ConfiguredArchives({ clock, random, logger: SILENT, ...outside }, config)
   try {
-    const plan = await readPlan(archives.all(), order.cluster, loaded)
+    const plan = await readPlan(archives.all(), options.cluster, loaded)
     const { dataPath, nodeId } = config
     if (disk !== undefined) {
       const open = async () => {
@@ -90,19 +90,19 @@ export async function restoreFromArchives(
       }
       await restoreStates({ disk, clock }, { nodeId, open, pages: pagesOf(plan), groups: plan.groups })
     }
-    return order.isJson ? `${JSON.stringify(plan.report)}\n` : restoreText(plan.report, clock.realtime(), disk && dataPath)
+    return options.isJson ? `${JSON.stringify(plan.report)}\n` : restoreText(plan.report, clock.realtime(), disk && dataPath)
   } finally {
     await archives.stop()
   }
 }
 
 async function readPlan(archives: readonly Archive[], wanted: string | undefined, loaded: LoadedConfig): Promise<Plan> {
-  const openSurvey = (): Survey => new Survey(loaded.config.nodeId, archives)
-  const clusters = await findClusters(archives, wanted, openSurvey)
+  const createScan = (): SnapshotScan => new SnapshotScan(loaded.config.nodeId, archives)
+  const clusters = await findClusters(archives, wanted, createScan)
   const cluster = await chooseCluster(clusters)
   const { newest, owner } = cluster
-  const config = newest === undefined ? withoutSnapshot(cluster, loaded) : withNumbersOf(newest.head, loaded)
-  const { meta, logs: known } = newest?.survey ?? openSurvey()
+  const config = newest === undefined ? withoutSnapshot(cluster, loaded) : withBackupCounts(newest.head, loaded)
+  const { meta, logs: known } = newest?.visitor ?? createScan()
   const kindOf = (log: number): LogKind | undefined => kindOfLog(log, config.engine.stripes, meta.logs.get(log))
   const hasLog = (log: number): boolean => (kindOf(log)?.storage ?? 'memory') !== 'memory'
   const found = await searchPacks(known, { archives, owner, hasLog })
@@ -122,9 +122,9 @@ async function readPlan(archives: readonly Archive[], wanted: string | undefined
 }
 
 /** Packs do not record the stripe count, and a different count would map topics to the wrong logs. It must therefore be configured. */
-function withoutSnapshot({ owner, damage }: FoundCluster<Survey>, { config, settings }: LoadedConfig): Config {
-  if (settings.get(SHARED_NUMBERS.stripes)?.source.kind !== 'default') return config
-  const advice = `to restore its messages alone, without sessions, users and settings, set ${SHARED_NUMBERS.stripes} to what it had`
+function withoutSnapshot({ owner, damage }: FoundCluster<SnapshotScan>, { config, settings }: LoadedConfig): Config {
+  if (settings.get(GROUP_COUNT_KEYS.stripes)?.source.kind !== 'default') return config
+  const advice = `to restore its messages alone, without sessions, users and settings, set ${GROUP_COUNT_KEYS.stripes} to what it had`
   throw new PlatformError(
     ERROR_CODES.configInvalid,
     [...damage, `cluster ${owner} has left no snapshot that can be used: ${advice}`].join('; '),
@@ -136,7 +136,7 @@ async function* pagesOf({ config, cluster, logs }: Plan): AsyncGenerator<readonl
   const meta = new RestoredMeta(config.nodeId, GROUP)
   if (cluster.newest !== undefined)
     for await (const page of snapshotPairs(cluster.newest)) yield page.flatMap((pair) => meta.take(pair) ?? [])
-  yield meta.rest()
-  if (cluster.newest !== undefined) yield cluster.newest.survey.ids.pairs(new Map(logs.map(({ log, end }) => [log, end])))
+  yield meta.extraPairs()
+  if (cluster.newest !== undefined) yield cluster.newest.visitor.ids.pairs(new Map(logs.map(({ log, end }) => [log, end])))
   for (const log of logs) yield* log.pages()
 }

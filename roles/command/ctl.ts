@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type CtlCommand, type CtlOutput, runCtl } from '#cli'
 import { RpcAdminClient, RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeClock, NodeFileReader } from '#runtime'
-import { createOperatorClient, drawJoinToken } from '#server'
+import { createOperatorClient, generateJoinToken } from '#server'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 
@@ -35,7 +35,7 @@ export async function runOperatorCommand(command: CtlCommand, config: Config, ou
         'the cluster has no secret that a token could be exchanged for: copy the certificates',
       )
     const nodes = [...members].map(([node, address]) => ({ node, address }))
-    return formatJoinToken(drawJoinToken(ports.random, secret, clock.realtime() + validMs, nodes))
+    return formatJoinToken(generateJoinToken(ports.random, secret, clock.realtime() + validMs, nodes))
   }
   try {
     const admin = (node: number, deadlineMs: number): RpcAdminClient => new RpcAdminClient(operator.client, node, deadlineMs)

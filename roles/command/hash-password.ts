@@ -2,7 +2,7 @@
 // `robustmq --hash-password`. The password is read from standard input, which keeps it out of process lists and shell history.
 import { formatStoredPassword, hashForScram, hashWithScrypt, ITERATIONS_DEFAULT, SALT_BYTES } from '#base/password'
 import { CryptoRandom, NodeHashing } from '#runtime'
-import type { PasswordForm } from '../arguments.ts'
+import type { HashAlgorithm } from '../arguments.ts'
 
 /** Reads the whole input, without its trailing newline. */
 export async function readPassword(input: AsyncIterable<Buffer>): Promise<Buffer> {
@@ -12,7 +12,7 @@ export async function readPassword(input: AsyncIterable<Buffer>): Promise<Buffer
 }
 
 /** Returns the `password_hash` line for [[security.users]]. */
-export async function hashPassword(form: PasswordForm, password: Buffer): Promise<string> {
+export async function hashPassword(form: HashAlgorithm, password: Buffer): Promise<string> {
   const hashing = new NodeHashing(1)
   const salt = new CryptoRandom().bytes(SALT_BYTES)
   const stored =

@@ -3,7 +3,7 @@
 import type { BenchShell } from '#cli'
 import { CryptoRandom, NodeClock, NodeFileReader, openSocket } from '#runtime'
 import { openMqtt } from './mqtt-client.ts'
-import { askPassword } from './typed-password.ts'
+import { promptForPassword } from './typed-password.ts'
 
 /** The protocol's maximum; brokers usually accept less. */
 const PACKET_BYTES_MAX = 268_435_455
@@ -30,9 +30,9 @@ export function openMessageShell(process: MessageProcess): BenchShell {
     err: (text) => void stderr.write(text),
     readFile: (path) => new NodeFileReader(PACKET_BYTES_MAX).read(path),
     input: () => stdin,
-    askPassword: async (prompt) => {
+    promptPassword: async (prompt) => {
       if (!stdin.isTTY) return undefined
-      const password = await askPassword(stdin, (text) => stderr.write(text), { prompt, isNew: false })
+      const password = await promptForPassword(stdin, (text) => stderr.write(text), { prompt, isNew: false })
       return password === undefined || password.length === 0 ? undefined : password.toString()
     },
     openMqtt,

@@ -27,18 +27,18 @@ export class MqttAuthentication {
     if (!isScram(method)) return { authenticationMethod: method }
     const nonce = this.#random.bytes(NONCE_BYTES).toString('base64')
     this.#scram = new ScramClient(method, username, password, this.#hashing, nonce)
-    return { authenticationMethod: method, authenticationData: this.#scram.first() }
+    return { authenticationMethod: method, authenticationData: this.#scram.clientFirst() }
   }
 
   /** Handles the client's AUTH packets. Calls `refused` if the broker's SCRAM signature is wrong. */
-  follow(client: MqttClient, refused: (reason: string) => void): void {
+  attach(client: MqttClient, refused: (reason: string) => void): void {
     const { authentication } = this.#connection
     if (authentication === undefined) return
     client.on('reconnect', () => {
       client.options.properties = { ...client.options.properties, ...this.begin() }
     })
     client.handleAuth = ({ properties }, done) => {
-      const answer = this.#scram?.answer(properties?.authenticationData ?? Buffer.alloc(0))
+      const answer = this.#scram?.clientFinal(properties?.authenticationData ?? Buffer.alloc(0))
       if (answer === undefined) {
         done(new Error(`the broker sent an authentication challenge, which is only supported for SCRAM`))
         return
@@ -52,7 +52,7 @@ export class MqttAuthentication {
       )
     }
     client.on('connect', ({ properties }: IConnackPacket) => {
-      if (this.#scram?.isProven(properties?.authenticationData ?? Buffer.alloc(0)) === false)
+      if (this.#scram?.verifyServer(properties?.authenticationData ?? Buffer.alloc(0)) === false)
         refused('the SCRAM server signature is invalid: the broker may be an impostor')
     })
   }

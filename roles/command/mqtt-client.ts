@@ -9,23 +9,23 @@ import { MqttAuthentication } from './mqtt-authentication.ts'
 const RECONNECT_MS = 1000
 const CONNECT_MS = 10_000
 const TAKEN_OVER = 142
-const NOT_TAKEN = new Error('the message stays with the broker')
+const SKIP_ACK = new Error('the message stays with the broker')
 
 export async function openMqtt(connection: Connection, events: MqttEvents): Promise<MqttClient> {
   const authentication = new MqttAuthentication(connection)
   const client = connect(connection.url, optionsOf(connection, authentication.begin()))
-  const opened = new OpenClient(client, connection, events, authentication)
+  const opened = new MqttJsClient(client, connection, events, authentication)
   await opened.connected()
   return opened
 }
 
-class OpenClient implements MqttClient {
+class MqttJsClient implements MqttClient {
   readonly #client: Client
   readonly #connection: Connection
   /** Rejects when the connection is permanently lost. */
-  readonly #gone: Promise<never>
+  readonly #terminated: Promise<never>
   /** Resolves once the most recent message has been handled and acknowledged. */
-  #taking: Promise<void> = Promise.resolve()
+  #lastDelivery: Promise<void> = Promise.resolve()
   #isConnected = false
   #wasLost = false
   #isClosing = false
@@ -37,9 +37,9 @@ class OpenClient implements MqttClient {
     this.#connection = connection
     client.handleMessage = (packet, done) => {
       // Passing an error makes the package skip the acknowledgement.
-      this.#taking = events.received(messageOf(packet)).then((isTaken) => done(isTaken ? undefined : NOT_TAKEN))
+      this.#lastDelivery = events.received(messageOf(packet)).then((isAccepted) => done(isAccepted ? undefined : SKIP_ACK))
     }
-    this.#gone = new Promise((_, reject) => {
+    this.#terminated = new Promise((_, reject) => {
       const end = (error: PlatformError): void => {
         if (this.#isClosing) return
         this.#isClosing = true
@@ -47,30 +47,30 @@ class OpenClient implements MqttClient {
         events.ended(error.message)
         reject(error)
       }
-      authentication.follow(client, (reason) => end(new PlatformError(ERROR_CODES.notAuthenticated, reason)))
+      authentication.attach(client, (reason) => end(new PlatformError(ERROR_CODES.notAuthenticated, reason)))
       client.on('disconnect', ({ reasonCode = 0 }) => {
         this.#reason = `the broker has closed the connection: ${reasonText(reasonCode)}`
         if (reasonCode === TAKEN_OVER)
           end(new PlatformError(ERROR_CODES.fenced, `another client with the id '${client.options.clientId}' has connected`))
       })
       client.on('error', (error) => {
-        if (!this.#isConnected || !connection.isKept || !isPassing(error)) end(this.#failure(error))
+        if (!this.#isConnected || !connection.reconnects || !isRetriable(error)) end(this.#failure(error))
       })
       client.on('close', () => {
         if (this.#isClosing) return
         const reason = this.#reason || `the connection to ${connection.url} is lost`
         this.#reason = ''
         if (!this.#isConnected) end(new PlatformError(ERROR_CODES.unreachable, `${connection.url} closed the connection without a CONNACK`))
-        else if (!connection.isKept) end(new PlatformError(ERROR_CODES.unreachable, reason))
-        else if (this.#isLostAnew()) events.lost(reason)
+        else if (!connection.reconnects) end(new PlatformError(ERROR_CODES.unreachable, reason))
+        else if (this.#isFirstLoss()) events.lost(reason)
       })
     })
     // Avoids an unhandled rejection when no operation is pending.
-    this.#gone.catch(() => undefined)
+    this.#terminated.catch(() => undefined)
   }
 
   /** Failed reconnects also emit 'close'; only the first loss is reported. */
-  #isLostAnew(): boolean {
+  #isFirstLoss(): boolean {
     const isNew = !this.#wasLost
     this.#wasLost = true
     return isNew
@@ -84,12 +84,12 @@ class OpenClient implements MqttClient {
         resolve()
       })
     })
-    await Promise.race([isOpen, this.#gone])
+    await Promise.race([isOpen, this.#terminated])
   }
 
   async publish({ topic, payload, qos, retain, properties }: Message): Promise<void> {
     const publishing = this.#client.publishAsync(topic, payload, { qos, retain, ...this.#withProperties(publishProperties(properties)) })
-    await this.#answered(`'${topic}' is not published`, publishing)
+    await this.#awaitAck(`'${topic}' is not published`, publishing)
   }
 
   async subscribe({ filter, qos, noLocal, retainAsPublished, retainHandling, identifier, userProperties }: Subscription): Promise<void> {
@@ -98,17 +98,17 @@ class OpenClient implements MqttClient {
       ...(userProperties.length > 0 && { userProperties: grouped(userProperties) }),
     }
     const options = { qos, nl: noLocal, rap: retainAsPublished, rh: retainHandling, ...this.#withProperties(properties) }
-    await this.#answered(`'${filter}' is not subscribed`, this.#client.subscribeAsync(filter, options))
+    await this.#awaitAck(`'${filter}' is not subscribed`, this.#client.subscribeAsync(filter, options))
   }
 
   async unsubscribe(filter: string): Promise<void> {
-    await this.#answered(`'${filter}' is still subscribed`, this.#client.unsubscribeAsync(filter))
+    await this.#awaitAck(`'${filter}' is still subscribed`, this.#client.unsubscribeAsync(filter))
   }
 
   async close(): Promise<void> {
     if (this.#isClosing) return
     this.#isClosing = true
-    await this.#taking
+    await this.#lastDelivery
     await this.#client.endAsync()
   }
 
@@ -116,14 +116,14 @@ class OpenClient implements MqttClient {
     return this.#connection.version === 5 && Object.keys(properties).length > 0 ? { properties } : {}
   }
 
-  async #answered(problem: string, answer: Promise<unknown>): Promise<void> {
+  async #awaitAck(problem: string, answer: Promise<unknown>): Promise<void> {
     try {
-      await Promise.race([answer, this.#gone])
+      await Promise.race([answer, this.#terminated])
     } catch (error) {
       if (isPlatformError(error)) throw error
       const { code, message } = error as ErrorWithReasonCode
       // The package rejects before it emits the event that carries the reason.
-      if (message === 'Connection closed' && !this.#connection.isKept) await this.#gone
+      if (message === 'Connection closed' && !this.#connection.reconnects) await this.#terminated
       throw new PlatformError(ERROR_CODES.notPermitted, `${problem}: ${typeof code === 'number' ? reasonText(code) : message}`)
     }
   }
@@ -144,7 +144,7 @@ function optionsOf(
   { version, clientId, username, password, isClean, keepaliveSeconds, ...more }: Connection,
   authentication: ReturnType<MqttAuthentication['begin']>,
 ): IClientOptions {
-  const { sessionExpirySeconds, receiveMaximum, packetBytesMax, userProperties, tls, will, isKept } = more
+  const { sessionExpirySeconds, receiveMaximum, packetBytesMax, userProperties, tls, will, reconnects } = more
   const properties = {
     ...authentication,
     ...(sessionExpirySeconds !== undefined && { sessionExpiryInterval: sessionExpirySeconds }),
@@ -162,8 +162,8 @@ function optionsOf(
     ...(password !== undefined && !isExchange && { password }),
     clean: isClean,
     keepalive: keepaliveSeconds,
-    reconnectPeriod: isKept ? RECONNECT_MS : 0,
-    reconnectOnConnackError: isKept,
+    reconnectPeriod: reconnects ? RECONNECT_MS : 0,
+    reconnectOnConnackError: reconnects,
     connectTimeout: CONNECT_MS,
     ...(version === 5 && { properties }),
     ...(tls.ca !== undefined && { ca: tls.ca }),
@@ -259,12 +259,12 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 ])
 
 /** Reason codes of a broker that is starting, busy or stopping. */
-const PASSING: ReadonlySet<unknown> = new Set([3, 136, 137, 139])
+const RETRIABLE_CODES: ReadonlySet<unknown> = new Set([3, 136, 137, 139])
 
 /** System errors, whose codes are strings, are always retriable. */
-function isPassing(error: Error): boolean {
+function isRetriable(error: Error): boolean {
   const { code } = error as { readonly code?: unknown }
-  return typeof code === 'string' || PASSING.has(code)
+  return typeof code === 'string' || RETRIABLE_CODES.has(code)
 }
 
 const reasonText = (code: number): string => REASONS.get(code) ?? `reason code ${code}`

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq restore`: restores a backup into an empty data directory, or only verifies it.
 
-import { type BackupHead, beginGroups, contentsOf, restoreBackup } from '#backup'
+import { type BackupHead, bootstrapGroups, contentsOf, restoreBackup } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
-import { disagreement, sharedNumbersOf, withSharedNumbers } from '#base/config/shared-numbers'
+import { findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair } from '#base/port/kv'
 import { recordText } from '#cli'
 import { restorePolicyOf } from '#engine'
-import { isOfOneCluster } from '#meta'
+import { isClusterSpecificKey } from '#meta'
 import { CryptoRandom, NodeClock, NodeDisk, readChunks, sizeOfFile } from '#runtime'
 import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
@@ -20,7 +20,7 @@ import { type SurvivorReport, survivorText } from './recover/report.ts'
 import { RestoredIds } from './restored-ids.ts'
 
 export async function checkBackup(file: string): Promise<string> {
-  return shown(await contentsOf(readChunks(file)))
+  return formatContents(await contentsOf(readChunks(file)))
 }
 
 /**
@@ -30,7 +30,7 @@ export async function checkBackup(file: string): Promise<string> {
 export async function restoreNode(file: string, loaded: LoadedConfig, crash: (reason: Error) => void): Promise<string> {
   const { config } = loaded
   const { dataPath } = config
-  requireFirst(config)
+  requireSoleFounder(config)
   const disk = await NodeDisk.open(dataPath)
   const [{ freeBytes }, bytes] = [await disk.space(), await sizeOfFile(file)]
   if (freeBytes < bytes)
@@ -57,20 +57,20 @@ export async function restoreInto(
     nodeId: loaded.config.nodeId,
     accept: async (head: BackupHead) => {
       if (head.isAsItIs) survivor = head
-      config = withNumbersOf(head, loaded)
+      config = withBackupCounts(head, loaded)
       await openIdentity(disk, new CryptoRandom(), config, { dataPath, dataDirectories: [] })
       await markRestored(disk, new CryptoRandom())
     },
     // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
     keeps: (pair: KvPair) => {
       ids.take(pair)
-      return survivor !== undefined || (!isOfOneCluster(pair.key) && restorePolicyOf(pair.key) !== 'never')
+      return survivor !== undefined || (!isClusterSpecificKey(pair.key) && restorePolicyOf(pair.key) !== 'never')
     },
     openKv,
     finish: async () => {
       const ports = { disk, clock, kv: await openKv() }
       try {
-        if (survivor === undefined) await beginGroups(ports, config.nodeId, await replayMeta(ports, config))
+        if (survivor === undefined) await bootstrapGroups(ports, config.nodeId, await replayMeta(ports, config))
         else report = await reconcile(ports, config, survivor.nodeId)
         const ends = report?.logs.map(({ log, end }) => [log, Math.min(end, ids.appliedEnds.get(log) ?? 0)] as const)
         await ports.kv.write(ids.pairs(new Map(ends ?? ids.appliedEnds)), { sync: true })
@@ -80,23 +80,23 @@ export async function restoreInto(
     },
   }
   const contents = await restoreBackup({ disk, clock }, target, chunks)
-  return report === undefined ? shown(contents) : survivorText(report, clock.realtime())
+  return report === undefined ? formatContents(contents) : survivorText(report, clock.realtime())
 }
 
-const shown = (contents: unknown): string => recordText(contents, new NodeClock().realtime())
+const formatContents = (contents: unknown): string => recordText(contents, new NodeClock().realtime())
 
 /** A restore must target a sole founder. Other founders would start empty, with a Raft history that conflicts with the restored one. */
-export function requireFirst({ metaAddrs, nodeId, join }: Config): void {
+export function requireSoleFounder({ metaAddrs, nodeId, join }: Config): void {
   const others = metaAddrs.map(({ node }) => node).filter((node) => node !== nodeId)
   if (!join && others.length === 0) return
   const text = `a cluster is restored to one node, which others join later: ${join ? 'set join = false' : `leave node ${others.join(', ')} out of meta_addrs`}`
   throw new PlatformError(ERROR_CODES.configInvalid, text)
 }
 
-export function withNumbersOf({ numbers }: BackupHead, loaded: LoadedConfig): Config {
+export function withBackupCounts({ numbers }: BackupHead, loaded: LoadedConfig): Config {
   const given = new Map(Object.entries(numbers))
-  const { config } = withSharedNumbers(loaded, given, 'the backup')
-  const different = disagreement(sharedNumbersOf(config), given)
+  const { config } = withGroupCounts(loaded, given, 'the backup')
+  const different = findCountMismatch(groupCountsOf(config), given)
   if (different === undefined) return config
   const { path, own, others } = different
   throw new PlatformError(

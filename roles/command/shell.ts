@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements the `Shell` of `robustmq ctl`: terminal, HTTP, saved logins and the local node's credentials.
 
-import { onlyServesClients } from '#base/broker-node'
+import { isBrokerOnly } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -10,7 +10,7 @@ import type { ConfiguredNode, Shell } from '#cli'
 import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
 import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendHttp } from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
-import { askPassword } from './typed-password.ts'
+import { promptForPassword } from './typed-password.ts'
 
 /** The environment and standard streams of the process. */
 export interface Terminal {
@@ -41,10 +41,10 @@ export function openShell({ environment, input, output, errors }: Terminal, load
     readText: async (file) => (await new NodeFileReader().read(file)).toString(),
     readLogins: () => logins.read(),
     writeLogins: (text) => logins.write(text),
-    askSecret: async (prompt, isNew) => {
+    promptSecret: async (prompt, isNew) => {
       if (!input.isTTY) return lines.next()
       const typed = { setRawMode: (isRaw: boolean) => input.setRawMode(isRaw), [Symbol.asyncIterator]: () => chunksOf(input) }
-      const password = await askPassword(typed, (text) => errors.write(text), { prompt, isNew })
+      const password = await promptForPassword(typed, (text) => errors.write(text), { prompt, isNew })
       return password === undefined || password.length === 0 ? undefined : password.toString()
     },
     configured: async (file, settings) => {
@@ -57,9 +57,9 @@ export function openShell({ environment, input, output, errors }: Terminal, load
 
 async function nodeOf({ httpHost, httpPort, dataPath, roles, admin }: Config): Promise<ConfiguredNode> {
   if (httpPort === 0) throw new PlatformError(ERROR_CODES.configInvalid, 'http_port = 0 turns the admin API of this node off')
-  const anywhere = httpHost === '0.0.0.0' ? '127.0.0.1' : httpHost === '::' ? '::1' : httpHost
-  const url = `${admin.tls ? 'https' : 'http'}://${anywhere.includes(':') ? `[${anywhere}]` : anywhere}:${httpPort}`
-  const directory = onlyServesClients(roles) ? `${dataPath}/broker` : dataPath
+  const host = httpHost === '0.0.0.0' ? '127.0.0.1' : httpHost === '::' ? '::1' : httpHost
+  const url = `${admin.tls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${httpPort}`
+  const directory = isBrokerOnly(roles) ? `${dataPath}/broker` : dataPath
   const { text: token, problem } = await readCredential(`${directory}/${ADMIN_TOKEN_FILE}`)
   // The operator's shell often lacks the node's environment variables, so secret references are not resolved.
   const configured = hasReference(admin.password) ? '' : admin.password

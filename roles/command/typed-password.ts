@@ -11,16 +11,16 @@ const CTRL_U = 0x15
 const BACKSPACES: readonly number[] = [0x08, 0x7f]
 const ENDS: readonly number[] = [0x0a, 0x0d, CTRL_D]
 
-export interface PasswordQuestion {
+export interface PasswordPrompt {
   readonly prompt: string
   readonly isNew: boolean
 }
 
 /** Returns undefined if the user cancels or the two entries differ. */
-export async function askPassword(
+export async function promptForPassword(
   input: TerminalInput,
   write: (text: string) => void,
-  { prompt, isNew }: PasswordQuestion = { prompt: 'Password', isNew: true },
+  { prompt, isNew }: PasswordPrompt = { prompt: 'Password', isNew: true },
 ): Promise<Buffer | undefined> {
   const lines: Buffer[] = []
   let line: number[] = []
@@ -38,7 +38,7 @@ export async function askPassword(
           line = []
           write(lines.length === 1 && isNew ? '\nAgain: ' : '\n')
           if (!isNew) return lines[0]
-          if (lines.length === 2) return sameOf(lines, write)
+          if (lines.length === 2) return confirmed(lines, write)
         }
       }
     return undefined
@@ -53,7 +53,7 @@ function withoutLast(line: readonly number[]): number[] {
   return line.slice(0, Math.max(last, 0))
 }
 
-function sameOf([first, second]: readonly Buffer[], write: (text: string) => void): Buffer | undefined {
+function confirmed([first, second]: readonly Buffer[], write: (text: string) => void): Buffer | undefined {
   if (first !== undefined && second !== undefined && first.equals(second)) return first
   write('the passwords do not match\n')
   return undefined

@@ -10,22 +10,22 @@ import type { MetaService } from '#meta'
 import type { ConfiguredArchives } from '#storage'
 
 /** The configured archives, which the simulator replaces. */
-export type NodeArchives = Archives & Component & Pick<ConfiguredArchives, 'describe' | 'problemOf'>
+export type NodeArchives = Archives & Component & Pick<ConfiguredArchives, 'describe' | 'conflictOf'>
 
-export interface ArchiveParts {
+export interface ArchiveDeps {
   readonly archives: NodeArchives
   /** Fails writes when the disk is full, unlike the logs' disk, which waits for space. */
   readonly cacheDisk: Disk
   readonly random: Random
 }
 
-export const archiveOptions = ({ archives, cacheDisk, random }: ArchiveParts, config: Config, meta: MetaService): ArchiveOptions => ({
+export const archiveOptions = ({ archives, cacheDisk, random }: ArchiveDeps, config: Config, meta: MetaService): ArchiveOptions => ({
   archives,
   cacheDisk,
   random: random.stream('archives'),
   close: () => archives.stop(),
   kv: meta.kv,
   clusterName: config.clusterName,
-  areKnown: () => meta.knowsArchives,
+  isSupported: () => meta.supportsArchives,
   cacheBytes: () => config.engine.archiveCacheBytes,
 })

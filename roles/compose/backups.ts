@@ -6,16 +6,16 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { ApiRoute } from '#contract/http/route'
 import { type EngineService, logTablePairs } from '#engine'
-import { MetaCensus, metaPairs } from '#meta'
+import { MetaObjectCounter, metaPairs } from '#meta'
 import type { RaftHost } from '#raft'
 import { aboutNode, backupsOf } from '../wiring/backup-source.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
 
-export interface BackupParts {
+export interface BackupComponents {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
 }
@@ -30,17 +30,17 @@ export function composeBackups(
   host: RaftHost,
   engine: EngineService | undefined,
   archives: NodeArchives,
-  nodes: EveryNode,
-): BackupParts {
+  nodes: ClusterQueries,
+): BackupComponents {
   const archiving = engine?.archives
   if (archiving === undefined) return { components: [], routes: archiveRoutes(nodes, undefined) }
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, archives, {
     about: aboutNode(config),
-    isWriter: () => host.leads(GROUP.log),
+    isWriter: () => host.isLeader(GROUP.log),
     owner: () => archiving.owner(),
     seriesMark: (archive) => archiving.seriesMark(archive),
     pairs: () => pairsOf(ports, host),
-    census: () => new MetaCensus(),
+    inventory: () => new MetaObjectCounter(),
   })
   const own: ArchivesOfNode = {
     list: () =>

@@ -16,12 +16,12 @@ import {
 import type { DiskReserve, EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 import { IndependentGroups, segmentPressure, storeOf } from '../wiring/independent-groups.ts'
-import { scrubbedPlaces } from '../wiring/scrubbed-places.ts'
+import { scrubTargets } from '../wiring/scrubbed-places.ts'
 
 const segmentStore = (host: RaftHost, segments: LogStore): SegmentStore => ({
   pressure: (wanted) => segmentPressure(segments.pressure(wanted), GROUP.log),
   reclaim: () => host.reclaimRetained(),
-  beginFile: async () => segments.beginFile?.(),
+  beginFile: async () => segments.rollSegment?.(),
 })
 
 /** The segment store of a node without durable logs. */
@@ -31,7 +31,7 @@ const NO_FILES: SegmentStore = {
 }
 
 /** What the engine needs to replicate its logs in a cluster. */
-export interface SharedLogs {
+export interface LogReplication {
   /** The initial members of new groups. The list must be identical on every founder. */
   readonly founders: readonly number[]
   readonly options: EngineClusterOptions
@@ -48,8 +48,8 @@ function stripeMembers(
   log: number,
 ): { readonly voters: readonly number[]; readonly learners: readonly number[] } {
   const first = log % founders.length
-  const inTurn = [...founders.slice(first), ...founders.slice(0, first)]
-  return { voters: inTurn.slice(0, STRIPE_REPLICAS), learners: inTurn.slice(STRIPE_REPLICAS) }
+  const rotated = [...founders.slice(first), ...founders.slice(0, first)]
+  return { voters: rotated.slice(0, STRIPE_REPLICAS), learners: rotated.slice(STRIPE_REPLICAS) }
 }
 
 /** `meta` only has to provide retained messages and the log catalogue, so the simulator can test the engine on its own. */
@@ -59,7 +59,7 @@ export function composeEngine(
   host: RaftHost,
   meta: EngineMeta,
   segments: LogStore,
-  shared?: SharedLogs,
+  shared?: LogReplication,
   archives?: ArchiveOptions,
 ): EngineService {
   const { stripes, memoryBytes, tailBytes, scrubRate, segmentBytes, independentLogsMax, retention } = config.engine
@@ -71,18 +71,18 @@ export function composeEngine(
   }
   const isEngine = config.roles.includes('engine')
   const keepsRecords = hasDurableLogs(config.roles)
-  const scrubbed = scrubbedPlaces(host, GROUP.log)
+  const scrubbed = scrubTargets(host, GROUP.log)
   const room = keepsRecords && {
-    room: { disk: ports.disk, freeMinBytes: config.limits.diskFreeMin, reclaimLog: () => host.reclaimDurable() },
+    diskSpace: { disk: ports.disk, freeMinBytes: config.limits.diskFreeMin, reclaimLog: () => host.reclaimDurable() },
   }
-  const placeLog = (log: number, isRead: boolean): Promise<void> => host.homes.move(GROUP.log + log, isRead ? 'retained' : 'durable')
+  const relocateLog = (log: number, isRead: boolean): Promise<void> => host.locations.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {
     ...room,
     ...(isEngine && archives && { archives }),
     node: config.nodeId,
     reserve: shared?.reserve,
     keepsRecords,
-    placeLog,
+    relocateLog,
     stripes,
     memoryBytes,
     tailBytes,
@@ -97,7 +97,7 @@ export function composeEngine(
   for (const { id, storage, machine } of engine.machines()) {
     // In-memory logs are local and not replicated.
     if (storage === 'memory') {
-      const proposer = new MemoryProposer(machine, ports.crash, ports.clock.lone)
+      const proposer = new MemoryProposer(machine, ports.crash, ports.clock.fastPath)
       engine.connect(id, proposer)
       proposer.lead()
       continue
@@ -106,9 +106,9 @@ export function composeEngine(
       id: GROUP.log + id,
       machine,
       store: storeOf(storage, keepsRecords),
-      ...(shared && { ...(isEngine ? stripeMembers(shared.founders, id) : { voters: [] }), isAwaited: false, onlyAtFirstStart: true }),
+      ...(shared && { ...(isEngine ? stripeMembers(shared.founders, id) : { voters: [] }), isRequired: false, onlyAtFirstStart: true }),
     })
-    engine.connect(id, group, host.homes.reader(group), shared && group)
+    engine.connect(id, group, host.locations.reader(group), shared && group)
     shared?.groups.push(group)
   }
   return engine

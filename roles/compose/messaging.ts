@@ -6,12 +6,12 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { Slicer } from '#base/pace/slicer'
 import type { Ports } from '#base/port/ports'
-import { Broker, type ClusterSide, type ProtocolFactory, registryRoutes } from '#broker'
+import { Broker, type ClusterDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
-import { type EngineService, engineRoutes, type ReplicaCounts, topicLimits, topicsAnywhere } from '#engine'
+import { clusterTopicDirectory, type EngineService, engineRoutes, type ReplicaCounts, topicLimits } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
 import { decompress, kafkaProtocol, mqttProtocol } from '#protocol'
@@ -24,7 +24,7 @@ import type { NodeArchives } from './archives.ts'
 /** In start order. */
 export const PROTOCOLS: readonly ProtocolFactory[] = [mqttProtocol, kafkaProtocol]
 
-export interface MessagingParts extends OtherApis {
+export interface MessagingComponents extends OtherApis {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
   /** The number of open MQTT connections. */
@@ -37,23 +37,28 @@ export function composeMessaging(
   meta: MetaService,
   engine: EngineService,
   archives: NodeArchives,
-  nodes: EveryNode,
+  nodes: ClusterQueries,
   alarms: Alarms,
   protocols: readonly ProtocolFactory[],
-  cluster?: { readonly side: ClusterSide; readonly replicas: ReplicaCounts },
-): MessagingParts {
-  const otherEngines = (): readonly number[] => (cluster?.side.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
-  const stored = topicsAnywhere(nodes, engine.topics, otherEngines)
+  cluster?: { readonly clusterDeps: ClusterDeps; readonly replicas: ReplicaCounts },
+): MessagingComponents {
+  const otherEngines = (): readonly number[] =>
+    (cluster?.clusterDeps.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
+  const stored = clusterTopicDirectory(nodes, engine.topics, otherEngines)
   const searches = new Searches(ports, engine, decodeMessageProperties)
-  const broker = new Broker({ ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.side }, config, protocols)
+  const broker = new Broker(
+    { ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.clusterDeps },
+    config,
+    protocols,
+  )
   for (const { recordFormat } of broker.protocols) if (recordFormat !== undefined) engine.useFormat(recordFormat)
   // Retention holds are collected only after the broker has started, because it must first load the shared subscriptions.
   const claims: Component = {
     name: 'claims',
     start: async () =>
-      engine.followClaims(async (sink) => {
+      engine.setHoldSource(async (sink) => {
         await broker.reportRetentionHolds(sink)
-        await connectors.tellClaims(sink)
+        await connectors.reportRetentionHolds(sink)
       }),
     stop: async () => {},
   }
@@ -64,17 +69,17 @@ export function composeMessaging(
     (topics) => cluster?.replicas.setTopics(topics),
     (topics) => broker.setTopics(topics),
   ])
-  meta.topicSettings.demand((table) => broker.validateTopic(table) ?? archives.problemOf(table))
+  meta.topicSettings.validateWith((table) => broker.validateTopic(table) ?? archives.conflictOf(table))
   const properties = { encode: encodeMessageProperties, decode: decodeMessageProperties }
   const slicer = new Slicer(ports.clock)
   const connectors = new Connectors(ports, config, {
     store: engine,
     kv: meta.kv,
     tables: meta.tables,
-    standing: cluster?.side.standing,
+    liveness: cluster?.clusterDeps.liveness,
     properties,
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
-    storeWhole: (filters) => broker.shared.router.storeWhole('connectors', filters),
+    storeWhole: (filters) => broker.shared.router.forceDurable('connectors', filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]

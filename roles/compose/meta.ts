@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes the metadata service and its Raft groups, and adapts groups for the membership RPCs.
 import { must } from '#base/assert'
-import { onlyServesClients } from '#base/broker-node'
+import { isBrokerOnly } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import { type AdministeredGroup, AppliedSignal, createMetaMachine, type KeptGroup, type MetaGroupKind, MetaService } from '#meta'
+import { type AdministeredGroup, type AdministeredLogGroup, AppliedSignal, createMetaMachine, type MetaGroupKind, MetaService } from '#meta'
 import type { RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 
@@ -16,9 +16,9 @@ export function composeMeta(
   config: Config,
   host: RaftHost,
   voters?: readonly number[],
-  hasDutiesOf = (group: RaftGroup): boolean => group.leads,
+  hasDutiesOf = (group: RaftGroup): boolean => group.isLeader,
 ): { service: MetaService; metadata: SignalledGroup; groups: RaftGroup[] } {
-  const keepsLog = !onlyServesClients(config.roles)
+  const keepsLog = !isBrokerOnly(config.roles)
   const createGroups = (kind: MetaGroupKind, count: number): readonly SignalledGroup[] =>
     Array.from({ length: count }, (_, ordinal) => {
       const id = GROUP[kind] + ordinal
@@ -51,7 +51,7 @@ export function membersOf(group: RaftGroup): readonly number[] {
   return [...new Set([...voters, ...learners, ...outgoing])]
 }
 
-export const administered = (group: RaftGroup): AdministeredGroup => ({
+export const toAdministeredGroup = (group: RaftGroup): AdministeredGroup => ({
   id: group.id,
   status: () => {
     const { role, term, leader, commit, applied, conf } = group.status()
@@ -66,9 +66,9 @@ export const administered = (group: RaftGroup): AdministeredGroup => ({
 })
 
 /** Adapts a log's group. `votesMax` is its target number of voters. */
-export function keptLog(group: RaftGroup, votesMax: number, isWhole: (node: number) => boolean): KeptGroup {
-  const { id, status, transferLeadership } = administered(group)
-  const partial = (): readonly number[] => membersOf(group).filter((node) => !isWhole(node))
+export function toLogGroup(group: RaftGroup, votesMax: number, isFullReplica: (node: number) => boolean): AdministeredLogGroup {
+  const { id, status, transferLeadership } = toAdministeredGroup(group)
+  const partial = (): readonly number[] => membersOf(group).filter((node) => !isFullReplica(node))
   return { id, status: () => ({ ...status(), votesMax, partial: partial() }), transferLeadership }
 }
 

@@ -7,7 +7,7 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
-import { DiskReserve, FileLogStore, MemoryLogStore, PatientDisk, PatientKv, PeerCopies, RaftHost, SpareFile } from '#raft'
+import { DiskReserve, FileLogStore, MemoryLogStore, PeerCopies, RaftHost, RetryingDisk, SpaceGuardedKv, SpareFile } from '#raft'
 import { AllNodes } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
@@ -16,7 +16,7 @@ import { composeHealth } from '../wiring/health.ts'
 import { archiveOptions, type NodeArchives } from './archives.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
-import { type ClusterParts, composeMember } from './member.ts'
+import { type ClusterLinks, composeMember } from './member.ts'
 import { composeMessaging, PROTOCOLS, viewOf } from './messaging.ts'
 import { composeMeta } from './meta.ts'
 
@@ -32,18 +32,18 @@ export const SEGMENT_DIRECTORY = 'segments'
 
 /** `cluster` is undefined for a standalone node without workers. */
 export function composeNode(
-  given: Ports,
+  basePorts: Ports,
   config: Config,
   view: NodeView,
-  cluster?: ClusterParts,
-  archives: NodeArchives = new ConfiguredArchives(given, config),
+  cluster?: ClusterLinks,
+  archives: NodeArchives = new ConfiguredArchives(basePorts, config),
   protocols = PROTOCOLS,
 ): readonly Component[] {
   const { heartbeatInterval, electionTimeout } = config.meta
-  const spare = new SpareFile(given)
+  const spare = new SpareFile(basePorts)
   const onFull = (): Promise<void> => spare.onFull()
-  const disk = new PatientDisk(given.disk, given.clock, onFull)
-  const ports = { ...given, disk, kv: new PatientKv(given.kv, disk, given.clock, onFull) }
+  const disk = new RetryingDisk(basePorts.disk, basePorts.clock, onFull)
+  const ports = { ...basePorts, disk, kv: new SpaceGuardedKv(basePorts.kv, disk, basePorts.clock, onFull) }
   const walFileBytes = Math.min(WAL_FILE_BYTES_MAX, config.engine.walBytes / WAL_FILES)
   const copies = cluster && new PeerCopies(ports, config.nodeId, cluster)
   const shared = copies && { copies }
@@ -53,7 +53,8 @@ export function composeNode(
   const segmentOptions = { directory: SEGMENT_DIRECTORY, segmentBytes, checksumOf: checksumOfEntry, ...shared }
   const segments = new FileLogStore(ports.disk, ports.clock, segmentOptions)
   const keepsRecords = hasDurableLogs(config.roles)
-  const reserve = cluster !== undefined && keepsRecords ? new DiskReserve(given.disk, given.clock, config.limits.diskFreeMin) : undefined
+  const reserve =
+    cluster !== undefined && keepsRecords ? new DiskReserve(basePorts.disk, basePorts.clock, config.limits.diskFreeMin) : undefined
   const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const host = new RaftHost(
     ports,
@@ -61,8 +62,8 @@ export function composeNode(
     {
       nodeId: config.nodeId,
       walBytesMax: config.engine.walBytes,
-      ...(hasLogs(config.roles) && { lateGroupsFrom: GROUP.log }),
-      ...(reserve && { room: { firstGroup: GROUP.log, isBulk: isBatch, takes: (bytes) => reserve.takesCopies(bytes) } }),
+      ...(hasLogs(config.roles) && { dynamicGroupsFrom: GROUP.log }),
+      ...(reserve && { diskQuota: { firstGroup: GROUP.log, isBulk: isBatch, reserve: (bytes) => reserve.reserveForReplica(bytes) } }),
       alarms,
       ...(cluster?.guard && { rejoinIndexes: cluster.guard.peers.rejoinIndexes }),
       tickMs: heartbeatInterval,
@@ -72,18 +73,18 @@ export function composeNode(
     cluster?.transport,
   )
   copies?.serve(host)
-  const stores = { segments, copies, reserve, archives, cacheDisk: given.disk, random: given.random }
+  const stores = { segments, copies, reserve, archives, cacheDisk: basePorts.disk, random: basePorts.random }
   if (cluster !== undefined)
     return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
   const meta = composeMeta(ports, config, host).service
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)
-  const shown = viewOf(view, host, messaging.connections)
+  const adminView = viewOf(view, host, messaging.connections)
   const backups = composeBackups(ports, config, host, engine, archives, nodes)
-  const watched = { ...shown, components: [...messaging.components, ...backups.components] }
+  const watched = { ...adminView, components: [...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]
-  const { server, access } = composeAdmin(ports, config, shown, nodes, meta.tables, routes, messaging)
+  const { server, access } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
   return [spare, archives, ...server, host, meta, ...access, ...messaging.components, ...backups.components, ...health.components]
 }

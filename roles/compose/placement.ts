@@ -4,10 +4,10 @@ import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
-import { BrokerNodes, LogReadiness, type MetaService, NodeDuties, StripeBootstrap } from '#meta'
-import { type GroupMembers, LeaderSpread, MemberMatch, type RaftGroup, type ReplicaHoldings } from '#raft'
+import { BrokerNodes, LogReadiness, type MetaService, ReplicaPlanner, StripeBootstrap } from '#meta'
+import { type GroupMembers, LeaderBalancer, MembershipReconciler, type RaftGroup, type ReplicaModes } from '#raft'
 
 export interface PlacedGroups {
   /** The metadata groups. The first is the root group, whose membership all others follow. */
@@ -20,7 +20,7 @@ export interface PlacedGroups {
   readonly logs: () => readonly RaftGroup[]
   /** A log's target number of voters. */
   readonly votesMax: (group: number) => number
-  readonly holdings: ReplicaHoldings
+  readonly holdings: ReplicaModes
   /** Overrides the delay before a surplus replica is demoted, for the simulator. */
   readonly spareAfterMs?: number | undefined
 }
@@ -49,28 +49,33 @@ export function composePlacement(
   ports: Ports,
   { nodeId, roles, cluster, engine }: Config,
   { tables, members }: MetaService,
-  standing: ClusterStanding,
+  liveness: ClusterLiveness,
   alarms: Alarms,
-  { meta, stripes, statusOf, logs, votesMax, holdings, spareAfterMs }: PlacedGroups,
+  { meta, stripes, statusOf, logs, votesMax, holdings: modes, spareAfterMs }: PlacedGroups,
   isWorker: boolean,
 ): Placement {
   const [metadata] = meta as readonly [RaftGroup, ...RaftGroup[]]
-  const lives = { lives: () => members.lives(), isFenced: standing.isFenced.bind(standing) }
-  const duties = new NodeDuties(ports, tables, lives, {
+  const lives = { incarnations: () => members.incarnations(), isFenced: liveness.isFenced.bind(liveness) }
+  const duties = new ReplicaPlanner(ports, tables, lives, {
     self: nodeId,
     roles,
     keepsAll: engine.keepAll,
     isFull: () => alarms.raised.some(({ name }) => name === 'disk'),
     conf: () => metadata.status().conf,
-    leads: () => metadata.leads,
+    leads: () => metadata.isLeader,
     replaceAfterMs: () => cluster.replaceAfter,
   })
   const brokers = new BrokerNodes(ports, nodeId, tables, members, lives, statusOf, meta, !isWorker)
   const bootstrap = { self: nodeId, stripes, votesMax, statusOf, members: () => duties.memberRoles() }
   return {
     early: [
-      new LeaderSpread(ports, nodeId, () => [...meta, ...logs()], duties),
-      new MemberMatch(ports, { groups: logs, placesOf: (group) => duties.placesOf(group, votesMax(group)), holdings, spareAfterMs }),
+      new LeaderBalancer(ports, nodeId, () => [...meta, ...logs()], duties),
+      new MembershipReconciler(ports, {
+        groups: logs,
+        placementOf: (group) => duties.placesOf(group, votesMax(group)),
+        modes,
+        spareAfterMs,
+      }),
     ],
     late: [
       duties,

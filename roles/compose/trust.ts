@@ -4,18 +4,18 @@ import type { Component } from '#base/component'
 import type { Ports } from '#base/port/ports'
 import type { RpcServer } from '#contract/client/cluster/rpc'
 import { LineageService, type MetaService, UsedTokens } from '#meta'
-import type { RaftGroup, ReplicaHoldings } from '#raft'
-import type { JoinOffice } from '#server'
+import type { RaftGroup, ReplicaModes } from '#raft'
+import type { JoinService } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { membersOf } from './meta.ts'
 
 /** `early` starts before consensus, `late` needs the metadata. */
 export function composeTrust(
   ports: Ports,
-  { server, joins, guard }: { readonly server: RpcServer; readonly joins?: Pick<JoinOffice, 'open'>; readonly guard?: DiskGuard },
+  { server, joins, guard }: { readonly server: RpcServer; readonly joins?: Pick<JoinService, 'open'>; readonly guard?: DiskGuard },
   { tables, members }: MetaService,
   metadata: RaftGroup,
-  holdings: ReplicaHoldings,
+  holdings: ReplicaModes,
 ): { readonly early: readonly Component[]; readonly late: readonly Component[] } {
   const tokens = new UsedTokens(ports.clock, tables)
   joins?.open(tokens)
@@ -23,7 +23,7 @@ export function composeTrust(
   guard.hasQuorum = () => metadata.status().leader !== 0
   const service = new LineageService(ports, tables, server, {
     peers: guard.peers,
-    isRemoved: async (node) => !membersOf(metadata).includes(node) && (await members.lives()).some((life) => life.node === node),
+    isRemoved: async (node) => !membersOf(metadata).includes(node) && (await members.incarnations()).some((life) => life.node === node),
     resetReplica: (group, node) => holdings.set(group, node, 'newest'),
   })
   return { early: [guard], late: [service, tokens] }

@@ -3,15 +3,15 @@
 
 import { parse, TomlError } from 'smol-toml'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import type { SecretSources } from '#base/config/resolve-secrets'
 import { decodeText } from '#base/config/text/encoding'
 import { findInvisible } from '#base/config/text/stray-character'
-import { explainFault } from '#base/config/text/toml-fault'
+import { explainSyntaxError } from '#base/config/text/toml-fault'
 import { messageOf } from '#base/error'
 import type { ConfigOptions } from '../arguments.ts'
 
-export type ConfigReading =
+export type ConfigResult =
   | ({ readonly kind: 'loaded' } & LoadedConfig)
   /** `problems` has one message per error. */
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
@@ -21,11 +21,11 @@ export interface ConfigSources extends SecretSources {
   readonly readFile: (name: string) => Uint8Array
 }
 
-export function readConfig({ file: name, settings, runtime }: ConfigOptions, sources: ConfigSources): ConfigReading {
+export function readConfig({ file: name, settings, runtime }: ConfigOptions, sources: ConfigSources): ConfigResult {
   const file = name === undefined ? undefined : openFile(name, sources.readFile)
   if (typeof file === 'string') return { kind: 'refused', problems: [file] }
   const outcome = loadConfig({ ...sources, file, runtime, settings })
-  return outcome.kind === 'loaded' ? outcome : { kind: 'refused', problems: outcome.problems.map(formatProblem) }
+  return outcome.kind === 'loaded' ? outcome : { kind: 'refused', problems: outcome.problems.map(formatConfigError) }
 }
 
 /** Returns the parsed file, or an error message. */
@@ -46,7 +46,7 @@ function openFile(name: string, readFile: ConfigSources['readFile']): ConfigFile
     return { name, text, table: parse(text) }
   } catch (error) {
     if (!(error instanceof TomlError)) throw error
-    const { line, problem } = explainFault(text, error.line, messageOf(error).split('\n', 1)[0] ?? '')
+    const { line, problem } = explainSyntaxError(text, error.line, messageOf(error).split('\n', 1)[0] ?? '')
     return `${at(line)}: ${problem}`
   }
 }

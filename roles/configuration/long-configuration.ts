@@ -6,17 +6,17 @@ import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { runThread } from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
-import { ConfigAssembly, type ConfigPiece } from './config-pieces.ts'
-import type { ConfigReading } from './configuration.ts'
+import { ConfigAssembler, type ConfigChunk } from './config-pieces.ts'
+import type { ConfigResult } from './configuration.ts'
 
 /** Smaller files are parsed inline. Parsing this much takes about 10 ms, while starting a thread takes 100 ms. */
-export const LONG_BYTES = 65_536
+export const LARGE_CONFIG_BYTES = 65_536
 
-export async function readLong(options: ConfigOptions, clock: Clock, running: LoadedConfig): Promise<ConfigReading> {
-  const assembly = new ConfigAssembly(running)
+export async function readLargeConfig(options: ConfigOptions, clock: Clock, running: LoadedConfig): Promise<ConfigResult> {
+  const assembly = new ConfigAssembler(running)
   try {
     const pieces = await runThread('dist/roles/config-thread.js', options)
-    await inTurns(clock, pieces, (piece) => assembly.take(piece as ConfigPiece))
+    await inTurns(clock, pieces, (piece) => assembly.add(piece as ConfigChunk))
   } catch (error) {
     const { code, message } = error as { readonly code?: unknown; readonly message: string }
     // The thread ran out of memory or could not be started.

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reloads the configuration on request and applies the reloadable keys to the running node.
 import type { LoadedConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
-import type { ConfigReading } from './configuration.ts'
+import type { ConfigResult } from './configuration.ts'
 
 /** Rereads the file, environment and arguments, and overlays the runtime settings. */
-export type ReadAgain = (running: LoadedConfig, runtime: RuntimeValues) => Promise<ConfigReading>
+export type RereadConfig = (running: LoadedConfig, runtime: RuntimeValues) => Promise<ConfigResult>
 
 export interface Reloadable {
   /** Returns one message per component that failed. All other components have applied the configuration. */
@@ -18,7 +18,7 @@ export interface Reloadable {
 
 export class Reloader {
   readonly #logger: Logger
-  readonly #read: ReadAgain
+  readonly #read: RereadConfig
   readonly #target: Reloadable
   #running: LoadedConfig
   #runtime = NO_RUNTIME_VALUES
@@ -28,7 +28,7 @@ export class Reloader {
   #waiting: ((problems: readonly string[]) => void)[] = []
 
   /** `running` is the configuration that the target started with. */
-  constructor(logger: Logger, read: ReadAgain, target: Reloadable, running: LoadedConfig) {
+  constructor(logger: Logger, read: RereadConfig, target: Reloadable, running: LoadedConfig) {
     this.#logger = logger.scope('configuration')
     this.#read = read
     this.#target = target
@@ -54,24 +54,24 @@ export class Reloader {
   /** Enables reloads once the target is running, and performs any that was requested earlier. */
   open(): void {
     this.#isOpen = true
-    this.#proceed()
+    this.#reloadIfRequested()
   }
 
   /** Reloads run one at a time. Requests during a reload coalesce into one more, because the file may have changed again. */
   request(): void {
-    void this.take(this.#runtime)
+    void this.applyRuntime(this.#runtime)
   }
 
   /** Reloads with new runtime settings and returns the errors. An invalid configuration leaves the old one in effect. */
-  take(runtime: RuntimeValues): Promise<readonly string[]> {
+  applyRuntime(runtime: RuntimeValues): Promise<readonly string[]> {
     this.#runtime = runtime
     return new Promise((resolve) => {
       this.#waiting.push(resolve)
-      this.#proceed()
+      this.#reloadIfRequested()
     })
   }
 
-  #proceed(): void {
+  #reloadIfRequested(): void {
     if (this.#isBusy || !this.#isOpen || this.#waiting.length === 0) return
     this.#isBusy = true
     const waiting = this.#waiting
@@ -79,7 +79,7 @@ export class Reloader {
     void this.#reload().then((problems) => {
       this.#isBusy = false
       for (const resolve of waiting) resolve(problems)
-      this.#proceed()
+      this.#reloadIfRequested()
     })
   }
 
@@ -89,7 +89,7 @@ export class Reloader {
     const { outcome, applied, deferred, fixed } = planReload(this.#running, next)
     for (const path of deferred) this.#logger.log('warn', `${path} takes effect after a restart`)
     for (const path of fixed) this.#logger.log('warn', `${path} is fixed: the node will not restart with a different value`)
-    if (outcome.kind === 'refused') return this.#refuse(outcome.problems.map(formatProblem))
+    if (outcome.kind === 'refused') return this.#refuse(outcome.problems.map(formatConfigError))
     this.#running = outcome
     // Runs even if no key changed, because referenced files such as certificates may have.
     const problems = await this.#target.reload(outcome.config)

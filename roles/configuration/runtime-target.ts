@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'
 import type { ConfigTarget } from '#server'
-import type { ConfigReading } from './configuration.ts'
+import type { ConfigResult } from './configuration.ts'
 import type { Reloader } from './reloader.ts'
 import { writeRuntimeValues } from './runtime-values.ts'
 
@@ -13,10 +13,10 @@ export class RuntimeTarget implements ConfigTarget {
   readonly startedWith: RuntimeValues
   readonly #disk: Disk
   readonly #reloader: Reloader
-  readonly #read: (values: RuntimeValues) => Promise<ConfigReading>
+  readonly #read: (values: RuntimeValues) => Promise<ConfigResult>
 
   /** `read` reloads the file, environment and arguments with the given runtime settings. */
-  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigReading>) {
+  constructor(disk: Disk, reloader: Reloader, read: (values: RuntimeValues) => Promise<ConfigResult>) {
     this.startedWith = reloader.runtime
     this.#disk = disk
     this.#reloader = reloader
@@ -27,12 +27,12 @@ export class RuntimeTarget implements ConfigTarget {
     const next = await this.#read(values)
     if (next.kind === 'refused') return next.problems
     const { outcome } = planReload(this.#reloader.running, next)
-    return outcome.kind === 'refused' ? outcome.problems.map(formatProblem) : []
+    return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
   }
 
-  async adopt(values: RuntimeValues): Promise<readonly string[]> {
+  async apply(values: RuntimeValues): Promise<readonly string[]> {
     if (values.version === this.#reloader.runtime.version) return []
     await writeRuntimeValues(this.#disk, values)
-    return this.#reloader.take(values)
+    return this.#reloader.applyRuntime(values)
   }
 }

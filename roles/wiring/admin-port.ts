@@ -4,7 +4,7 @@ import { adminTlsOf, type TlsSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import { CertificateFiles, CertificateWatch } from '#broker'
-import { descriptorLimit, HttpsFront, NodeFileReader, shareDescriptors } from '#runtime'
+import { budgetDescriptors, descriptorLimit, HttpsAcceptor, NodeFileReader } from '#runtime'
 import type { HttpServerOptions } from '#server'
 
 export function adminPortOf(ports: Pick<Ports, 'clock' | 'logger'>, config: Config): HttpServerOptions {
@@ -12,7 +12,7 @@ export function adminPortOf(ports: Pick<Ports, 'clock' | 'logger'>, config: Conf
   return {
     host: config.httpHost,
     port: config.httpPort,
-    connectionsMax: shareDescriptors(descriptorLimit()).admin,
+    connectionsMax: budgetDescriptors(descriptorLimit()).admin,
     ...(settings && { tls: composeTls(ports, settings) }),
   }
 }
@@ -21,10 +21,10 @@ function composeTls(ports: Pick<Ports, 'clock' | 'logger'>, settings: TlsSetting
   const logger = ports.logger.scope('admin')
   const certificates = new CertificateFiles(new NodeFileReader(), logger, settings)
   const watch = new CertificateWatch(ports.clock)
-  let front: HttpsFront | undefined
+  let front: HttpsAcceptor | undefined
   return {
     start: async (server) => {
-      front = new HttpsFront(server, await certificates.read(), logger)
+      front = new HttpsAcceptor(server, await certificates.read(), logger)
       watch.add(front, certificates)
     },
     reload: () => watch.refresh(),

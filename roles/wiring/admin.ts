@@ -10,14 +10,13 @@ import type { Ports } from '#base/port/ports'
 import { LoginThrottle, RefusalLog } from '#broker'
 import { commandLineOf } from '#cli'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { Ingest } from '#contract/http/ingest'
 import type { RegistryRoute } from '#contract/http/registry-route'
 import { type ApiRoute, hasRole } from '#contract/http/route'
-import { ForwardedFor, nobodyListens, openTunnel } from '#runtime'
+import { ForwardedFor, openTunnel, refusesConnections } from '#runtime'
 import {
   type ApiOptions,
-  answerForAnyNode,
   BasicLogins,
   type ConsoleFile,
   configRoutes,
@@ -25,6 +24,7 @@ import {
   createApi,
   createIngestApp,
   createRegistryApp,
+  type DescriptorUsage,
   type ForwardingPeers,
   type HttpListener,
   HttpServer,
@@ -34,10 +34,10 @@ import {
   operatorRoutes,
   type ProcessView,
   type RaftGroupReport,
-  type Room,
   RuntimeConfig,
   relayedAddressOf,
   withForwarding,
+  withNodeSelector,
 } from '#server'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf } from './admin-port.ts'
@@ -50,7 +50,7 @@ export interface NodeView {
   /** Absent when the node has no process of its own, as in the simulator. */
   readonly process?: ProcessView
   /** Open file descriptors and their limit, where available. */
-  readonly descriptors?: () => Room
+  readonly descriptors?: () => DescriptorUsage
   /** The console's static files. */
   readonly console?: readonly ConsoleFile[]
 }
@@ -71,7 +71,7 @@ export interface OtherApis {
   readonly registry?: readonly RegistryRoute[]
 }
 
-export interface AdminParts {
+export interface AdminComponents {
   /** Starts first, so that health checks are answered during startup. */
   readonly server: readonly Component[]
   /** Starts after the metadata service, which stores the operators. */
@@ -83,22 +83,22 @@ export function composeAdmin(
   ports: Ports,
   config: Config,
   view: AdminView,
-  nodes: EveryNode,
+  nodes: ClusterQueries,
   tables: ClusterTables,
   routes: readonly ApiRoute[],
   { ingest, registry = [] }: OtherApis = {},
   peers?: ForwardingPeers,
-): AdminParts {
+): AdminComponents {
   const { nodeId, clusterName, roles } = config
   const { process } = view
   const runtime = process && new RuntimeConfig(ports.clock, tables, process.config)
-  const ofNode =
+  const processRoutes =
     process === undefined || runtime === undefined
       ? []
       : [...nodeRoutes(nodes, { ...view, ...process, nodeId, clusterName, roles }), ...configRoutes(process.settings, runtime)]
-  const ofAll = answerForAnyNode([...ofNode, ...routes], nodes)
-  const followers = runtime === undefined ? [] : [runtime]
-  if (config.httpPort === 0) return { server: [], access: followers }
+  const allRoutes = withNodeSelector([...processRoutes, ...routes], nodes)
+  const watchers = runtime === undefined ? [] : [runtime]
+  if (config.httpPort === 0) return { server: [], access: watchers }
   const { clock, logger } = ports
   const access = accessOf(ports, config, tables)
   const addressOf = clientAddresses(ports, config)
@@ -109,9 +109,9 @@ export function composeAdmin(
     watchCallers: (changed) => access.watch(changed),
     addressOf: (context) => relayedAddressOf(context) ?? addressOf((context.env as HttpBindings).incoming),
     commandLineOf,
-    takesMessages: ingest !== undefined,
+    hasIngest: ingest !== undefined,
   }
-  const api = createApi([...operatorRoutes(access), ...ofAll], apiOptions)
+  const api = createApi([...operatorRoutes(access), ...allRoutes], apiOptions)
   const metrics = config.prometheus.enable ? view.metrics : undefined
   const logins = new BasicLogins(access, ports.hashing)
   const registryApp = createRegistryApp(registry, {
@@ -127,21 +127,24 @@ export function composeAdmin(
     registry: registryApp,
     ...(ingest && { ingest: createIngestApp(ingest, apiOptions) }),
   })
-  const forwarding = { destinationOf: destinationOf.bind(undefined, roles), forOtherNodes: access.forOtherNodes.bind(access) }
+  const forwarding = {
+    destinationOf: destinationOf.bind(undefined, roles),
+    forwardedAuthorization: access.forwardedAuthorization.bind(access),
+  }
   const { fetch } = peers === undefined ? app : withForwarding(app, { ...apiOptions, ...peers, ...forwarding })
   const options = {
     ...adminPortOf(ports, config),
-    whenHeld: { logger, nobodyListens },
+    whenHeld: { logger, nobodyListens: refusesConnections },
     openTunnel: (server: HttpListener) =>
       openTunnel(server, {
-        mayPass: (token, address) => isOperator(access, token, address),
+        isAuthorized: (token, address) => isOperator(access, token, address),
         addressOf,
         ...webSocketTarget(config, view),
       }),
   }
   return {
     server: [access.localToken, new HttpServer(clock, options, fetch)],
-    access: [access, ...followers],
+    access: [access, ...watchers],
   }
 }
 

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects the backup service to the node's store and Raft logs.
 
-import { type BackupSource, Backups, backupRoutes, type Census, closedLogFiles, ownLogDirectories } from '#backup'
+import { type BackupSource, Backups, backupRoutes, closedLogFiles, dedicatedLogDirectories, type Inventory } from '#backup'
 import type { Config } from '#base/config/schema'
-import { sharedNumbersOf } from '#base/config/shared-numbers'
+import { groupCountsOf } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { VERSION } from '#base/version'
 import type { ApiRoute } from '#contract/http/route'
-import { type EngineService, LogCensus } from '#engine'
-import { MetaCensus } from '#meta'
+import { type EngineService, LogInventory } from '#engine'
+import { MetaObjectCounter } from '#meta'
 import type { NodeCopy, RaftHost } from '#raft'
 
 /** Returns the backup routes. Only engines serve them, since other nodes lack the messages. */
@@ -29,8 +29,8 @@ export function backupsOf(
       about: aboutNode(config),
       catchUp: () => (isStarted() ? host.catchUp() : Promise.reject(starting())),
       copy: (view) => (isStarted() ? host.copy(view) : copyWhileWaiting(ports, host, view)),
-      lacks: () => lackOf(engine.partialLogs().length),
-      census: openCensus,
+      missingData: () => describeMissing(engine.partialLogs().length),
+      inventory: openCensus,
     },
   )
   return backupRoutes(backups)
@@ -44,7 +44,7 @@ async function copyWhileWaiting<View>({ disk }: Ports, host: RaftHost, view: () 
     if (!host.isWaitingForQuorum) throw starting()
   }
   requireWaiting()
-  const files = await closedLogFiles(disk, await ownLogDirectories(disk), requireWaiting)
+  const files = await closedLogFiles(disk, await dedicatedLogDirectories(disk), requireWaiting)
   const copy = await host.copy(view)
   return { view: copy.view, logs: [...copy.logs, { files, close: async () => {} }] }
 }
@@ -53,16 +53,16 @@ export const aboutNode = (config: Config): BackupSource['about'] => ({
   version: VERSION,
   clusterName: config.clusterName,
   nodeId: config.nodeId,
-  numbers: Object.fromEntries(sharedNumbersOf(config)),
+  numbers: Object.fromEntries(groupCountsOf(config)),
 })
 
-const lackOf = (partialLogs: number): string | undefined =>
+const describeMissing = (partialLogs: number): string | undefined =>
   partialLogs === 0
     ? undefined
     : `other nodes have the older messages of ${partialLogs} logs: ask a node with engine.keep_all = true, or take what is here with asItIs=true`
 
-export function openCensus(): Census {
-  const parts = [new MetaCensus(), new LogCensus()]
+export function openCensus(): Inventory {
+  const parts = [new MetaObjectCounter(), new LogInventory()]
   return {
     count: (pair: KvPair) => {
       for (const part of parts) part.count(pair)

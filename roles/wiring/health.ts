@@ -4,14 +4,14 @@ import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { ApiRoute } from '#contract/http/route'
 import type { RaftHost } from '#raft'
-import { AlarmWebhook, alarmRoute, HealthWatch, lookAtClocks, lookAtLinks, lookAtOpenFiles, lookAtReplicas, lookAtStalls } from '#server'
+import { AlarmWebhook, alarmRoute, clockSkewCheck, HealthMonitor, linkCheck, openFilesCheck, replicationCheck, stallCheck } from '#server'
 import type { AdminView } from './admin.ts'
 import { groupKind } from './group-ids.ts'
 
-export interface HealthParts {
+export interface HealthComponents {
   readonly components: readonly Component[]
   readonly routes: readonly ApiRoute[]
 }
@@ -27,20 +27,20 @@ export function composeHealth(
   ports: Ports,
   config: Config,
   alarms: Alarms,
-  nodes: EveryNode,
+  nodes: ClusterQueries,
   { descriptors, connections, components, engineShortage }: WatchedNode,
   host: RaftHost,
   relays: () => ReadonlyMap<number, number> = () => new Map(),
-): HealthParts {
+): HealthComponents {
   const { clock, network } = ports
   const groups = () => host.groups().map(({ id, leader, absent }) => ({ kind: groupKind(id), leader, absent }))
-  const rooms = () => [...(descriptors === undefined ? [] : [descriptors()]), { used: connections(), max: network.channelsMax }]
-  const watch = new HealthWatch(clock, alarms, [
-    lookAtStalls(alarms),
-    lookAtOpenFiles(alarms, rooms),
-    lookAtReplicas(alarms, groups, engineShortage),
-    lookAtLinks(alarms, relays),
-    lookAtClocks(alarms, nodes, clock),
+  const capacities = () => [...(descriptors === undefined ? [] : [descriptors()]), { used: connections(), max: network.channelsMax }]
+  const watch = new HealthMonitor(clock, alarms, [
+    stallCheck(alarms),
+    openFilesCheck(alarms, capacities),
+    replicationCheck(alarms, groups, engineShortage),
+    linkCheck(alarms, relays),
+    clockSkewCheck(alarms, nodes, clock),
     () => {
       for (const component of components) component.reportAlarms?.(alarms)
     },

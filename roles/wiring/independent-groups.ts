@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates and removes the Raft groups of logs at runtime. A segment log dedicated to one topic has its own log store under data_path.
 
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { StorageType } from '#contract/client/engine-client'
 import { checksumOfEntry } from '#contract/record/packed-batch'
-import { type EntryReader, type LogGroups, MemoryProposer, type OpenedGroup, type SegmentPressure, type SharedGroup } from '#engine'
+import { type EntryReader, type LogGroups, MemoryProposer, type OpenedGroup, type ReplicatedGroup, type SegmentPressure } from '#engine'
 import {
   BoundedDisk,
   type EntryCopies,
@@ -65,9 +65,9 @@ export const segmentPressure = ({ holders, ...held }: LogPressure, firstGroup: n
 export class IndependentGroups implements LogGroups {
   readonly #host: RaftHost
   readonly #disk: BoundedDisk
-  readonly #slots = { changes: new Slots(BUSY_LOGS_MAX), reads: new Slots(BUSY_LOGS_MAX) }
+  readonly #slots = { changes: new Semaphore(BUSY_LOGS_MAX), reads: new Semaphore(BUSY_LOGS_MAX) }
   /** Separate from the write slots, because writes may be waiting for the space that a removal frees. */
-  readonly #removals = new Slots(BUSY_LOGS_MAX)
+  readonly #removals = new Semaphore(BUSY_LOGS_MAX)
   readonly #clock: Clock
   readonly #crash: Ports['crash']
   readonly #options: IndependentGroupsOptions
@@ -80,9 +80,9 @@ export class IndependentGroups implements LogGroups {
     this.#options = options
   }
 
-  open(log: number, storage: StorageType, machine: StateMachine, shared?: SharedGroup): OpenedGroup {
+  open(log: number, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup): OpenedGroup {
     if (storage === 'memory') {
-      const proposer = new MemoryProposer(machine, this.#crash, this.#clock.lone)
+      const proposer = new MemoryProposer(machine, this.#crash, this.#clock.fastPath)
       return { proposer, leading: machine.open().then(() => proposer.lead()) }
     }
     const id = this.#options.firstGroup + log
@@ -90,7 +90,7 @@ export class IndependentGroups implements LogGroups {
     const kind = storeOf(storage, this.#options.keepsRecords)
     if (kind !== 'retained' || shared?.isStripe === true) {
       const { group, serving } = this.#host.addGroup({ id, machine, store: kind, ...members })
-      const entries = kind === 'retained' && { entries: this.#host.homes.reader(group) }
+      const entries = kind === 'retained' && { entries: this.#host.locations.reader(group) }
       return { proposer: group, ...(shared && { replica: group }), leading: serving, ...entries }
     }
     const segmentBytes = Math.min(this.#options.segmentBytes, SEGMENT_BYTES_MAX)
@@ -111,8 +111,8 @@ export class IndependentGroups implements LogGroups {
       entries: entriesOf(store, id),
       segments: {
         pressure: (wanted) => segmentPressure(store.pressure(wanted), this.#options.firstGroup),
-        reclaim: () => this.#host.reclaimOwn(id),
-        beginFile: () => store.beginFile(),
+        reclaim: () => this.#host.reclaimDedicated(id),
+        beginFile: () => store.rollSegment(),
       },
     }
   }

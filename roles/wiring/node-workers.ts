@@ -8,10 +8,18 @@ import { asMember, workerConfig } from '#base/config/worker-config'
 import { inTurns } from '#base/pace/turns'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
-import { CryptoRandom, type DealtConnection, DealtNetwork, NodeNetwork, WorkerMetrics, WorkerProcess, WorkerTeam } from '#runtime'
+import {
+  CryptoRandom,
+  type DelegatedConnection,
+  NodeNetwork,
+  PrimaryNetwork,
+  WorkerMetrics,
+  WorkerProcess,
+  WorkerSupervisor,
+} from '#runtime'
 import type { MetricsSource } from '#server'
 import { WORKER_OPTION } from '../arguments.ts'
-import { piecesOf } from '../configuration/config-pieces.ts'
+import { configChunks } from '../configuration/config-pieces.ts'
 import type { EarlyPorts, SharedProcess } from '../ports.ts'
 
 /** 32 characters of base64url. */
@@ -24,21 +32,21 @@ export interface RunningConfig {
 }
 
 /** Reports a dead worker's node id to the cluster. */
-export type Bury = (node: number) => Promise<void>
+export type ReportWorkerExit = (node: number) => Promise<void>
 
 export class NodeWorkers implements SharedProcess {
   readonly #early: EarlyPorts
-  readonly #now: RunningConfig
+  readonly #current: RunningConfig
   readonly #count: number
   readonly #secret = new CryptoRandom().bytes(SECRET_BYTES).toString('base64url')
-  #network: DealtNetwork | undefined
-  #team: WorkerTeam<DealtConnection, WorkerProcess> | undefined
+  #network: PrimaryNetwork | undefined
+  #team: WorkerSupervisor<DelegatedConnection, WorkerProcess> | undefined
   #metrics: WorkerMetrics | undefined
 
   /** `current` is read each time a worker is configured. */
-  constructor(early: EarlyPorts, now: RunningConfig, count: number) {
+  constructor(early: EarlyPorts, current: RunningConfig, count: number) {
     this.#early = early
-    this.#now = now
+    this.#current = current
     this.#count = count
   }
 
@@ -54,13 +62,13 @@ export class NodeWorkers implements SharedProcess {
 
   /** `socketsMax` is the limit per process. */
   openNetwork(logger: Logger, socketsMax: number): Network {
-    this.#network = new DealtNetwork(logger, this.#count * socketsMax, new NodeNetwork(logger, socketsMax))
+    this.#network = new PrimaryNetwork(logger, this.#count * socketsMax, new NodeNetwork(logger, socketsMax))
     return this.#network
   }
 
   /** Whether this node and its workers are the whole cluster. */
   get isAlone(): boolean {
-    return this.#now.running.config.metaAddrs.length === 0
+    return this.#current.running.config.metaAddrs.length === 0
   }
 
   withMetrics(own: MetricsSource): MetricsSource {
@@ -68,24 +76,24 @@ export class NodeWorkers implements SharedProcess {
     return this.#metrics
   }
 
-  component(bury: Bury): Component {
+  component(deregister: ReportWorkerExit): Component {
     const network = must(this.#network, 'the ports are open')
-    this.#team = new WorkerTeam(this.#early, network.dealer, {
+    this.#team = new WorkerSupervisor(this.#early, network.balancer, {
       count: this.#count,
       isAlone: this.isAlone,
-      begin: (follower) => new WorkerProcess(WORKER_OPTION, follower),
+      spawn: (follower) => new WorkerProcess(WORKER_OPTION, follower),
       configure: (number, worker) => this.#configure(number, worker),
-      bury,
+      deregister,
       close: () => network.close(),
-      told: (message) => message.kind === 'measured' && this.#metrics?.answered(message.question, message.text),
+      onMessage: (message) => message.kind === 'measured' && this.#metrics?.onResponse(message.question, message.text),
     })
     return this.#team
   }
 
   async #configure(worker: number, process: WorkerProcess): Promise<void> {
-    const { running, runtime } = this.#now
+    const { running, runtime } = this.#current
     const loaded = workerConfig(this.asMember(running), worker)
-    await inTurns(this.#early.clock, piecesOf({ kind: 'loaded', ...loaded }), (piece) => process.tell({ kind: 'piece', piece }))
-    process.tell({ kind: 'configuration', worker, processes: this.processes, runtime })
+    await inTurns(this.#early.clock, configChunks({ kind: 'loaded', ...loaded }), (piece) => process.send({ kind: 'piece', piece }))
+    process.send({ kind: 'configuration', worker, processes: this.processes, runtime })
   }
 }

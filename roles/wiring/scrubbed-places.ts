@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gives the engine's scrubber access to the Raft log files and the metadata key range.
-import type { ScrubbedPlaces } from '#engine'
+import type { ScrubTargets } from '#engine'
 import { META_RANGE } from '#meta'
 import type { RaftHost } from '#raft'
 
 /** `firstGroup` is the Raft group id of log 0. */
-export const scrubbedPlaces = (host: RaftHost, firstGroup: number): ScrubbedPlaces => ({
+export const scrubTargets = (host: RaftHost, firstGroup: number): ScrubTargets => ({
   files: async (pace) => {
     const { damaged, verified } = await host.scrub(pace)
     return {

@@ -4,7 +4,7 @@
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { nobodyListens } from '#runtime'
+import { refusesConnections } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './admin-port.ts'
 
@@ -12,18 +12,22 @@ import { adminPortOf } from './admin-port.ts'
 export async function withHealth<T>(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
   config: Config,
-  wait: (tell: (reason: string) => void) => Promise<T>,
+  wait: (setReason: (reason: string) => void) => Promise<T>,
 ): Promise<T> {
   let reason = 'starting'
-  const tell = (told: string): void => {
-    reason = told
+  const setReason = (latest: string): void => {
+    reason = latest
   }
-  if (config.httpPort === 0) return await wait(tell)
+  if (config.httpPort === 0) return await wait(setReason)
   const app = createAdminApp({ logger, unready: () => [`node: ${reason}`], metrics: undefined })
-  const server = new HttpServer(clock, { ...adminPortOf({ clock, logger }, config), whenHeld: { logger, nobodyListens } }, app.fetch)
+  const server = new HttpServer(
+    clock,
+    { ...adminPortOf({ clock, logger }, config), whenHeld: { logger, nobodyListens: refusesConnections } },
+    app.fetch,
+  )
   await server.start()
   try {
-    return await wait(tell)
+    return await wait(setReason)
   } finally {
     await server.stop()
   }

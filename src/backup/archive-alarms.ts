@@ -13,7 +13,7 @@ export interface ArchiveHealth {
 }
 
 export function reportArchiveAlarms(
-  alarms: Pick<Alarms, 'tell'>,
+  alarms: Pick<Alarms, 'report'>,
   archives: { get(name: string): Pick<Archive, 'packAgeMs'> | undefined },
   { failures, backlogs }: ArchiveHealth,
   nowMs: number,
@@ -23,6 +23,6 @@ export function reportArchiveAlarms(
     if (waitedMs <= (archives.get(name)?.packAgeMs ?? 0) + LAG_MS_MAX) return []
     return `archive '${name}' is ${Math.floor(waitedMs / 60_000)} minutes behind, so messages stay on the local disk: see robustmq ctl archive list`
   })
-  alarms.tell('archive', summarize(failures))
-  alarms.tell('archive_lag', summarize(lags))
+  alarms.report('archive', summarize(failures))
+  alarms.report('archive_lag', summarize(lags))
 }

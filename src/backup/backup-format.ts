@@ -46,7 +46,7 @@ export interface BackupHead {
 export class BackupWriter {
   #chain = 0
 
-  begin(head: BackupHead): Buffer {
+  start(head: BackupHead): Buffer {
     return Buffer.concat([MAGIC, this.json('head', head)])
   }
 
@@ -88,13 +88,13 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
     const header = await source.take(HEADER_BYTES)
     const length = header.readUInt32BE(0)
     if (length === 0) {
-      if (header.readUInt32BE(4) !== chain || !(await source.isAtEnd())) throw damagedAt(at)
+      if (header.readUInt32BE(4) !== chain || !(await source.isAtEnd())) throw corruptAt(at)
       return
     }
-    if (length > RECORD_BYTES_MAX) throw damagedAt(at)
+    if (length > RECORD_BYTES_MAX) throw corruptAt(at)
     const record = await source.take(length)
     const kind = KINDS[record[0] as number]
-    if (crc32c(record) !== header.readUInt32BE(4) || kind === undefined) throw damagedAt(at)
+    if (crc32c(record) !== header.readUInt32BE(4) || kind === undefined) throw corruptAt(at)
     chain = crc32c(header, chain)
     const bytes = record.subarray(1)
     if (kind === 'failure') throw new PlatformError(ERROR_CODES.dataDamaged, `the node could not finish the backup: ${bytes}`)
@@ -131,14 +131,14 @@ export function decodePairs(bytes: Buffer): readonly KvPair[] {
   return pairs
 }
 
-const damagedAt = (position: number): PlatformError =>
+const corruptAt = (position: number): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `the backup is damaged at byte ${position}`)
 
 /** Reads exact byte counts from a stream of arbitrary chunks. */
 class ByteSource {
   readonly #chunks: AsyncIterator<Buffer>
   #parts: Buffer[] = []
-  #held = 0
+  #bufferedBytes = 0
   /** Stream offset of the next byte. */
   position = 0
 
@@ -147,34 +147,34 @@ class ByteSource {
   }
 
   async take(length: number): Promise<Buffer> {
-    while (this.#held < length) {
-      if (!(await this.#more()))
-        throw new PlatformError(ERROR_CODES.dataDamaged, `the backup is cut short: it ends at byte ${this.position + this.#held}`)
+    while (this.#bufferedBytes < length) {
+      if (!(await this.#fill()))
+        throw new PlatformError(ERROR_CODES.dataDamaged, `the backup is cut short: it ends at byte ${this.position + this.#bufferedBytes}`)
     }
     const first = this.#parts[0]
-    const whole = first !== undefined && first.length >= length ? first : Buffer.concat(this.#parts, this.#held)
+    const whole = first !== undefined && first.length >= length ? first : Buffer.concat(this.#parts, this.#bufferedBytes)
     const rest = whole.subarray(length)
     if (whole === first) this.#parts.shift()
     else this.#parts = []
     if (rest.length > 0) this.#parts.unshift(rest)
-    this.#held -= length
+    this.#bufferedBytes -= length
     this.position += length
     return whole.subarray(0, length)
   }
 
   async isAtEnd(): Promise<boolean> {
-    return this.#held === 0 && !(await this.#more())
+    return this.#bufferedBytes === 0 && !(await this.#fill())
   }
 
   async close(): Promise<void> {
     await this.#chunks.return?.()
   }
 
-  async #more(): Promise<boolean> {
+  async #fill(): Promise<boolean> {
     const { value, done } = await this.#chunks.next()
     if (done === true) return false
     this.#parts.push(value)
-    this.#held += value.length
+    this.#bufferedBytes += value.length
     return true
   }
 }

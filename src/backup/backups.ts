@@ -12,18 +12,18 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import type { CopiedFile, NodeCopy } from '#raft'
 import { type BackupHead, BackupWriter } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
-import type { Census } from './census.ts'
-import { Pace, pairRecords, RECORD_BYTES } from './paced-records.ts'
+import type { Inventory } from './census.ts'
+import { pairRecords, RECORD_BYTES, Throttle } from './paced-records.ts'
 
 export interface BackupSource {
   readonly about: Omit<BackupHead, 'createdAt'>
   /** Resolves when this node has everything that was committed before the call. */
   catchUp(): Promise<void>
   /** Describes the cluster data that this node lacks, if any. */
-  lacks(): string | undefined
+  missingData(): string | undefined
   /** Captures the logs and the result of `view` at a single point in time. */
   copy<View>(view: () => View): Promise<NodeCopy<View>>
-  census(): Census
+  inventory(): Inventory
 }
 
 export interface Backup {
@@ -53,7 +53,7 @@ export class Backups {
    * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check. Rejects
    * with quotaExceeded during another backup, notReady without a quorum, and conflict if this node lacks data.
    */
-  async begin(isAsItIs: boolean): Promise<Backup> {
+  async start(isAsItIs: boolean): Promise<Backup> {
     if (this.#isBusy)
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'this node is making a backup already: wait for that, or ask another node')
     this.#isBusy = true
@@ -79,8 +79,8 @@ export class Backups {
   async #catchUp(): Promise<void> {
     try {
       await this.#source.catchUp()
-      const lack = this.#source.lacks()
-      if (lack !== undefined) throw new PlatformError(ERROR_CODES.conflict, lack)
+      const missing = this.#source.missingData()
+      if (missing !== undefined) throw new PlatformError(ERROR_CODES.conflict, missing)
     } catch (error) {
       if (!isPlatformError(error) || error.code === ERROR_CODES.conflict) throw error
       const text = `a majority of the nodes does not answer, so this node may lack what they have (${error.message}): try again, or take what is here with asItIs=true`
@@ -89,14 +89,14 @@ export class Backups {
   }
 
   async *#read(view: KvIterator, files: readonly CopiedFile[], createdAt: string, isAsItIs: boolean): AsyncGenerator<Buffer, void> {
-    const { about, census: openCensus } = this.#source
+    const { about, inventory: openInventory } = this.#source
     const writer = new BackupWriter()
-    const census = openCensus()
+    const inventory = openInventory()
     try {
-      yield writer.begin({ ...about, createdAt, ...(isAsItIs && { isAsItIs }) })
-      yield* pairRecords(this.#ports.clock, pagesOf(view), writer, census)
+      yield writer.start({ ...about, createdAt, ...(isAsItIs && { isAsItIs }) })
+      yield* pairRecords(this.#ports.clock, pagesOf(view), writer, inventory)
       for (const file of files) yield* this.#readFile(file, writer)
-      yield writer.json('contents', { ...about, createdAt, ...census.result() })
+      yield writer.json('contents', { ...about, createdAt, ...inventory.result() })
       yield writer.end()
     } catch (error) {
       this.#ports.logger.log('error', 'backup failed', { reason: messageOf(error) })
@@ -105,15 +105,15 @@ export class Backups {
   }
 
   async *#readFile({ path, size, read }: CopiedFile, writer: BackupWriter): AsyncGenerator<Buffer, void> {
-    const pace = new Pace(this.#ports.clock)
+    const throttle = new Throttle(this.#ports.clock)
     yield writer.json('file', { path, size })
     for (let at = 0; at < size; ) {
-      pace.begin()
+      throttle.start()
       const bytes = await read(at, RECORD_BYTES)
       assert(bytes.length > 0, 'a log file has the bytes that were written to it')
       at += bytes.length
       const record = writer.record('part', bytes)
-      await pace.rest()
+      await throttle.pause()
       yield* record
     }
   }

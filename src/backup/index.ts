@@ -6,17 +6,17 @@ export { backupRoutes } from './admin/backup-admin.ts'
 export { reportArchiveAlarms } from './archive-alarms.ts'
 export { type BackupHead, contentsOf } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
-export type { Census } from './census.ts'
+export type { Inventory } from './census.ts'
 export { DataReplacement } from './data-replacement.ts'
-export { closedLogFiles, logDirectories, ownLogDirectories } from './log-files.ts'
+export { closedLogFiles, dedicatedLogDirectories, logDirectories } from './log-files.ts'
 export { type RestoreTarget, refuseUnfinished, removeRestored, requireEmpty, restoreBackup } from './restore.ts'
 export {
   chooseCluster,
   describeCluster,
   type FoundCluster,
   findClusters,
-  type SnapshotSurvey,
+  type SnapshotVisitor,
   snapshotPairs,
 } from './snapshot/found-clusters.ts'
-export { beginGroups, type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
+export { bootstrapGroups, type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
 export { Snapshots } from './snapshot/snapshots.ts'

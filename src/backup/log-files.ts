@@ -6,15 +6,15 @@ import type { CopiedFile } from '#raft'
 /** The only paths allowed in a backup. */
 export const LOG_FILE = /^(wal|segments|logs\/\d{1,10})\/\d{20}\.(log|index)$/
 export const SHARED_LOGS = ['wal', 'segments']
-export const OWN_LOGS = 'logs'
+export const DEDICATED_LOGS = 'logs'
 
-export const ownLogDirectories = async (disk: Disk): Promise<readonly string[]> =>
-  (await disk.list(OWN_LOGS)).filter((name) => /^\d+$/.test(name)).map((name) => `${OWN_LOGS}/${name}`)
+export const dedicatedLogDirectories = async (disk: Disk): Promise<readonly string[]> =>
+  (await disk.list(DEDICATED_LOGS)).filter((name) => /^\d+$/.test(name)).map((name) => `${DEDICATED_LOGS}/${name}`)
 
 /** All directories that hold a log. */
 export async function logDirectories(disk: Disk): Promise<readonly string[]> {
   const present = await disk.list('')
-  return [...SHARED_LOGS.filter((name) => present.includes(name)), ...(await ownLogDirectories(disk))]
+  return [...SHARED_LOGS.filter((name) => present.includes(name)), ...(await dedicatedLogDirectories(disk))]
 }
 
 /** A file is opened for each read, because there may be thousands. `checkUnchanged` is called after each read, and throws if the logs have been opened since. */

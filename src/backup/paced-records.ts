@@ -5,59 +5,59 @@ import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
 import { type BackupWriter, encodePairs } from './backup-format.ts'
-import type { Census } from './census.ts'
+import type { Inventory } from './census.ts'
 
 export const RECORD_BYTES = 256 * 1024
 /** Milliseconds of pause per millisecond of work. */
-const REST = 2
+const PAUSE_RATIO = 2
 /** Shorter pauses accumulate until they reach this length. */
-const REST_MS_MIN = 5
+const PAUSE_MS_MIN = 5
 
 export async function* pairRecords(
   clock: Clock,
   pages: AsyncIterable<readonly KvPair[]>,
   writer: BackupWriter,
-  census: Census,
+  inventory: Inventory,
 ): AsyncGenerator<Buffer, void> {
-  const pace = new Pace(clock)
+  const throttle = new Throttle(clock)
   let pairs: KvPair[] = []
   let bytes = 0
   for await (const page of pages)
     for (const pair of page) {
-      census.count(pair)
+      inventory.count(pair)
       pairs.push(pair)
       bytes += pair.key.length + pair.value.length
       if (bytes < RECORD_BYTES) continue
       const record = writer.record('pairs', encodePairs(pairs))
       pairs = []
       bytes = 0
-      await pace.rest()
+      await throttle.pause()
       yield* record
-      pace.begin()
+      throttle.start()
     }
   yield* writer.record('pairs', encodePairs(pairs))
 }
 
 /** Limits a backup's share of the event loop, however fast its reader is. */
-export class Pace {
+export class Throttle {
   readonly #clock: Clock
-  #begunMs: number
+  #startedMs: number
   #owedMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#begunMs = clock.monotonic()
+    this.#startedMs = clock.monotonic()
   }
 
-  begin(): void {
-    this.#begunMs = this.#clock.monotonic()
+  start(): void {
+    this.#startedMs = this.#clock.monotonic()
   }
 
-  async rest(): Promise<void> {
-    this.#owedMs += REST * (this.#clock.monotonic() - this.#begunMs)
-    if (this.#owedMs < REST_MS_MIN) return
-    const restMs = this.#owedMs
+  async pause(): Promise<void> {
+    this.#owedMs += PAUSE_RATIO * (this.#clock.monotonic() - this.#startedMs)
+    if (this.#owedMs < PAUSE_MS_MIN) return
+    const pauseMs = this.#owedMs
     this.#owedMs = 0
-    await sleep(this.#clock, restMs)
+    await sleep(this.#clock, pauseMs)
   }
 }

@@ -9,7 +9,7 @@ import type { Disk, DiskFile } from '#base/port/disk'
 import type { Kv, KvPair } from '#base/port/kv'
 import { FileLogStore, makeSoleMember } from '#raft'
 import { type BackupHead, type BackupRecord, decodePairs, readBackup } from './backup-format.ts'
-import { LOG_FILE, OWN_LOGS, ownLogDirectories, SHARED_LOGS } from './log-files.ts'
+import { DEDICATED_LOGS, dedicatedLogDirectories, LOG_FILE, SHARED_LOGS } from './log-files.ts'
 
 const MARKER = 'restore.unfinished'
 const DIRECTORIES = ['kv', ...SHARED_LOGS]
@@ -85,7 +85,7 @@ class Restore {
   async run(chunks: AsyncIterable<Buffer>): Promise<unknown> {
     const { disk, clock } = this.#ports
     try {
-      for await (const record of readBackup(chunks)) await this.#take(record)
+      for await (const record of readBackup(chunks)) await this.#applyRecord(record)
       await this.#kv?.write([], { sync: true })
     } finally {
       await this.#file?.written.close()
@@ -101,7 +101,7 @@ class Restore {
     return this.#contents
   }
 
-  async #take({ kind, bytes }: BackupRecord): Promise<void> {
+  async #applyRecord({ kind, bytes }: BackupRecord): Promise<void> {
     switch (kind) {
       case 'head':
         await this.#target.accept(JSON.parse(bytes.toString()) as BackupHead)
@@ -114,7 +114,7 @@ class Restore {
         )
         return
       case 'file':
-        await this.#begin(JSON.parse(bytes.toString()) as { readonly path: string; readonly size: number })
+        await this.#startFile(JSON.parse(bytes.toString()) as { readonly path: string; readonly size: number })
         return
       case 'part':
         await this.#write(bytes)
@@ -126,7 +126,7 @@ class Restore {
     }
   }
 
-  async #begin({ path, size }: { readonly path: string; readonly size: number }): Promise<void> {
+  async #startFile({ path, size }: { readonly path: string; readonly size: number }): Promise<void> {
     const { disk } = this.#ports
     if (!LOG_FILE.test(path) || this.#file !== undefined)
       throw new PlatformError(ERROR_CODES.dataDamaged, `the backup has a file ${path} that does not belong there`)
@@ -134,7 +134,7 @@ class Restore {
     if (!this.#directories.has(directory)) await disk.makeDirectory(directory)
     this.#directories.add(directory)
     this.#file = { written: await disk.open(path, 'create'), size, at: 0 }
-    await this.#endIfWhole()
+    await this.#closeIfComplete()
   }
 
   async #write(bytes: Buffer): Promise<void> {
@@ -142,10 +142,10 @@ class Restore {
     if (file === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, 'the backup has file data without a file header')
     await file.written.write(file.at, [bytes])
     file.at += bytes.length
-    await this.#endIfWhole()
+    await this.#closeIfComplete()
   }
 
-  async #endIfWhole(): Promise<void> {
+  async #closeIfComplete(): Promise<void> {
     const file = this.#file
     if (file === undefined || file.at < file.size) return
     await file.written.sync()
@@ -155,7 +155,7 @@ class Restore {
 }
 
 async function hasData(disk: Disk): Promise<boolean> {
-  for (const directory of [...DIRECTORIES, OWN_LOGS]) if ((await disk.list(directory)).length > 0) return true
+  for (const directory of [...DIRECTORIES, DEDICATED_LOGS]) if ((await disk.list(directory)).length > 0) return true
   return disk.exists('identity')
 }
 
@@ -166,8 +166,8 @@ async function removeMarker(disk: Disk): Promise<void> {
 
 /** Removes everything that a restore writes. */
 export async function removeRestored(disk: Disk): Promise<void> {
-  const own = await ownLogDirectories(disk)
-  for (const directory of [...DIRECTORIES, ...own, OWN_LOGS]) {
+  const dedicated = await dedicatedLogDirectories(disk)
+  for (const directory of [...DIRECTORIES, ...dedicated, DEDICATED_LOGS]) {
     if (!(await disk.exists(directory))) continue
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`)
     await disk.removeDirectory(directory)

@@ -46,7 +46,7 @@ export interface Alarm {
 }
 
 /** Called when an alarm is raised or cleared. Must not throw or block. */
-export type AlarmFollower = (alarm: Alarm) => void
+export type AlarmListener = (alarm: Alarm) => void
 
 /** Length of the history of cleared alarms. */
 const CLEARED_MAX = 100
@@ -65,9 +65,9 @@ export class Alarms {
   readonly #logger: Logger
   readonly #raised = new Map<AlarmName, Alarm>()
   /** Monotonic time since which the reports have disagreed with the alarm's state. */
-  readonly #turnedMs = new Map<AlarmName, number>()
+  readonly #pendingSinceMs = new Map<AlarmName, number>()
   #cleared: readonly Alarm[] = []
-  readonly #followers: AlarmFollower[] = []
+  readonly #listeners: AlarmListener[] = []
 
   constructor(clock: Clock, logger: Logger, metrics: Metrics) {
     this.#clock = clock
@@ -87,25 +87,25 @@ export class Alarms {
     return this.#cleared
   }
 
-  follow(follower: AlarmFollower): void {
-    this.#followers.push(follower)
+  watch(listener: AlarmListener): void {
+    this.#listeners.push(listener)
   }
 
   /** Reports the current error, or undefined if healthy. Call on every check: debouncing only advances with reports. */
-  tell(name: AlarmName, problem: string | undefined): void {
+  report(name: AlarmName, problem: string | undefined): void {
     const raised = this.#raised.get(name)
     if ((problem === undefined) === (raised === undefined)) {
-      this.#turnedMs.delete(name)
+      this.#pendingSinceMs.delete(name)
       // Keep the numbers in the message current.
       if (raised !== undefined && problem !== undefined) this.#raised.set(name, { ...raised, message: problem })
       return
     }
     const nowMs = this.#clock.monotonic()
-    const turnedMs = this.#turnedMs.get(name) ?? nowMs
-    this.#turnedMs.set(name, turnedMs)
+    const pendingSinceMs = this.#pendingSinceMs.get(name) ?? nowMs
+    this.#pendingSinceMs.set(name, pendingSinceMs)
     const { raiseMs, clearMs } = ALARM_KINDS[name]
-    if (nowMs - turnedMs < (problem === undefined ? clearMs : raiseMs)) return
-    this.#turnedMs.delete(name)
+    if (nowMs - pendingSinceMs < (problem === undefined ? clearMs : raiseMs)) return
+    this.#pendingSinceMs.delete(name)
     if (problem !== undefined) this.#raise(name, problem)
     else if (raised !== undefined) this.#clear(raised)
   }
@@ -115,7 +115,7 @@ export class Alarms {
     const alarm: Alarm = { name, severity, message, raisedMs: this.#clock.realtime(), clearedMs: undefined }
     this.#raised.set(name, alarm)
     if (kind.isLoggedByPart !== true) this.#logger.log(severity === 'critical' ? 'error' : 'warn', message, { alarm: name })
-    for (const follower of this.#followers) follower(alarm)
+    for (const listener of this.#listeners) listener(alarm)
   }
 
   #clear(raised: Alarm): void {
@@ -124,6 +124,6 @@ export class Alarms {
     this.#cleared = [alarm, ...this.#cleared.slice(0, CLEARED_MAX - 1)]
     const kind: AlarmKind = ALARM_KINDS[raised.name]
     if (kind.isLoggedByPart !== true) this.#logger.log('info', `over: ${raised.message}`, { alarm: raised.name })
-    for (const follower of this.#followers) follower(alarm)
+    for (const listener of this.#listeners) listener(alarm)
   }
 }

@@ -18,13 +18,13 @@ export const isBrokerNode = (node: number): boolean => hasAssignedId(node) && !i
 
 export const brokerIdAfter = (node: number): number => (isAssignedEngine(node + 1) ? ASSIGNED_ENGINES_END : node + 1)
 
-export const onlyServesClients = (roles: readonly string[]): boolean => roles.length === 1 && roles[0] === 'broker'
+export const isBrokerOnly = (roles: readonly string[]): boolean => roles.length === 1 && roles[0] === 'broker'
 
 /**
  * Whether the node's log replicas are on disk. Any node with a stable id needs that, because a Raft member must not forget what it
  * acknowledged.
  */
-export const hasDurableLogs = (roles: readonly string[]): boolean => hasLogs(roles) && !onlyServesClients(roles)
+export const hasDurableLogs = (roles: readonly string[]): boolean => hasLogs(roles) && !isBrokerOnly(roles)
 
 /** Whether the node replicates logs, to store them or to serve clients. */
 export const hasLogs = (roles: readonly string[]): boolean => roles.some((role) => role !== 'meta')

@@ -27,26 +27,26 @@ const STORE_BUFFER_MIN = MIB
 const STORE_BUFFER_MAX = 8 * MIB
 
 /** Worst-case space amplification: with storage type rocksdb, a byte is in our WAL, RocksDB's WAL and a table. */
-export const STORED_GROWTH = 3
+export const SPACE_AMPLIFICATION = 3
 
 export interface DiskLimits {
   /** Below this much free space, stored messages are deleted. */
-  readonly roomIsMadeBelow: number
+  readonly reclaimBelow: number
   /** Below this, publishers get backpressure. */
   readonly publishersWaitBelow: number
   /** Below this, appends pause. */
   readonly appendsWaitBelow: number
   /** Below this, followers stop storing replicated messages, so that they do not consume the released reserve. */
-  readonly copiesWaitBelow: number
+  readonly replicationWaitsBelow: number
   /** Size of a reserve file that is deleted when another process fills the disk. */
   readonly spareBytes: number
 }
 
 const NONE: DiskLimits = Object.freeze({
-  roomIsMadeBelow: 0,
+  reclaimBelow: 0,
   publishersWaitBelow: 0,
   appendsWaitBelow: 0,
-  copiesWaitBelow: 0,
+  replicationWaitsBelow: 0,
   spareBytes: 0,
 })
 
@@ -58,10 +58,10 @@ export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits 
   const publishersWaitBelow = freeMinBytes === Number.POSITIVE_INFINITY ? usual : freeMinBytes
   return {
     // An unattainable minimum pauses publishers but must not delete all data.
-    roomIsMadeBelow: Math.min(publishersWaitBelow + usual, Math.floor(sizeBytes / 2)),
+    reclaimBelow: Math.min(publishersWaitBelow + usual, Math.floor(sizeBytes / 2)),
     publishersWaitBelow,
     appendsWaitBelow: Math.floor(Math.min(publishersWaitBelow, usual) / 2),
-    copiesWaitBelow: Math.floor((Math.min(publishersWaitBelow, usual) * 3) / 8),
+    replicationWaitsBelow: Math.floor((Math.min(publishersWaitBelow, usual) * 3) / 8),
     spareBytes,
   }
 }

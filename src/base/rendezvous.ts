@@ -3,13 +3,13 @@
 import { crc32c } from './binary/crc32c.ts'
 
 /** `nodes` is ascending and not empty. */
-export function nodeInCharge(nodes: readonly number[], key: string): number {
+export function rendezvousOwner(nodes: readonly number[], key: string): number {
   let chosen = nodes[0] as number
   if (nodes.length === 1) return chosen
   const sum = crc32c(Buffer.from(key))
   let highest = -1
   for (const node of nodes) {
-    const weight = scatter(sum ^ scatter(node))
+    const weight = mix(sum ^ mix(node))
     if (weight <= highest) continue
     highest = weight
     chosen = node
@@ -18,7 +18,7 @@ export function nodeInCharge(nodes: readonly number[], key: string): number {
 }
 
 /** The last step of MurmurHash3. A CRC is linear: without this, keys that differ in one digit would favour the same nodes. */
-function scatter(value: number): number {
+function mix(value: number): number {
   const first = Math.imul(value ^ (value >>> 16), 0x85ebca6b)
   const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35)
   return (second ^ (second >>> 16)) >>> 0

@@ -19,14 +19,14 @@ export function isValidFilter(filter: string): boolean {
 export const TOPIC_BYTES_MAX = 65_535
 
 /** Lone surrogates cannot be encoded as UTF-8. */
-const HALF_CHARACTER = /\p{Surrogate}/u
+const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** Whether `topic` is a valid topic name for publishing. */
 export const isValidTopic = (topic: string, levelsMax: number): boolean =>
   topic !== '' &&
   !hasWildcard(topic) &&
   !topic.includes('\0') &&
-  !HALF_CHARACTER.test(topic) &&
+  !LONE_SURROGATE.test(topic) &&
   Buffer.byteLength(topic) <= TOPIC_BYTES_MAX &&
   topic.split('/', levelsMax + 1).length <= levelsMax
 

@@ -6,22 +6,22 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import { inTurns } from '#base/pace/turns'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { LogId } from '#contract/client/engine-client'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
 import {
   DeferredReads,
+  DeferredReleases,
   Delivery,
-  handoverService,
-  LateSequences,
   type OutgoingMessage,
   type PublishOwner,
   SEQUENCE_SERVICE,
-  SequenceHandover,
+  SequenceTransfer,
+  sequenceTransferService,
   type TopicPolicy,
 } from '#messaging'
-import { type BrokerDeps, composeShared, type SessionCounts, type SharedParts } from './compose.ts'
+import { type BrokerDeps, composeShared, type SessionCounts, type SharedServices } from './compose.ts'
 import { Membership } from './membership.ts'
 import type { Protocol, ProtocolFactory } from './protocol.ts'
 import { ProtocolListeners } from './protocol-listeners.ts'
@@ -33,7 +33,7 @@ import type { Operation } from './service/operation.ts'
 
 export class Broker implements Component {
   readonly name = 'broker'
-  readonly shared: SharedParts
+  readonly shared: SharedServices
   readonly protocols: readonly Protocol[]
   /** In start order: the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
@@ -42,7 +42,7 @@ export class Broker implements Component {
   readonly #deps: BrokerDeps
   readonly #operation: Operation
   /** Undefined on a single node. */
-  readonly #lateSequences: LateSequences | undefined
+  readonly #lateSequences: DeferredReleases | undefined
   #config: Config
   /** The incarnation of a single node. In a cluster, `Membership` tracks the incarnation. */
   #identity: BrokerIdentity | undefined
@@ -53,14 +53,14 @@ export class Broker implements Component {
     this.#deps = deps
     this.#config = config
     if (cluster !== undefined) {
-      const sequences = new LateSequences(engine, new SequenceHandover(cluster), ports.clock, logger)
+      const sequences = new DeferredReleases(engine, new SequenceTransfer(cluster), ports.clock, logger)
       cluster.server.register(
         SEQUENCE_SERVICE,
-        handoverService((releases) => sequences.takeOver(releases)),
+        sequenceTransferService((releases) => sequences.takeOver(releases)),
       )
       this.#lateSequences = sequences
     }
-    const membership = cluster && new Membership(cluster.standing, () => this.#failOverClients(), logger, ports.crash)
+    const membership = cluster && new Membership(cluster.liveness, () => this.#failOverClients(), logger, ports.crash)
     const { shared, operation } = composeShared(deps, () => this.#config, {
       logger,
       membership,
@@ -91,7 +91,7 @@ export class Broker implements Component {
     else membership.start()
     // Delayed messages that are already due are authorized against these users and rules.
     await managedSecurity.start()
-    await managedSecurity.inForce()
+    await managedSecurity.applyNow()
     await delayed.start((after, count) => meta.sessions(after, count))
     await shares.start(identity())
     await this.#operation.start()
@@ -101,7 +101,7 @@ export class Broker implements Component {
     this.#config = config
     this.shared.delayed.setLimits(config.mqtt)
     this.#operation.reload(config)
-    await this.shared.managedSecurity.inForce()
+    await this.shared.managedSecurity.applyNow()
   }
 
   async stop(): Promise<void> {
@@ -140,8 +140,8 @@ export class Broker implements Component {
   }
 
   /** Reports the records that shared subscriptions and the consumers of each protocol still need. */
-  async reportRetentionHolds(sink: ClaimSink): Promise<void> {
-    await this.shared.shares.tellClaims?.(sink)
+  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
+    await this.shared.shares.reportRetentionHolds?.(sink)
     for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
   }
 
@@ -157,7 +157,7 @@ export class Broker implements Component {
   /** Clients without a session do not depend on this incarnation, so they stay unless the node is isolated from the quorum. */
   async #failOverClients(): Promise<void> {
     const { ports, cluster, engine } = this.#deps
-    const affected = this.protocols.filter(({ sessions }) => sessions !== undefined || cluster?.standing.isIsolated === true)
+    const affected = this.protocols.filter(({ sessions }) => sessions !== undefined || cluster?.liveness.isIsolated === true)
     const connections = affected.flatMap(({ name }) => this.shared.connections.list(name))
     await inTurns(ports.clock, connections, (connection) => connection.evict('failover'))
     engine.abandonAppends()

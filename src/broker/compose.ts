@@ -8,7 +8,7 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { EngineClient } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
@@ -19,10 +19,10 @@ import type { ShareClient } from '#contract/client/share-client'
 import { type BrokerIdentity, TENANT } from '#contract/record/session'
 import { composeMessaging, type Messaging, type Shard, type ShardSequences, type ShardStore } from '#messaging'
 import type { DiskAlarm } from './alarm/disk-alarm.ts'
-import type { HeapRoom } from './alarm/heap-room.ts'
+import type { HeapBudget } from './alarm/heap-room.ts'
 import type { MemoryAlarm } from './alarm/memory-alarm.ts'
 import { ConnectionRegistry } from './connection/connection-registry.ts'
-import type { ClusterSide, Membership } from './membership.ts'
+import type { ClusterDeps, Membership } from './membership.ts'
 import { type BrokerGauges, type BrokerMetrics, createBrokerMetrics } from './metric/broker-metrics.ts'
 import { RefusalLog } from './metric/refusal-log.ts'
 import { createSecurityMetrics } from './metric/security-metrics.ts'
@@ -41,7 +41,7 @@ import type { ManagedSecurity } from './security/managed-security.ts'
 import { Security, securitySettings } from './security/security.ts'
 import { AllClients } from './service/all-clients.ts'
 import { AllTraffic } from './service/all-traffic.ts'
-import { Operation, type OtherFigures } from './service/operation.ts'
+import { type ExtraStats, Operation } from './service/operation.ts'
 import type { BrokerEvents } from './system/events.ts'
 import type { SystemTopics } from './system/sys-topics.ts'
 import type { SystemValues } from './system/system-values.ts'
@@ -56,10 +56,10 @@ export interface BrokerDeps {
   /** The topics that have stored messages. */
   readonly topics: TopicDirectory
   readonly searches: SearchClient
-  readonly nodes: EveryNode
+  readonly nodes: ClusterQueries
   readonly alarms: Alarms
   /** Undefined on a single node. */
-  readonly cluster: ClusterSide | undefined
+  readonly cluster: ClusterDeps | undefined
 }
 
 export interface SessionCounts {
@@ -82,7 +82,7 @@ interface BrokerState {
 }
 
 /** The services that exist once per process, for clients of every protocol. */
-export interface SharedParts extends Messaging, BrokerState {
+export interface SharedServices extends Messaging, BrokerState {
   readonly clock: Clock
   readonly meta: MetaClient
   /** Logs every refused client request, in addition to the error code that the client receives. */
@@ -106,7 +106,7 @@ export interface SharedParts extends Messaging, BrokerState {
   readonly spans: MessageSpans | undefined
   readonly diskAlarm: DiskAlarm
   readonly memoryAlarm: MemoryAlarm
-  readonly heapRoom: HeapRoom
+  readonly heapRoom: HeapBudget
   readonly memoryBudget: MemoryBudget
   readonly output: OutputBudget
   readonly slowSubscriptions: SlowSubscriptions
@@ -122,7 +122,7 @@ export function composeShared(
   { ports, meta, engine: store, nodes, alarms, cluster }: BrokerDeps,
   currentConfig: () => Config,
   state: BrokerState,
-): { readonly shared: SharedParts; readonly operation: Operation } {
+): { readonly shared: SharedServices; readonly operation: Operation } {
   const { clock } = ports
   const { logger, sessionCounts } = state
   const config = currentConfig()
@@ -141,13 +141,13 @@ export function composeShared(
   const messaging = composeMessaging(ports, config, meta, store, {
     sequences: state.producerSequences,
     delayedWatch: cluster?.delayedWatch,
-    side: cluster,
+    shareDeps: cluster,
     settings: () => currentConfig().mqtt,
     logger,
     metrics,
     events: {
       isOn: (kind) => operation.events.isOn(kind),
-      tell: (kind, clientId, fields) => operation.events.tell(kind, clientId, fields),
+      tell: (kind, clientId, fields) => operation.events.emit(kind, clientId, fields),
     },
     mayPublishDelayed: (message) => security.mayPublishLater('delayed', message),
     guardOf: guards.guardOf,
@@ -155,11 +155,11 @@ export function composeShared(
   })
   const { publisher, delayed, table, fanOut, shares } = messaging
   const isWatched = (): boolean => table.hasBranch('$SYS') || shares.size > 0
-  const stats = figuresOf(sessionCounts, gauges, meta)
+  const stats = statsOf(sessionCounts, gauges, meta)
   const operation = new Operation(ports, logger, config, { publisher, store, metrics, alarms }, stats, isWatched)
   refusals.listener = operation.events
   const clients = new ConnectedClients(clock)
-  const shared: SharedParts = {
+  const shared: SharedServices = {
     ...messaging,
     ...state,
     clock,
@@ -196,11 +196,7 @@ function servicesOf(operation: Operation) {
   }
 }
 
-const figuresOf = (
-  { connected, offline }: SessionCounts,
-  { subscriptions, sharedGroups }: BrokerGauges,
-  meta: MetaClient,
-): OtherFigures => ({
+const statsOf = ({ connected, offline }: SessionCounts, { subscriptions, sharedGroups }: BrokerGauges, meta: MetaClient): ExtraStats => ({
   connected,
   sessions: () => connected() + offline(),
   subscriptions,

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 export { Broker } from './broker.ts'
-export type { SharedParts } from './compose.ts'
+export type { SharedServices } from './compose.ts'
 export type { ClientConnection, ConnectionRegistry } from './connection/connection-registry.ts'
 export { CONNECTION_FIELDS, CONNECTION_QUERY, ConnectionDirectory } from './connection/connections-admin.ts'
 export { CertificateFiles } from './listener/certificate-files.ts'
 export { CertificateWatch } from './listener/certificate-watch.ts'
 export { ListenerTraffic } from './listener/listener-traffic.ts'
-export type { ClusterSide } from './membership.ts'
+export type { ClusterDeps } from './membership.ts'
 export { DeliverySample } from './metric/delivery-sample.ts'
 export { createListenerMetrics } from './metric/listener-metrics.ts'
 export type { DisconnectCause } from './metric/operation-metrics.ts'
@@ -29,11 +29,18 @@ export { authorize, IMPLIED_QOS, type ResourceKind } from './security/authorize.
 export { BanList } from './security/ban-list.ts'
 export { LoginThrottle } from './security/login-throttle.ts'
 export { type SaslDeps, SaslLogin, type SaslPeer } from './security/sasl/sasl-login.ts'
-export { type LoginStep, type LoginVerdict, Security, type SecuritySettings, type Standing, securitySettings } from './security/security.ts'
+export {
+  type AccountStatus,
+  type LoginStep,
+  type LoginVerdict,
+  Security,
+  type SecuritySettings,
+  securitySettings,
+} from './security/security.ts'
 export type { Account } from './security/user-table.ts'
 export { sessionAdminRoutes } from './service/admin-routes.ts'
 export { compareKeys, mergePages, type PageOrder } from './service/merged-page.ts'
 export { BrokerEvents } from './system/events.ts'
 export { isSystemFilter } from './system/sys-topics.ts'
 export type { MessageSpans } from './telemetry/message-spans.ts'
-export type { PacketSight, TracedConnection } from './trace/packet-traces.ts'
+export type { PacketSummary, TracedConnection } from './trace/packet-traces.ts'

@@ -3,14 +3,14 @@
 import { errorOf, isPlatformError } from '#base/error'
 import type { Logger } from '#base/port/logger'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
 import type { BrokerIdentity } from '#contract/record/session'
 
 /** The dependencies that a broker has only in a cluster. */
-export interface ClusterSide {
-  readonly standing: ClusterStanding
+export interface ClusterDeps {
+  readonly liveness: ClusterLiveness
   readonly roster: ClusterRoster
   readonly sessionWatch: SessionWatch
   readonly delayedWatch: DelayedWatch
@@ -23,14 +23,14 @@ export interface ClusterSide {
 }
 
 export class Membership {
-  readonly #standing: ClusterStanding
+  readonly #standing: ClusterLiveness
   readonly #failOverClients: () => Promise<void>
   readonly #logger: Logger
   readonly #crash: (reason: Error) => void
   #incarnation: BrokerIdentity | undefined
   #renewing: Promise<void> | undefined
 
-  constructor(standing: ClusterStanding, failOverClients: () => Promise<void>, logger: Logger, crash: (reason: Error) => void) {
+  constructor(standing: ClusterLiveness, failOverClients: () => Promise<void>, logger: Logger, crash: (reason: Error) => void) {
     this.#standing = standing
     this.#failOverClients = failOverClients
     this.#logger = logger
@@ -38,13 +38,13 @@ export class Membership {
   }
 
   start(): void {
-    this.#incarnation = this.#standing.life
-    this.#standing.follow({ fenced: () => this.#renewIfFenced(), cutOff: () => this.#onCutOff() })
+    this.#incarnation = this.#standing.incarnation
+    this.#standing.watch({ fenced: () => this.#renewIfFenced(), cutOff: () => this.#onCutOff() })
     this.#renewIfFenced()
   }
 
   get incarnation(): BrokerIdentity {
-    return this.#incarnation ?? this.#standing.life
+    return this.#incarnation ?? this.#standing.incarnation
   }
 
   get canOpenSessions(): boolean {

@@ -45,9 +45,9 @@ export class ProtocolListeners implements Component, ConnectionSource {
       this.#listeners,
       Math.min(network.channelsMax, frontend.connectionsMax ?? Number.POSITIVE_INFINITY),
       (channel, endpoint) => (network.servesElsewhere === true ? this.#leaveToWorker(channel, endpoint) : this.#serve(channel, endpoint)),
-      (channel, { sentence, limit }, { name: listener }) => {
+      (channel, { message, limit }, { name: listener }) => {
         rejected.add(1)
-        refusals.refused({ clientId: undefined, address: hostOf(channel.remote) }, sentence, { listener })
+        refusals.refused({ clientId: undefined, address: hostOf(channel.remote) }, message, { listener })
         frontend.onRejected?.(limit)
       },
       () => config().mqtt,

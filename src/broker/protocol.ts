@@ -5,10 +5,10 @@ import type { ListenerSettings } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { ApiRoute } from '#contract/http/route'
-import type { BrokerDeps, SessionCounts, SharedParts } from './compose.ts'
+import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
 import type { Limit } from './metric/operation-metrics.ts'
 
@@ -16,7 +16,7 @@ import type { Limit } from './metric/operation-metrics.ts'
 export interface BrokerServices extends BrokerDeps {
   /** The current configuration, which a reload replaces. */
   readonly config: () => Config
-  readonly shared: SharedParts
+  readonly shared: SharedServices
 }
 
 /** Runs on every node that has logs, even one without listeners: stored state needs its protocol for expiry, retention and reading. */
@@ -40,7 +40,7 @@ export interface Protocol {
   /** Called with the topic settings at startup and after every change. */
   setTopics?(topics: readonly TopicRow[]): void
   /** Reports the records that consumers still need, so that retention keeps them. */
-  reportRetentionHolds?(sink: ClaimSink): Promise<void>
+  reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
 }
 
 /** How a protocol accepts clients. */

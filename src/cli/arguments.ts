@@ -8,7 +8,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import { type Option, option, ParsedArgs, suggestOption, tokenize } from './options.ts'
 
 /** A cluster operation. Its fields also appear in the --json output. */
-export type ClusterOrder =
+export type ClusterOperation =
   | { readonly action: 'status' }
   | { readonly action: 'add'; readonly node: NodeId; readonly address: string }
   /** Promotes all nodes in one membership change. */
@@ -34,9 +34,9 @@ export interface CtlOptions {
   readonly isJson: boolean
 }
 
-export type CtlCommand = { readonly kind: 'ctl'; readonly order: ClusterOrder; readonly options: CtlOptions }
+export type CtlCommand = { readonly kind: 'ctl'; readonly order: ClusterOperation; readonly options: CtlOptions }
 
-export type CtlParsing = CtlCommand | { readonly kind: 'ctl-misused'; readonly problem: string } | { readonly kind: 'ctl-help' }
+export type CtlParseResult = CtlCommand | { readonly kind: 'ctl-misused'; readonly problem: string } | { readonly kind: 'ctl-help' }
 
 export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [--set section.key=value]... [--node ID[=HOST:PORT]] [--timeout 60s] [--json]
 
@@ -82,19 +82,19 @@ export const CLUSTER_OPTIONS: readonly Option[] = [
 ]
 
 /** Parses the arguments after `ctl`. */
-export function parseCtl(words: readonly string[]): CtlParsing {
+export function parseCtl(words: readonly string[]): CtlParseResult {
   const args = new ParsedArgs(tokenize(words, CLUSTER_OPTIONS), (name) => suggestOption(name, CLUSTER_OPTIONS))
   if (args.has('help')) return { kind: 'ctl-help' }
-  if (args.error !== undefined) return misused(args.error)
+  if (args.error !== undefined) return invalidUsage(args.error)
   const negated = FLAGS.find((flag) => args.texts(flag).some((value) => !/^(true|yes|on|1)$/i.test(value)))
-  if (negated !== undefined) return misused(`--${negated} takes no value`)
-  const order = orderOf(args)
-  if (typeof order === 'string') return misused(order)
+  if (negated !== undefined) return invalidUsage(`--${negated} takes no value`)
+  const order = parseOperation(args)
+  if (typeof order === 'string') return invalidUsage(order)
   const via = viaOf(args.text('node'))
-  if (via === 'invalid') return misused('--node takes the id of a node, or ID=HOST:PORT')
+  if (via === 'invalid') return invalidUsage('--node takes the id of a node, or ID=HOST:PORT')
   const defaultMs = order.action === 'rejoin' ? REJOIN_TIMEOUT_MS : TIMEOUT_MS
   const timeoutMs = args.has('timeout') ? parseDuration(args.text('timeout') ?? '') : defaultMs
-  if (timeoutMs === undefined) return misused('--timeout takes a duration with its unit, such as 90s')
+  if (timeoutMs === undefined) return invalidUsage('--timeout takes a duration with its unit, such as 90s')
   return {
     kind: 'ctl',
     order,
@@ -103,7 +103,7 @@ export function parseCtl(words: readonly string[]): CtlParsing {
 }
 
 /** Returns the operation, or a usage error. */
-function orderOf(args: ParsedArgs): ClusterOrder | string {
+function parseOperation(args: ParsedArgs): ClusterOperation | string {
   const [noun, action, ...operands] = args.positionals
   const [group, valid] = [args.text('group'), args.text('valid')]
   const [losesMessages, isUndone] = [args.has('lose-messages'), args.has('undo')]
@@ -115,7 +115,7 @@ function orderOf(args: ParsedArgs): ClusterOrder | string {
   if (action === 'status') return operands.length === 0 ? { action } : 'ctl cluster status takes no arguments'
   if (losesMessages && action !== 'remove' && action !== 'rejoin') return '--lose-messages only applies to remove or rejoin'
   if (isUndone && action !== 'drain') return '--undo only applies to drain'
-  if (action === 'token') return tokenOrder(operands, valid)
+  if (action === 'token') return parseTokenOperation(operands, valid)
   if (valid !== undefined) return '--valid only applies to token'
   if (action === 'wait') return operands.length === 0 ? { action } : 'ctl cluster wait takes no arguments'
   const node = nodeOf(operands[0])
@@ -150,7 +150,7 @@ const TOKEN_MS = 3_600_000
 /** Limits how long a leaked, unused token stays dangerous. */
 const TOKEN_MS_MAX = 7 * 24 * TOKEN_MS
 
-function tokenOrder(operands: readonly string[], valid: string | undefined): ClusterOrder | string {
+function parseTokenOperation(operands: readonly string[], valid: string | undefined): ClusterOperation | string {
   if (operands.length > 0) return 'ctl cluster token takes only --valid'
   const validMs = valid === undefined ? TOKEN_MS : parseDuration(valid)
   const isGood = validMs !== undefined && validMs > 0 && validMs <= TOKEN_MS_MAX
@@ -169,4 +169,4 @@ function viaOf(word: string | undefined): CtlOptions['via'] | 'invalid' {
   return node === undefined || (address !== undefined && !isNodeAddress(address)) ? 'invalid' : { node, address }
 }
 
-const misused = (problem: string): CtlParsing => ({ kind: 'ctl-misused', problem })
+const invalidUsage = (problem: string): CtlParseResult => ({ kind: 'ctl-misused', problem })

@@ -18,7 +18,7 @@ export interface ClusterAccess {
 }
 
 /** `roles` and `unready` are absent when the node does not answer, or runs an earlier release. */
-export interface NodePicture extends Partial<NodeHealth> {
+export interface NodeSummary extends Partial<NodeHealth> {
   readonly node: NodeId
   /** '' when it is not known. */
   readonly address: string
@@ -29,7 +29,7 @@ export interface NodePicture extends Partial<NodeHealth> {
   readonly problem: string | undefined
 }
 
-export interface GroupPicture {
+export interface GroupSummary {
   readonly group: number
   /** 0 while none is known. */
   readonly leader: NodeId
@@ -45,44 +45,44 @@ export interface GroupPicture {
   readonly isSaidByLeader: boolean
 }
 
-export interface ClusterPicture {
+export interface ClusterStatus {
   readonly clusterVersion: number
   /** All group members and all nodes with a registered address, sorted by id. */
-  readonly nodes: readonly NodePicture[]
+  readonly nodes: readonly NodeSummary[]
   /** Sorted by id, so the root metadata group comes first. */
-  readonly groups: readonly GroupPicture[]
+  readonly groups: readonly GroupSummary[]
   /** Includes former members. */
   readonly members: readonly MetaMember[]
 }
 
-export const isMember = ({ voters, learners }: GroupPicture, node: NodeId): boolean => voters.includes(node) || learners.includes(node)
+export const isMember = ({ voters, learners }: GroupSummary, node: NodeId): boolean => voters.includes(node) || learners.includes(node)
 
 /** The first group id of message logs (see roles/wiring/group-ids.ts). */
 const LOGS_FROM = 0x1000
 
 /** Whether the node can host the group. A meta-only node cannot host logs; an unreachable node is assumed to host anything. */
-export function mayHave({ nodes }: ClusterPicture, node: NodeId, { group }: GroupPicture): boolean {
+export function canHost({ nodes }: ClusterStatus, node: NodeId, { group }: GroupSummary): boolean {
   const own = nodes.find((some) => some.node === node)?.groups ?? []
   return group < LOGS_FROM || own.length === 0 || own.some((some) => some.group >= LOGS_FROM)
 }
 
 /** True only when the node itself says that it does not have the role. */
-export const lacksRole = ({ nodes }: ClusterPicture, node: NodeId, role: string): boolean =>
+export const lacksRole = ({ nodes }: ClusterStatus, node: NodeId, role: string): boolean =>
   nodes.find((some) => some.node === node)?.roles?.includes(role) === false
 
 /** One line for each node that answers and is not ready. */
-export const unreadyNodes = (nodes: readonly NodePicture[]): readonly string[] =>
+export const unreadyNodes = (nodes: readonly NodeSummary[]): readonly string[] =>
   nodes.flatMap(({ node, unready = [] }) => (unready.length === 0 ? [] : [`node ${node} is not ready: ${unready.join('; ')}`]))
 
 /** A node that takes longer to report its status counts as down. */
-const ASK_MS = 3000
+const QUERY_TIMEOUT_MS = 3000
 
-interface Answer {
+interface NodeReport {
   readonly status: readonly MetaGroupStatus[]
   readonly membership: MetaMembers
 }
 
-export class ClusterLook {
+export class ClusterInspector {
   readonly #access: ClusterAccess
   readonly #addresses: Map<NodeId, string>
 
@@ -94,41 +94,41 @@ export class ClusterLook {
   }
 
   /** Rejects with unreachable when no node answers. */
-  async look(): Promise<ClusterPicture> {
-    const answers = new Map<NodeId, Answer>()
+  async inspect(): Promise<ClusterStatus> {
+    const reports = new Map<NodeId, NodeReport>()
     const problems = new Map<NodeId, string>()
     for (;;) {
-      const unasked = [...this.#addresses.keys()].filter((node) => !answers.has(node) && !problems.has(node))
-      if (unasked.length === 0) break
-      await Promise.all(unasked.map((node) => this.#ask(node, answers, problems)))
-      this.#learn(answers)
+      const pending = [...this.#addresses.keys()].filter((node) => !reports.has(node) && !problems.has(node))
+      if (pending.length === 0) break
+      await Promise.all(pending.map((node) => this.#query(node, reports, problems)))
+      this.#discover(reports)
     }
-    if (answers.size === 0) throw this.#nobody(problems)
-    return this.#picture(answers, problems)
+    if (reports.size === 0) throw this.#unreachableError(problems)
+    return this.#merge(reports, problems)
   }
 
-  async #ask(node: NodeId, answers: Map<NodeId, Answer>, problems: Map<NodeId, string>): Promise<void> {
-    const admin = this.#access.admin(node, ASK_MS)
+  async #query(node: NodeId, reports: Map<NodeId, NodeReport>, problems: Map<NodeId, string>): Promise<void> {
+    const admin = this.#access.admin(node, QUERY_TIMEOUT_MS)
     try {
       const [status, membership] = await Promise.all([admin.status(), admin.members()])
-      answers.set(node, { status, membership })
+      reports.set(node, { status, membership })
     } catch (error) {
       if (!isPlatformError(error)) throw error
       problems.set(node, error.message)
     }
   }
 
-  #learn(answers: ReadonlyMap<NodeId, Answer>): void {
+  #discover(reports: ReadonlyMap<NodeId, NodeReport>): void {
     const before = this.#addresses.size
-    for (const { membership } of answers.values())
+    for (const { membership } of reports.values())
       for (const { node, address } of membership.members)
         if (address !== '' && !this.#addresses.has(node)) this.#addresses.set(node, address)
     if (this.#addresses.size > before) this.#access.setPeers(new Map(this.#addresses))
   }
 
-  #picture(answers: ReadonlyMap<NodeId, Answer>, problems: ReadonlyMap<NodeId, string>): ClusterPicture {
-    const groups = groupsOf(answers)
-    const { clusterVersion, members } = newest(answers)
+  #merge(reports: ReadonlyMap<NodeId, NodeReport>, problems: ReadonlyMap<NodeId, string>): ClusterStatus {
+    const groups = groupsOf(reports)
+    const { clusterVersion, members } = newest(reports)
     const ids = new Set(members.filter(({ address }) => address !== '').map(({ node }) => node))
     for (const { voters, learners } of groups) for (const node of [...voters, ...learners]) ids.add(node)
     const nodes = [...ids]
@@ -137,23 +137,23 @@ export class ClusterLook {
         node,
         address: this.#addresses.get(node) ?? '',
         programVersion: members.find((member) => member.node === node)?.programVersion ?? 0,
-        ...answers.get(node)?.membership.health,
-        groups: answers.get(node)?.status ?? [],
-        problem: answers.has(node) ? undefined : (problems.get(node) ?? 'its address is not known'),
+        ...reports.get(node)?.membership.health,
+        groups: reports.get(node)?.status ?? [],
+        problem: reports.has(node) ? undefined : (problems.get(node) ?? 'its address is not known'),
       }))
     return { clusterVersion, nodes, groups, members }
   }
 
-  #nobody(problems: ReadonlyMap<NodeId, string>): PlatformError {
+  #unreachableError(problems: ReadonlyMap<NodeId, string>): PlatformError {
     const each = [...problems].map(([node, problem]) => `node ${node} (${this.#addresses.get(node)}): ${problem}`)
     return new PlatformError(ERROR_CODES.unreachable, `no node of the cluster answers. ${each.join('; ')}`)
   }
 }
 
 /** Picks the best report of each group: highest term, then the leader's, then highest commit index. */
-function groupsOf(answers: ReadonlyMap<NodeId, Answer>): readonly GroupPicture[] {
+function groupsOf(reports: ReadonlyMap<NodeId, NodeReport>): readonly GroupSummary[] {
   const best = new Map<number, MetaGroupStatus>()
-  for (const { status } of answers.values()) {
+  for (const { status } of reports.values()) {
     for (const group of status) {
       const before = best.get(group.group)
       if (before === undefined || isBetter(group, before)) best.set(group.group, group)
@@ -172,10 +172,10 @@ function isBetter(some: MetaGroupStatus, other: MetaGroupStatus): boolean {
 }
 
 /** The membership according to the node that has applied the most of the root metadata group. */
-function newest(answers: ReadonlyMap<NodeId, Answer>): MetaMembers {
-  const applied = ({ status }: Answer): number =>
+function newest(reports: ReadonlyMap<NodeId, NodeReport>): MetaMembers {
+  const applied = ({ status }: NodeReport): number =>
     Math.max(0, ...status.filter(({ group }) => group === lowest(status)).map((group) => group.applied))
-  const sorted = [...answers.values()].sort((a, b) => applied(b) - applied(a))
+  const sorted = [...reports.values()].sort((a, b) => applied(b) - applied(a))
   return sorted[0]?.membership ?? { clusterVersion: 0, members: [] }
 }
 

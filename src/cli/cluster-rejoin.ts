@@ -2,39 +2,44 @@
 // The preconditions and completion checks for rejoining a node under its old id (D-051).
 import { hasAssignedId } from '#base/broker-node'
 import type { NodeId } from '#base/port/peer-transport'
-import { replacementOf } from '#base/replacement'
+import { lostNodeAdvice } from '#base/replacement'
 import { REJOIN_SINCE } from '#contract/client/cluster/rejoin-client'
-import { canDecide, changedGroups, isLog } from './cluster-logs.ts'
-import { type ClusterPicture, type GroupPicture, isMember } from './cluster-look.ts'
+import { hasQuorum, isLog, metadataGroups } from './cluster-logs.ts'
+import { type ClusterStatus, type GroupSummary, isMember } from './cluster-look.ts'
 
-export const isRunning = (node: NodeId, { nodes }: ClusterPicture): boolean =>
+export const isRunning = (node: NodeId, { nodes }: ClusterStatus): boolean =>
   nodes.some((other) => other.node === node && other.problem === undefined)
 
 /** Why an id cannot be used for a new disk in this cluster; undefined when it can. */
-export const reuseObjection = (node: NodeId, { clusterVersion }: ClusterPicture): string | undefined =>
+export const reuseObjection = (node: NodeId, { clusterVersion }: ClusterStatus): string | undefined =>
   clusterVersion >= REJOIN_SINCE
     ? undefined
     : `node ${node} was a member before, and its id can be reused only when all members are upgraded. If it is the last one that is not, ` +
       `run robustmq ctl cluster remove ${node}, then add it again; otherwise give the new node a node_id that was never used`
 
 /** Why the node cannot rejoin now; undefined when it can. */
-export function rejoinObjection(node: NodeId, picture: ClusterPicture): string | undefined {
-  if (hasAssignedId(node)) return `the cluster assigned the id ${node}, and does not reuse it. ${replacementOf(node)}`
-  if (!picture.nodes.some((other) => other.node === node && other.address !== ''))
+export function rejoinObjection(node: NodeId, status: ClusterStatus): string | undefined {
+  if (hasAssignedId(node)) return `the cluster assigned the id ${node}, and does not reuse it. ${lostNodeAdvice(node)}`
+  if (!status.nodes.some((other) => other.node === node && other.address !== ''))
     return `node ${node} is not a member. To add it: robustmq ctl cluster add ${node} HOST:PORT`
-  const stuck = changedGroups(picture).find((group) => !canDecide(group, picture))
-  if (stuck === undefined) return reuseObjection(node, picture)
-  const silent = stuck.voters.filter((voter) => !isRunning(voter, picture)).join(', ')
+  const stuck = metadataGroups(status).find((group) => !hasQuorum(group, status))
+  if (stuck === undefined) return reuseObjection(node, status)
+  const silent = stuck.voters.filter((voter) => !isRunning(voter, status)).join(', ')
   return `group ${stuck.group} has no quorum, since these voters do not answer: ${silent}. Start those that have their data; if too few do, see robustmq recover`
 }
 
 /** Logs that have yet to remove the node. A log without a quorum is not waited for, unless the node votes there. */
-export const logsStillWith = (node: NodeId, picture: ClusterPicture): readonly GroupPicture[] =>
-  picture.groups.filter((log) => isLog(log) && (log.voters.includes(node) || (isMember(log, node) && canDecide(log, picture))))
+export const logsStillWith = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
+  status.groups.filter((log) => isLog(log) && (log.voters.includes(node) || (isMember(log, node) && hasQuorum(log, status))))
 
 /** Describes what the node must still catch up on to reach the group's state `before`; undefined once it has. */
-export function lackIn(group: GroupPicture, node: NodeId, before: GroupPicture | undefined, now: ClusterPicture): string | undefined {
-  if (before === undefined || !isMember(group, node) || !canDecide(group, now)) return undefined
+export function remainingCatchUp(
+  group: GroupSummary,
+  node: NodeId,
+  before: GroupSummary | undefined,
+  now: ClusterStatus,
+): string | undefined {
+  if (before === undefined || !isMember(group, node) || !hasQuorum(group, now)) return undefined
   const own = now.nodes.find((other) => other.node === node)
   if (own?.problem !== undefined) return `node ${node} does not answer yet: start it`
   const applied = own?.groups.find((some) => some.group === group.group)?.applied ?? 0

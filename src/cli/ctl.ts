@@ -5,9 +5,9 @@ import { hasAssignedId } from '#base/broker-node'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import type { ClusterOrder, CtlCommand } from './arguments.ts'
+import type { ClusterOperation, CtlCommand } from './arguments.ts'
 import { ClusterChange } from './cluster-change.ts'
-import { type ClusterAccess, ClusterLook, type ClusterPicture } from './cluster-look.ts'
+import { type ClusterAccess, ClusterInspector, type ClusterStatus } from './cluster-look.ts'
 import { clusterText } from './output.ts'
 
 /** Maximum number of members listed in a join token. */
@@ -29,19 +29,19 @@ export async function runCtl(
 ): Promise<boolean> {
   const { isJson, timeoutMs } = options
   try {
-    const look = new ClusterLook(access, addresses)
+    const inspector = new ClusterInspector(access, addresses)
     if (order.action === 'status') {
-      const picture = await look.look()
-      out(isJson ? jsonLine(picture) : clusterText(picture))
+      const status = await inspector.inspect()
+      out(isJson ? jsonLine(status) : clusterText(status))
       return true
     }
     if (order.action === 'token') {
-      const token = must(access.joinToken, 'an operator has the secret')(order.validMs, membersOf(await look.look()))
+      const token = must(access.joinToken, 'an operator has the secret')(order.validMs, membersOf(await inspector.inspect()))
       out(isJson ? jsonLine({ done: true, ...order, token }) : `${token}\n`)
       return true
     }
-    const change = new ClusterChange(look, access, clock, { timeoutMs, say: (line) => err(`${line}\n`) })
-    const outcome = await carryOut(order, change)
+    const change = new ClusterChange(inspector, access, clock, { timeoutMs, onProgress: (line) => err(`${line}\n`) })
+    const outcome = await execute(order, change)
     out(isJson ? jsonLine({ done: true, ...order, outcome }) : `${outcome}\n`)
     return true
   } catch (error) {
@@ -52,9 +52,9 @@ export async function runCtl(
   }
 }
 
-type ChangeOrder = Exclude<ClusterOrder, { readonly action: 'status' | 'token' }>
+type ChangeOperation = Exclude<ClusterOperation, { readonly action: 'status' | 'token' }>
 
-function carryOut(order: ChangeOrder, change: ClusterChange): Promise<string> {
+function execute(order: ChangeOperation, change: ClusterChange): Promise<string> {
   switch (order.action) {
     case 'add':
       return change.add(order.node, order.address)
@@ -74,7 +74,7 @@ function carryOut(order: ChangeOrder, change: ClusterChange): Promise<string> {
 }
 
 /** The members that a new node should contact: reachable, and with a configured id. */
-const membersOf = ({ nodes }: ClusterPicture): ReadonlyMap<NodeId, string> =>
+const membersOf = ({ nodes }: ClusterStatus): ReadonlyMap<NodeId, string> =>
   new Map(
     nodes
       .filter(({ node, address, problem }) => address !== '' && problem === undefined && !hasAssignedId(node))
@@ -82,4 +82,4 @@ const membersOf = ({ nodes }: ClusterPicture): ReadonlyMap<NodeId, string> =>
       .map(({ node, address }) => [node, address]),
   )
 
-const jsonLine = (value: ClusterPicture | Readonly<Record<string, unknown>>): string => `${JSON.stringify(value)}\n`
+const jsonLine = (value: ClusterStatus | Readonly<Record<string, unknown>>): string => `${JSON.stringify(value)}\n`

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The public interface of the CLI layer.
 export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
-export { type ArchiveRestoreOrder, archiveRestoreOrder, nounOf } from './admin/command-line.ts'
+export { type ArchiveRestoreOptions, nounOf, parseArchiveRestore } from './admin/command-line.ts'
 export { commandLineOf } from './admin/help.ts'
 export type { ConfiguredNode, Shell } from './admin/shell.ts'
-export { CTL_USAGE, type CtlCommand, type CtlParsing, parseCtl } from './arguments.ts'
+export { CTL_USAGE, type CtlCommand, type CtlParseResult, parseCtl } from './arguments.ts'
 export { runBenchCommand } from './bench/bench-command.ts'
 export type { BenchShell } from './bench/bench-shell.ts'
 export type { ClusterAccess } from './cluster-look.ts'

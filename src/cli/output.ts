@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Formats `robustmq ctl cluster status` as tables.
-import { type ClusterPicture, type GroupPicture, isMember, type NodePicture, unreadyNodes } from './cluster-look.ts'
+import { type ClusterStatus, type GroupSummary, isMember, type NodeSummary, unreadyNodes } from './cluster-look.ts'
 import { Table } from './text/table.ts'
 
-export function clusterText({ clusterVersion, nodes, groups }: ClusterPicture): string {
+export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus): string {
   const heading = `${nodes.length} nodes, ${groups.length} groups, cluster version ${clusterVersion}`
   const nodeRows = nodes.map((node) => nodeRow(node, groups))
   const groupRows = groups.map(({ group, leader, term, commit, voters, learners, partial }) => {
-    const whole = [...voters, ...learners].filter((node) => !partial.includes(node)).sort((a, b) => a - b)
-    return [group, leader === 0 ? 'none' : leader, term, commit, listed(voters), listed(learners), listed(whole)].map(String)
+    const fullReplicas = [...voters, ...learners].filter((node) => !partial.includes(node)).sort((a, b) => a - b)
+    return [group, leader === 0 ? 'none' : leader, term, commit, listed(voters), listed(learners), listed(fullReplicas)].map(String)
   })
   const parts = [
     heading,
@@ -21,17 +21,17 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterPicture): 
 }
 
 /** One line for each unreachable node, and one for the leaderless groups. */
-export function problemsOf(nodes: readonly NodePicture[], groups: readonly GroupPicture[]): readonly string[] {
-  const silent = nodes
+export function problemsOf(nodes: readonly NodeSummary[], groups: readonly GroupSummary[]): readonly string[] {
+  const unreachable = nodes
     .filter(({ problem }) => problem !== undefined)
     .map(({ node, problem }) => `! node ${node} does not answer: ${problem}`)
-  const headless = groups.filter(({ leader }) => leader === 0).map(({ group }) => group)
-  return headless.length === 0
-    ? silent
-    : [...silent, `! no leader is known for group ${headless.join(', ')}: start nodes until it has a quorum`]
+  const leaderless = groups.filter(({ leader }) => leader === 0).map(({ group }) => group)
+  return leaderless.length === 0
+    ? unreachable
+    : [...unreachable, `! no leader is known for group ${leaderless.join(', ')}: start nodes until it has a quorum`]
 }
 
-function nodeRow({ node, address, programVersion, groups: own, problem }: NodePicture, groups: readonly GroupPicture[]): readonly string[] {
+function nodeRow({ node, address, programVersion, groups: own, problem }: NodeSummary, groups: readonly GroupSummary[]): readonly string[] {
   const votes = groups.filter(({ voters }) => voters.includes(node)).length
   const learns = groups.filter(({ learners }) => learners.includes(node)).length
   const leads = groups.filter(({ leader }) => leader === node).length

@@ -7,18 +7,18 @@ import type { DelayedWatch } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ShareClient } from '#contract/client/share-client'
 import { CursorSaver } from './consumer/cursor-saver.ts'
-import { PatientReads } from './consumer/patient-reads.ts'
+import { RetryingReads } from './consumer/patient-reads.ts'
 import { DelayedMessages, type DelayedPermission } from './delayed/delayed.ts'
-import { FanOutTurns } from './delivery/fan-out-turns.ts'
+import { FanOutScheduler } from './delivery/fan-out-turns.ts'
 import { SubscriptionTable } from './delivery/subscription-table.ts'
 import { durableLogsOf, type LogSet } from './directory/durable-logs.ts'
 import type { GuardOf } from './directory/shard.ts'
 import { ShardRouter } from './directory/shard-router.ts'
 import type { ShardStore } from './directory/shard-store.ts'
-import { Laggards } from './producer/laggards.ts'
-import { type AnswerMeter, Publisher } from './producer/publish.ts'
+import { LagTracker } from './producer/laggards.ts'
+import { type AckLatencyMeter, Publisher } from './producer/publish.ts'
 import { type RetainedLimits, RetainedQuota, type RetainedQuotaCounters } from './producer/retained-quota.ts'
-import { ClusterShares, type ShareSide } from './share/cluster/cluster-shares.ts'
+import { type ClusterShareDeps, ClusterShares } from './share/cluster/cluster-shares.ts'
 import type { ShareEvents } from './share/share-group.ts'
 import { ShareGroups, type ShareMetrics, type ShareSettings } from './share/share-groups.ts'
 import type { ShareRegistry } from './share/share-registry.ts'
@@ -27,16 +27,16 @@ import type { ShareRegistry } from './share/share-registry.ts'
 export interface Messaging {
   readonly store: ShardStore
   /** The store as sessions read it: temporary failures are retried. */
-  readonly reads: PatientReads
+  readonly reads: RetryingReads
   /** Logs that survive a restart. Cursors are saved only for these. */
   readonly durableLogs: LogSet
   readonly router: ShardRouter
-  readonly laggards: Laggards
+  readonly lagTracker: LagTracker
   readonly retainedQuota: RetainedQuota
   readonly publisher: Publisher
   readonly delayed: DelayedMessages
   readonly table: SubscriptionTable
-  readonly fanOut: FanOutTurns
+  readonly fanOut: FanOutScheduler
   readonly saver: CursorSaver
   readonly shares: ShareRegistry
 }
@@ -50,7 +50,7 @@ export interface MessagingSettings extends RetainedLimits, ShareSettings {
 /** What messaging needs from the broker. */
 export interface MessagingHost {
   readonly logger: Logger
-  readonly metrics: ShareMetrics & { readonly unretained: RetainedQuotaCounters; readonly answered: AnswerMeter }
+  readonly metrics: ShareMetrics & { readonly unretained: RetainedQuotaCounters; readonly answered: AckLatencyMeter }
   readonly events: ShareEvents
   /** Releases the deduplication sequences of delayed messages. On a single node this is the store itself. */
   readonly sequences: Pick<ShardStore, 'release'>
@@ -62,7 +62,7 @@ export interface MessagingHost {
   /** Flushes buffered output to subscribers. */
   flush(): void
   /** Cluster services for shared subscriptions. Absent on a single node. */
-  readonly side?: ShareSide | undefined
+  readonly shareDeps?: ClusterShareDeps | undefined
 }
 
 export function composeMessaging(
@@ -84,31 +84,31 @@ export function composeMessaging(
     () => metrics.unretained,
     () => clock.realtime(),
   )
-  const laggards = new Laggards(config.metaAddrs.length > 0)
-  const publisher = new Publisher(store, clock, () => router.placeAgain(), retainedQuota, laggards, metrics.answered, ports.memory)
+  const lagTracker = new LagTracker(config.metaAddrs.length > 0)
+  const publisher = new Publisher(store, clock, () => router.invalidate(), retainedQuota, lagTracker, metrics.answered, ports.memory)
   const { mqtt } = config
   const delayed = new DelayedMessages(meta.delayed, publisher, router, sequences, ports, logger, mqtt, mayPublishDelayed, delayedWatch)
   const durableLogs = durableLogsOf(store)
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs }
-  const { side } = host
-  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, retention.maxAge, side !== undefined)
+  const { shareDeps } = host
+  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, retention.maxAge, shareDeps !== undefined)
   return {
     store,
-    reads: new PatientReads(store, clock),
+    reads: new RetryingReads(store, clock),
     durableLogs,
     router,
-    laggards,
+    lagTracker,
     retainedQuota,
     publisher,
     delayed,
     table: new SubscriptionTable(),
-    fanOut: new FanOutTurns(
+    fanOut: new FanOutScheduler(
       clock,
       () => settings().fanOutTurn,
       () => host.flush(),
     ),
     saver,
-    shares: side === undefined ? shares : new ClusterShares(shares, meta, services, side),
+    shares: shareDeps === undefined ? shares : new ClusterShares(shares, meta, services, shareDeps),
   }
 }

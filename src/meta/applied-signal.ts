@@ -4,11 +4,11 @@
 import type { KvOperation } from '#base/port/kv'
 
 /** Called after each batch is stored, with the last write to each key. */
-export type WriteFollower = (writes: readonly KvOperation[]) => void
+export type WriteObserver = (writes: readonly KvOperation[]) => void
 
 export class AppliedSignal {
   readonly #listeners = new Set<() => void>()
-  readonly #followers = new Set<WriteFollower>()
+  readonly #observers = new Set<WriteObserver>()
   #replacements = 0
   #isReplacing = false
 
@@ -31,16 +31,16 @@ export class AppliedSignal {
   }
 
   /** Like `listen`, with the writes. Changes made by installing a snapshot are not reported. */
-  follow(follower: WriteFollower): () => void {
-    this.#followers.add(follower)
+  observeWrites(observer: WriteObserver): () => void {
+    this.#observers.add(observer)
     return () => {
-      this.#followers.delete(follower)
+      this.#observers.delete(observer)
     }
   }
 
   /** `writes` is empty if the whole state was replaced. */
   raise(writes: readonly KvOperation[] = NONE): void {
-    if (writes.length > 0) for (const follower of this.#followers) follower(writes)
+    if (writes.length > 0) for (const observer of this.#observers) observer(writes)
     for (const listener of this.#listeners) listener()
   }
 

@@ -3,7 +3,7 @@
 import type { KvPair } from '#base/port/kv'
 import { COUNTED_NAMES, countedAs } from './codec/key.ts'
 
-export class MetaCensus {
+export class MetaObjectCounter {
   readonly #counts = new Map(COUNTED_NAMES.map((name) => [name, 0]))
 
   count({ key }: KvPair): void {

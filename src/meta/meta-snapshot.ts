@@ -5,7 +5,7 @@ import { pagesOf } from '#base/collection/kv-pages'
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import type { StorageType } from '#contract/client/engine-client'
 import { decodeApplied } from './codec/applied-codec.ts'
-import { catalogueLogOf, GroupKeys, groupOfKey, isOfOneCluster, META_RANGE } from './codec/key.ts'
+import { catalogueLogOf, GroupKeys, groupOfKey, isClusterSpecificKey, META_RANGE } from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
 
@@ -69,16 +69,16 @@ export class RestoredMeta {
   /** Returns the pair to store, or undefined if it is not metadata or is specific to the old cluster. */
   take(pair: KvPair): KvPair | undefined {
     const { key, value } = pair
-    if (key[0] !== META_RANGE.gte[0] || isOfOneCluster(key)) return undefined
+    if (key[0] !== META_RANGE.gte[0] || isClusterSpecificKey(key)) return undefined
     if (key.length === this.#keys.applied.length && key.at(-1) === this.#keys.applied.at(-1))
       this.applied.set(groupOfKey(key), decodeApplied(value).index)
     else if (key.equals(this.#producerIds)) return this.#skipProducerIds(value)
-    else if (key.subarray(0, this.#catalogue.length).equals(this.#catalogue)) return this.#catalogued(pair)
+    else if (key.subarray(0, this.#catalogue.length).equals(this.#catalogue)) return this.#rewriteCatalogueEntry(pair)
     return pair
   }
 
   /** Additional pairs to store after the snapshot's own. */
-  rest(): readonly KvPair[] {
+  extraPairs(): readonly KvPair[] {
     if (this.#hasProducerIds || !this.applied.has(this.#keys.group)) return []
     return [this.#skipProducerIds(encodePair({ createRevision: 1, modRevision: 1, version: 1, value: uint64Bytes(0) }))]
   }
@@ -94,7 +94,7 @@ export class RestoredMeta {
   }
 
   /** A log that is absent from the snapshot is bootstrapped by the voters in its catalogue entry, so this node replaces the old ones. */
-  #catalogued({ key, value }: KvPair): KvPair {
+  #rewriteCatalogueEntry({ key, value }: KvPair): KvPair {
     const log = decodeCatalogueLog(value)
     this.logs.set(log.id, catalogueLogOf(key))
     const replication = log.replication && { ...log.replication, voters: [this.#node], learners: [] }

@@ -22,7 +22,7 @@ export const ARCHIVES_SINCE = 5
 export const LOG_FENCES_SINCE = 5
 
 /** Earlier versions would close a message forwarding stream at the first probe. */
-export const PASSING_PROBES_SINCE = 5
+export const FORWARDING_PROBES_SINCE = 5
 
 /** The version that introduced each command type, if later than 1. */
 const COMMANDS_SINCE: ReadonlyMap<number, number> = new Map([

@@ -91,7 +91,7 @@ export class Applier {
         (replies) => {
           if (this.#state === 'halted') return
           this.#applied(entries, replies)
-          this.#goOn()
+          this.#continue()
         },
         (error: unknown) => this.#options.crash(this.#applyError(error)),
       )
@@ -108,14 +108,14 @@ export class Applier {
           if (this.#state === 'halted') return
           assert(entries[0]?.index === from, 'a read of the log begins where it was asked to')
           this.#apply(entries)
-          this.#goOn()
+          this.#continue()
         },
         (error: unknown) => this.#options.crash(errorOf(error)),
       )
       .catch((bug: Error) => this.#options.crash(bug))
   }
 
-  #goOn(): void {
+  #continue(): void {
     this.run()
     this.#options.settled()
   }

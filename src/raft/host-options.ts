@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Options of the Raft host, and their defaults.
 import type { Alarms } from '#base/alarms'
-import { REFUSING_BYTES } from '#base/pace/write-budget'
+import { WRITE_BACKLOG_BYTES_MAX } from '#base/pace/write-budget'
 import type { Ports } from '#base/port/ports'
 import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
 import type { LogStore } from './log-store.ts'
-import type { FollowerRoom } from './peer/intake.ts'
+import type { DiskQuota } from './peer/intake.ts'
 import type { StateMachine } from './state-machine.ts'
 
 export interface RaftHostPorts extends Pick<Ports, 'clock' | 'metrics' | 'logger' | 'crash' | 'probe' | 'random' | 'disk'> {
@@ -47,16 +47,16 @@ export interface RaftHostOptions extends Partial<RaftHostLimits> {
   readonly tickMs?: number
   readonly timing?: RaftTiming
   /** Groups from this id on may be started later by `addGroup`, so their logs are not orphans at start-up. */
-  readonly lateGroupsFrom?: GroupId
+  readonly dynamicGroupsFrom?: GroupId
   /** Limits the disk space that remote leaders may use. */
-  readonly room?: FollowerRoom
+  readonly diskQuota?: DiskQuota
   /**
    * For a node that rejoins with an empty disk: the commit index of each group after its removal. These groups begin empty instead of being bootstrapped, and the
    * node neither campaigns nor votes in them before it has reached that index.
    */
   readonly rejoinIndexes?: ReadonlyMap<GroupId, LogIndex>
   /** Receives an alarm when a peer's history conflicts with this node's. */
-  readonly alarms?: Pick<Alarms, 'tell'>
+  readonly alarms?: Pick<Alarms, 'report'>
 }
 
 export interface CreateGroupOptions {
@@ -68,7 +68,7 @@ export interface CreateGroupOptions {
   /** The initial learners. */
   readonly learners?: readonly NodeId[]
   /** False for a group without which the node can serve: neither the start nor the readiness of the node waits for its leader. */
-  readonly isAwaited?: boolean
+  readonly isRequired?: boolean
   /** `voters` and `learners` apply only to a node without any log. On other nodes a missing group begins empty: it may have been bootstrapped elsewhere since. */
   readonly onlyAtFirstStart?: boolean
 }
@@ -77,7 +77,7 @@ const MEBIBYTE = 1024 * 1024
 export const DEFAULT_LIMITS: RaftHostLimits = Object.freeze({
   uncommittedBytesMax: 32 * MEBIBYTE,
   windowBytesMax: 64 * MEBIBYTE,
-  waitingBytesMax: REFUSING_BYTES,
+  waitingBytesMax: WRITE_BACKLOG_BYTES_MAX,
   readsMax: 1_000_000,
   writeBytesMax: 16 * MEBIBYTE,
   aheadBytesMin: 128 * 1024,

@@ -8,13 +8,13 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { PeerTransport } from '#base/port/peer-transport'
-import { replacementOf } from '#base/replacement'
+import { lostNodeAdvice } from '#base/replacement'
 import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import { GroupDriver } from './group/driver.ts'
-import { GroupHome } from './home/group-home.ts'
-import { GroupHomes } from './home/group-homes.ts'
+import { LogLocation } from './home/group-home.ts'
+import { LogLocations } from './home/group-homes.ts'
 import {
   type CreateGroupOptions,
   DEFAULT_LIMITS,
@@ -27,24 +27,24 @@ import {
   TIMING,
 } from './host-options.ts'
 import { Lane } from './lane.ts'
-import { type AddedGroup, type AddGroupOptions, type GroupMembers, LateGroups } from './late-groups.ts'
-import type { GroupWrite, LogDamage, LogScrub, LogStore, Pace, RecoveredGroup } from './log-store.ts'
+import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers } from './late-groups.ts'
+import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, Throttle } from './log-store.ts'
 import { isLoss, recordLoss } from './member/amnesia.ts'
 import { PeerHub } from './peer/peer-hub.ts'
 import { RejectionReport } from './peer/rejection-report.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
-import { beginLogAt, bootstrapWrite, checkFits, newGroup, newReplicatedGroup } from './restore.ts'
+import { bootstrapWrite, checkLogMatchesState, newGroup, newReplicatedGroup, startLogAt } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
-import { copyAtOnce, type NodeCopy } from './writing/held-logs.ts'
+import { copyConsistently, type NodeCopy } from './writing/held-logs.ts'
 import { registerLogGauges } from './writing/log-gauges.ts'
 
 /** Interval between warnings while the node waits for a quorum. */
 const WAITING_TICKS = 50
 /** How long a stopping leader may take to transfer leadership, and then to finish pending requests. */
-const FAREWELL_TICKS = 20
+const SHUTDOWN_TICKS = 20
 
 /** The metric label of all dedicated stores. */
-const OWN_LANE = 'own'
+const DEDICATED_LANE = 'own'
 
 export class RaftHost implements Component {
   readonly name = 'raft'
@@ -53,15 +53,15 @@ export class RaftHost implements Component {
   readonly #limits: RaftHostLimits
   /** The shared lanes, followed by the dedicated ones. */
   readonly #lanes: readonly Lane[]
-  readonly homes: GroupHomes
-  readonly #late: LateGroups
-  readonly #lateGroupsFrom: GroupId
+  readonly locations: LogLocations
+  readonly #dynamic: DynamicGroups
+  readonly #dynamicGroupsFrom: GroupId
   readonly #rejoinIndexes: ReadonlyMap<GroupId, LogIndex>
   readonly #refused: Counter
   readonly #rejections: RejectionReport
   /** Only replicated groups are listed. */
   readonly #initialMembers = new Map<GroupId, GroupMembers & { readonly onlyAtFirstStart: boolean }>()
-  readonly #unawaited = new Set<GroupId>()
+  readonly #optional = new Set<GroupId>()
   /** Undefined on a standalone node. */
   readonly #hub: PeerHub | undefined
   readonly #tickMs: number
@@ -76,31 +76,31 @@ export class RaftHost implements Component {
     this.#nodeId = options.nodeId
     this.#tickMs = options.tickMs ?? TICK_MS
     this.#timing = options.timing ?? TIMING
-    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, room: options.room })
+    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, diskQuota: options.diskQuota })
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
-    this.#lateGroupsFrom = options.lateGroupsFrom ?? Number.POSITIVE_INFINITY
+    this.#dynamicGroupsFrom = options.dynamicGroupsFrom ?? Number.POSITIVE_INFINITY
     this.#rejoinIndexes = options.rejoinIndexes ?? new Map()
     const lanes = [this.#lane('durable', stores.durable, this.#limits.walBytesMax)]
     if (stores.retained !== undefined) lanes.push(this.#lane('retained', stores.retained, Number.POSITIVE_INFINITY))
     if (stores.ephemeral !== undefined) lanes.push(this.#lane('ephemeral', stores.ephemeral, this.#limits.memoryLogBytesMax))
     this.#lanes = lanes
-    this.homes = new GroupHomes(lanes)
-    this.#late = new LateGroups(lanes, {
+    this.locations = new LogLocations(lanes)
+    this.#dynamic = new DynamicGroups(lanes, {
       node: this.#nodeId,
       isRunning: () => this.#phase === 'running',
       newGroup: (id, members) => this.#newGroup(id, members),
-      createLane: (store) => this.#lane(OWN_LANE, store, Number.POSITIVE_INFINITY),
-      createDriver: (lane, id, machine, isShared) => this.#lateDriver(lane, id, machine, isShared),
+      createLane: (store) => this.#lane(DEDICATED_LANE, store, Number.POSITIVE_INFINITY),
+      createDriver: (lane, id, machine, isShared) => this.#dynamicDriver(lane, id, machine, isShared),
       finishInstallation: (lane, recovered, machine) => this.#finishInstallation(lane, recovered, machine),
-      meet: (group) => must(this.#hub, 'a group with other members has a transport').add(group),
-      findLog: (group, lane) => this.homes.find(group, lane),
+      attach: (group) => must(this.#hub, 'a group with other members has a transport').add(group),
+      findLog: (group, lane) => this.locations.find(group, lane),
       resumeTicks: () => {
         if (this.#ticks === undefined && this.#phase !== 'crashed') this.#tick()
       },
-      part: (id) => {
+      detach: (id) => {
         this.#hub?.remove(id)
-        this.#unawaited.delete(id)
+        this.#optional.delete(id)
       },
     })
     this.#rejections = new RejectionReport(this.#ports, options.alarms)
@@ -110,24 +110,24 @@ export class RaftHost implements Component {
   }
 
   /** Registers a group before `start`. It is usable once the host has started; if the log store lacks it, it starts empty. */
-  createGroup({ id, machine, store, voters, learners = [], isAwaited = true, onlyAtFirstStart = false }: CreateGroupOptions): RaftGroup {
+  createGroup({ id, machine, store, voters, learners = [], isRequired = true, onlyAtFirstStart = false }: CreateGroupOptions): RaftGroup {
     assert(this.#phase === 'new', 'groups are created before the host starts')
     const lane = this.#laneOf(store)
     const hub = voters === undefined ? undefined : must(this.#hub, 'a group with other voters has a transport')
     const group = this.#driver(lane, id, machine, hub)
     lane.groups.set(id, group)
-    if (!isAwaited) this.#unawaited.add(id)
+    if (!isRequired) this.#optional.add(id)
     hub?.add(group)
     if (voters !== undefined) {
       this.#initialMembers.set(id, { voters, learners, onlyAtFirstStart })
-      this.#measure(group)
+      this.#registerGauges(group)
     }
     return group
   }
 
   /** Creates or restores a group while the host runs. */
   addGroup(options: AddGroupOptions): AddedGroup {
-    return this.#late.add(options)
+    return this.#dynamic.add(options)
   }
 
   /**
@@ -135,7 +135,7 @@ export class RaftHost implements Component {
    * host runs, and only once the group's deletion is certain.
    */
   removeGroup(id: GroupId): Promise<void> {
-    return this.#late.remove(id)
+    return this.#dynamic.remove(id)
   }
 
   /** Groups that have a stored log but are not running. */
@@ -144,8 +144,8 @@ export class RaftHost implements Component {
   }
 
   /** The replicated groups that were added at run time. */
-  lateGroups(): readonly RaftGroup[] {
-    return this.#late.shared
+  dynamicGroups(): readonly RaftGroup[] {
+    return this.#dynamic.replicated
   }
 
   /** The status of every group, ordered by id. */
@@ -161,8 +161,8 @@ export class RaftHost implements Component {
       `group ${id} is created once`,
     )
     const random = this.#ports.random.stream(`raft ${id}`)
-    const home = new GroupHome(lane)
-    const driver = new GroupDriver(machine, home, {
+    const location = new LogLocation(lane)
+    const driver = new GroupDriver(machine, location, {
       id,
       node: this.#nodeId,
       limits: this.#limits,
@@ -172,15 +172,15 @@ export class RaftHost implements Component {
       link: hub?.link(id, machine),
       waitingBytesMax: this.#limits.waitingBytesMax,
       applyBytesMax: this.#limits.applyBytesMax,
-      schedule: (group) => home.schedule(group),
+      schedule: (group) => location.schedule(group),
       onRefused: () => this.#refused.add(1),
       onLoaded: (bytes) => this.#ports.memory?.noteBulk?.(bytes),
-      onLeader: (leader, term) => this.#tellLeader(id, leader, term),
-      onForgetful: (member) => this.#tellForgetful(id, member),
+      onLeader: (leader, term) => this.#logLeader(id, leader, term),
+      onPeerLogLost: (member) => this.#logLostEntries(id, member),
       onRejected: (peer, reason) => this.#rejections.add(id, peer, reason),
       crash: (reason) => this.#crash(reason),
     })
-    this.homes.add(driver, home)
+    this.locations.add(driver, location)
     return driver
   }
 
@@ -197,11 +197,11 @@ export class RaftHost implements Component {
     if (this.unclaimedGroups().length > 0)
       for (const [id, members] of this.#initialMembers)
         if (members.onlyAtFirstStart) this.#initialMembers.set(id, { ...members, voters: [] })
-    await this.homes.findAll()
+    await this.locations.findAll()
     for (const lane of this.#lanes) await this.#restore(lane, installed)
     await this.#hub?.start()
     this.#tick()
-    await Promise.all(this.#awaited().map((group) => group.serving()))
+    await Promise.all(this.#requiredGroups().map((group) => group.serving()))
     this.#phase = 'running'
     for (const { reclaimer } of this.#lanes) reclaimer.check()
   }
@@ -222,8 +222,8 @@ export class RaftHost implements Component {
   }
 
   /** Reclaims the log of a group with a dedicated store. */
-  async reclaimOwn(id: GroupId): Promise<void> {
-    await this.#late.reclaim(id)
+  async reclaimDedicated(id: GroupId): Promise<void> {
+    await this.#dynamic.reclaim(id)
   }
 
   /** The members of a group according to the local configuration. */
@@ -237,25 +237,25 @@ export class RaftHost implements Component {
   /** The locally stored data of an entry. Rejects with notFound, or like `LogStore.readLocal`. */
   async entryData(id: GroupId, index: LogIndex): Promise<Buffer> {
     const store = this.#lanes.find(({ groups }) => groups.has(id))?.openStore
-    if (store?.readOwn === undefined) throw new PlatformError(ERROR_CODES.notFound, `this node has no log files of raft group ${id}`)
-    return await store.readOwn(id, index)
+    if (store?.readLocal === undefined) throw new PlatformError(ERROR_CODES.notFound, `this node has no log files of raft group ${id}`)
+    return await store.readLocal(id, index)
   }
 
   /** Verifies the files of all logs in turn; see `LogStore.scrub`. */
-  async scrub(pace: Pace): Promise<LogScrub> {
-    const damaged: LogDamage[] = []
+  async scrub(throttle: Throttle): Promise<LogScrub> {
+    const corrupt: LogCorruption[] = []
     const verified: LogScrub['verified'][number][] = []
     for (const lane of [...this.#lanes]) {
-      const found = await lane.scrub(pace)
-      damaged.push(...found.damaged)
+      const found = await lane.scrub(throttle)
+      corrupt.push(...found.damaged)
       verified.push(...found.verified)
     }
-    return { damaged, verified }
+    return { damaged: corrupt, verified }
   }
 
   /** Whether this node leads the group, and has applied all entries of earlier terms. */
-  leads(id: GroupId): boolean {
-    return this.#lanes.some(({ groups }) => groups.get(id)?.leads === true)
+  isLeader(id: GroupId): boolean {
+    return this.#lanes.some(({ groups }) => groups.get(id)?.isLeader === true)
   }
 
   /** Resolves when everything committed before the call is applied and persisted here. Rejects like `readIndex`. */
@@ -268,7 +268,7 @@ export class RaftHost implements Component {
 
   /** Takes a point-in-time copy of all log files together with a view of the state. Writes pause for a few milliseconds. */
   copy<View>(view: () => View): Promise<NodeCopy<View>> {
-    return copyAtOnce(
+    return copyConsistently(
       this.#ports.clock,
       () => this.#lanes.flatMap(({ openStore }) => (openStore?.hold === undefined ? [] : [openStore])),
       view,
@@ -277,12 +277,12 @@ export class RaftHost implements Component {
 
   /** Makes a `start` that is waiting for a quorum reject. */
   interrupt(): void {
-    for (const group of this.#groups()) group.refuse()
+    for (const group of this.#groups()) group.close()
   }
 
   /** Transfers all leaderships to other voters, ahead of a graceful shutdown. */
-  async handOver(): Promise<void> {
-    await Promise.all(this.#groups().map((group) => group.handOver(FAREWELL_TICKS)))
+  async yieldLeadership(): Promise<void> {
+    await Promise.all(this.#groups().map((group) => group.yieldLeadership(SHUTDOWN_TICKS)))
   }
 
   /** Refuses new proposals, transfers leadership, finishes accepted requests, persists all state and closes the log stores. */
@@ -290,16 +290,16 @@ export class RaftHost implements Component {
     if (this.#phase === 'stopped' || this.#phase === 'crashed') return
     const started = this.#phase === 'running'
     this.#phase = 'stopped'
-    for (const group of this.#groups()) group.refuse()
-    await this.#late.settled()
+    for (const group of this.#groups()) group.close()
+    await this.#dynamic.settled()
     await Promise.all(this.#lanes.map(({ reclaimer }) => reclaimer.stop()))
-    if (started) await Promise.all(this.#groups().map((group) => group.handOver(FAREWELL_TICKS)))
-    if (started) await Promise.all(this.#groups().map((group) => group.settled(FAREWELL_TICKS)))
+    if (started) await Promise.all(this.#groups().map((group) => group.yieldLeadership(SHUTDOWN_TICKS)))
+    if (started) await Promise.all(this.#groups().map((group) => group.settled(SHUTDOWN_TICKS)))
     this.#ticks?.cancel()
     this.#ticks = undefined
     await this.#hub?.stop()
     await Promise.all(this.#lanes.map(({ pipeline }) => pipeline.stop()))
-    await Promise.all(this.#groups().map((group) => group.quiet()))
+    await Promise.all(this.#groups().map((group) => group.drained()))
     if (started) await Promise.all(this.#groups().map((group) => group.machine.persist()))
     await Promise.all(this.#lanes.map((lane) => lane.close()))
   }
@@ -312,7 +312,7 @@ export class RaftHost implements Component {
   unready(): string | undefined {
     if (this.divergence !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return this.divergence
     if (this.#phase !== 'running') return `raft is ${this.#phase}`
-    const leaderless = this.#awaited().filter(({ id, leader }) => leader === NODE_NONE && !this.#late.isChanging(id))
+    const leaderless = this.#requiredGroups().filter(({ id, leader }) => leader === NODE_NONE && !this.#dynamic.isChanging(id))
     return leaderless.length === 0 ? undefined : `no leader is known for raft groups ${leaderless.map(({ id }) => id).join(', ')}`
   }
 
@@ -322,7 +322,7 @@ export class RaftHost implements Component {
       if (this.#hub === undefined) return
       // Replicated entries pass through several buffers, which adds to garbage collection pressure.
       this.#ports.memory?.noteBulk?.(bytes)
-      if (name !== 'ephemeral') this.#hub.pace.written(bytes)
+      if (name !== 'ephemeral') this.#hub.throttle.written(bytes)
     }
     return new Lane(store, this.#ports, { name, bytesMax, writeBytesMax, aheadBytesMin, onWritten, crash: (why) => this.#crash(why) })
   }
@@ -336,7 +336,7 @@ export class RaftHost implements Component {
 
   async #restore(lane: Lane, installed: ReadonlyMap<GroupId, LogStart>): Promise<void> {
     const { name, store, groups, unclaimed } = lane
-    const unused = [...unclaimed.keys()].filter((id) => !groups.has(id) && id < this.#lateGroupsFrom)
+    const unused = [...unclaimed.keys()].filter((id) => !groups.has(id) && id < this.#dynamicGroupsFrom)
     if (unused.length > 0) {
       this.#ports.logger.log('warn', 'the log has groups that this node does not run; they are kept', { groups: unused.join(' ') })
     }
@@ -347,11 +347,11 @@ export class RaftHost implements Component {
       let recovered = known ?? this.#newGroup(id, this.#initialMembers.get(id))
       const start = installed.get(id)
       if (start !== undefined) {
-        recovered = await beginLogAt(start, recovered, store)
+        recovered = await startLogAt(start, recovered, store)
         await this.#hub?.recovered(id)
       }
       const applied = await group.machine.open()
-      checkFits(recovered, applied)
+      checkLogMatchesState(recovered, applied)
       restored.push({ group, recovered, applied })
       if (known === undefined) begun.push(bootstrapWrite(recovered))
     }
@@ -361,20 +361,26 @@ export class RaftHost implements Component {
   }
 
   /** The node's readiness does not depend on dynamic replicated groups. */
-  #lateDriver(lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean): GroupDriver {
+  #dynamicDriver(lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean): GroupDriver {
     if (!isShared) return this.#driver(lane, id, machine, undefined)
-    this.#unawaited.add(id)
-    return this.#driver(lane, id, machine, must(this.#hub, 'a group with other members has a transport'), this.#late.timingOf(this.#timing))
+    this.#optional.add(id)
+    return this.#driver(
+      lane,
+      id,
+      machine,
+      must(this.#hub, 'a group with other members has a transport'),
+      this.#dynamic.timingOf(this.#timing),
+    )
   }
 
   async #finishInstallation(lane: Lane, recovered: RecoveredGroup, machine: StateMachine): Promise<RecoveredGroup> {
     const { group } = recovered
-    const start = await this.#hub?.recoverLate(group, machine)
+    const start = await this.#hub?.recoverDynamic(group, machine)
     if (start === undefined) return recovered
     const write = async (writes: readonly GroupWrite[]): Promise<void> => {
       for (const one of writes) await lane.pipeline.writeOnce(one)
     }
-    const begun = await beginLogAt(start, recovered, { term: (id, index) => lane.store.term(id, index), write })
+    const begun = await startLogAt(start, recovered, { term: (id, index) => lane.store.term(id, index), write })
     await this.#hub?.recovered(group)
     return begun
   }
@@ -393,13 +399,13 @@ export class RaftHost implements Component {
     this.#tickCount++
     for (const group of groups) group.tick()
     this.#rejections.tick(groups)
-    if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#tellWaiting(groups)
+    if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#logWaiting(groups)
     const again = (): void => this.#ports.clock.endOfTurn(() => this.#ticks !== undefined && this.#tick())
     this.#ticks = groups.some((group) => group.needsTicks) ? this.#ports.clock.after(this.#tickMs, again) : undefined
   }
 
   /** A node that reaches no peers waits; it never forms a cluster of its own. */
-  #tellWaiting(groups: readonly GroupDriver[]): void {
+  #logWaiting(groups: readonly GroupDriver[]): void {
     const leaderless = groups.map((group) => group.status()).filter(({ leader }) => leader === NODE_NONE)
     const [first] = leaderless
     if (first === undefined) return
@@ -409,14 +415,14 @@ export class RaftHost implements Component {
     else this.#ports.logger.log('warn', 'waiting to be made a member by the cluster', { node: this.#nodeId, groups: leaderless.length })
   }
 
-  #tellLeader(group: GroupId, leader: NodeId, term: number): void {
+  #logLeader(group: GroupId, leader: NodeId, term: number): void {
     const { logger } = this.#ports
     if (leader === NODE_NONE) logger.log('info', 'no leader is known', { group, term })
     else logger.log('info', 'a leader is known', { group, leader, term, self: leader === this.#nodeId })
   }
 
-  #tellForgetful(group: GroupId, node: NodeId): void {
-    const remedy = replacementOf(node)
+  #logLostEntries(group: GroupId, node: NodeId): void {
+    const remedy = lostNodeAdvice(node)
     this.#ports.logger.log('error', 'a member has lost entries that it had acknowledged, and is not counted any more', {
       group,
       node,
@@ -424,19 +430,19 @@ export class RaftHost implements Component {
     })
   }
 
-  #measure(group: GroupDriver): void {
+  #registerGauges(group: GroupDriver): void {
     const labels = { group: String(group.id) }
     const gauge = (name: string, help: string, read: () => number): void =>
       this.#ports.metrics.gauge(`robustmq_raft_group_${name}`, help, () => (group.isRestored ? read() : 0), labels)
-    gauge('leads', 'Whether this node leads the group.', () => (group.leads ? 1 : 0))
+    gauge('leads', 'Whether this node leads the group.', () => (group.isLeader ? 1 : 0))
     gauge('leader', 'Node that is known to lead the group; 0 for none.', () => group.status().leader)
     gauge('term', 'Term of the group.', () => group.term)
     gauge('applied', 'Index of the last entry applied.', () => group.applied)
     gauge('commit', 'Index of the last entry known to be committed.', () => group.status().commit)
   }
 
-  #awaited(): readonly GroupDriver[] {
-    return this.#groups().filter(({ id }) => !this.#unawaited.has(id))
+  #requiredGroups(): readonly GroupDriver[] {
+    return this.#groups().filter(({ id }) => !this.#optional.has(id))
   }
 
   #groups(): readonly GroupDriver[] {

@@ -11,26 +11,26 @@ export { BoundedDisk } from './log/bounded-disk.ts'
 export { DiskReserve } from './log/disk-reserve.ts'
 export { type FileLogOptions, FileLogStore } from './log/file/file-log-store.ts'
 export { MemoryLogStore } from './log/memory/memory-log-store.ts'
-export { PatientDisk } from './log/patient-disk.ts'
-export { PatientKv } from './log/patient-kv.ts'
-export { roomToStart, SpareFile } from './log/spare-file.ts'
+export { RetryingDisk } from './log/patient-disk.ts'
+export { SpaceGuardedKv } from './log/patient-kv.ts'
+export { SpareFile, waitForDiskSpace } from './log/spare-file.ts'
 export type {
   CopiedFile,
   EntryCopies,
   EntryPiece,
   GroupWrite,
   LogCopy,
-  LogDamage,
+  LogCorruption,
   LogPressure,
   LogScrub,
   LogStore,
-  Pace,
   RecoveredGroup,
+  Throttle,
 } from './log-store.ts'
-export type { ReplicaHoldings } from './member/holding-match.ts'
-export { inTurn, type LeaderPlaces, LeaderSpread } from './member/leader-spread.ts'
-export { type GroupPlaces, MemberMatch } from './member/member-match.ts'
-export { beginLogs, makeSoleMember } from './member/sole-member.ts'
+export type { ReplicaModes } from './member/holding-match.ts'
+export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-spread.ts'
+export { type GroupPlacement, MembershipReconciler } from './member/member-match.ts'
+export { createEmptyLogs, makeSoleMember } from './member/sole-member.ts'
 export { encodePairs, installPairs, type StoredPairs, validatePairs } from './pair-stream.ts'
 export { PeerCopies } from './peer/peer-copies.ts'
 export type { GroupStatus, RaftGroup } from './raft-group.ts'

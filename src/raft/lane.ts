@@ -3,7 +3,7 @@
 import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
 import type { GroupDriver } from './group/driver.ts'
-import type { LogScrub, LogStore, LogUsage, Pace, RecoveredGroup } from './log-store.ts'
+import type { LogScrub, LogStore, LogUsage, RecoveredGroup, Throttle } from './log-store.ts'
 import { LogReclaimer } from './writing/log-reclaimer.ts'
 import { WritePipeline } from './writing/write-pipeline.ts'
 
@@ -77,8 +77,8 @@ export class Lane {
   }
 
   /** Verifies the closed segments. */
-  async scrub(pace: Pace): Promise<LogScrub> {
-    return (this.#isOpen ? await this.store.scrub?.(pace) : undefined) ?? { damaged: [], verified: [] }
+  async scrub(throttle: Throttle): Promise<LogScrub> {
+    return (this.#isOpen ? await this.store.scrub?.(throttle) : undefined) ?? { damaged: [], verified: [] }
   }
 
   /** Takes the recovered state of a group that is about to run. Undefined for a new group. */
@@ -90,10 +90,10 @@ export class Lane {
 
   /** Stops a group after its accepted requests and store operations have finished. */
   async end(group: GroupDriver, ticksMax: number): Promise<void> {
-    group.refuse()
+    group.close()
     this.groups.delete(group.id)
     await this.reclaimer.idle()
     await group.settled(ticksMax)
-    await group.quiet()
+    await group.drained()
   }
 }

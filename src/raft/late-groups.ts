@@ -10,7 +10,7 @@ import type { GroupDriver } from './group/driver.ts'
 import type { Lane } from './lane.ts'
 import type { LogStore, RecoveredGroup } from './log-store.ts'
 import type { RaftGroup } from './raft-group.ts'
-import { bootstrapWrite, checkFits } from './restore.ts'
+import { bootstrapWrite, checkLogMatchesState } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
 
 export interface AddGroupOptions {
@@ -40,59 +40,59 @@ export interface AddedGroup {
 }
 
 /** The host's services for dynamic groups. */
-export interface LateGroupsHost {
+export interface DynamicGroupsHost {
   readonly node: NodeId
   readonly isRunning: () => boolean
   /** The initial state of a group that no log store knows. */
   readonly newGroup: (id: GroupId, members: GroupMembers | undefined) => RecoveredGroup
   /** A lane that only one group uses. */
   readonly createLane: (store: LogStore) => Lane
-  readonly createDriver: (lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean) => GroupDriver
+  readonly createDriver: (lane: Lane, id: GroupId, machine: StateMachine, isReplicated: boolean) => GroupDriver
   /** Completes a snapshot installation that a crash interrupted, and returns the group's resulting log state. */
   readonly finishInstallation: (lane: Lane, recovered: RecoveredGroup, machine: StateMachine) => Promise<RecoveredGroup>
   /** The lane that has the log of the group: it may have moved from the one given. */
   readonly findLog: (group: GroupDriver, lane: Lane) => Promise<Lane>
   /** Connects the group to its peers; `detach` disconnects it. */
-  readonly meet: (group: GroupDriver) => void
-  readonly part: (id: GroupId) => void
+  readonly attach: (group: GroupDriver) => void
+  readonly detach: (id: GroupId) => void
   /** Restarts the tick timer, which a standalone node stops once all its groups lead. */
   readonly resumeTicks: () => void
 }
 
 /** How long a stopping group waits for pending requests. */
-const FAREWELL_TICKS = 1
+const SHUTDOWN_TICKS = 1
 
 /**
  * Idle groups lengthen their heartbeat interval by one step per this many groups, but keep a minimum of heartbeats per election
  * timeout (D-817).
  */
-const GROUPS_OF_HEARTBEAT = 128
-const HEARTBEATS_OF_TIMEOUT_MIN = 2.5
+const GROUPS_PER_HEARTBEAT_STEP = 128
+const HEARTBEATS_PER_TIMEOUT_MIN = 2.5
 /** Votes of many groups queue for the disk, so the election backoff limit grows by one timeout per this many groups (D-818). */
-const GROUPS_OF_BACKOFF = 16
+const GROUPS_PER_BACKOFF_STEP = 16
 const BACKOFF_MAX = 32
 
-export class LateGroups {
+export class DynamicGroups {
   /** The host's list, to which dedicated lanes are added. */
   readonly #lanes: Lane[]
-  readonly #host: LateGroupsHost
-  readonly #own = new Set<Lane>()
-  readonly #shared = new Set<GroupId>()
+  readonly #host: DynamicGroupsHost
+  readonly #dedicated = new Set<Lane>()
+  readonly #replicated = new Set<GroupId>()
   /** Additions and removals in progress. The promises never reject. */
   readonly #changes = new Map<GroupId, Promise<void>>()
 
-  constructor(lanes: Lane[], host: LateGroupsHost) {
+  constructor(lanes: Lane[], host: DynamicGroupsHost) {
     this.#lanes = lanes
     this.#host = host
   }
 
   add({ id, machine, store, members }: AddGroupOptions): AddedGroup {
-    this.#mayChange(id)
-    const lane = typeof store === 'string' ? this.#laneOf(store) : this.#ownLane(store)
-    if (members !== undefined) this.#shared.add(id)
+    this.#assertChangeable(id)
+    const lane = typeof store === 'string' ? this.#laneOf(store) : this.#dedicatedLane(store)
+    if (members !== undefined) this.#replicated.add(id)
     const group = this.#host.createDriver(lane, id, machine, members !== undefined)
     const serving = this.#bringUp(lane, group, members).catch(async (error: unknown) => {
-      if (this.#own.has(lane)) await this.#close(lane)
+      if (this.#dedicated.has(lane)) await this.#close(lane)
       throw error
     })
     this.#track(id, serving)
@@ -100,7 +100,7 @@ export class LateGroups {
   }
 
   remove(id: GroupId): Promise<void> {
-    this.#mayChange(id)
+    this.#assertChangeable(id)
     const removed = this.#remove(id)
     this.#track(id, removed)
     return removed
@@ -108,21 +108,21 @@ export class LateGroups {
 
   /** Reclaims the log of a group with a dedicated store. */
   async reclaim(id: GroupId): Promise<void> {
-    for (const lane of this.#own) if (lane.groups.has(id)) await lane.reclaimer.reclaim()
+    for (const lane of this.#dedicated) if (lane.groups.has(id)) await lane.reclaimer.reclaim()
   }
 
-  get shared(): readonly GroupDriver[] {
-    return this.#lanes.flatMap(({ groups }) => [...groups.values()].filter(({ id }) => this.#shared.has(id)))
+  get replicated(): readonly GroupDriver[] {
+    return this.#lanes.flatMap(({ groups }) => [...groups.values()].filter(({ id }) => this.#replicated.has(id)))
   }
 
   /** The timing of replicated dynamic groups, of which there may be thousands. */
   timingOf(usual: RaftTiming): RaftTiming {
     const { heartbeatTicks, electionTicks } = usual
-    const ticksMax = Math.max(heartbeatTicks, Math.floor(electionTicks / HEARTBEATS_OF_TIMEOUT_MIN))
+    const ticksMax = Math.max(heartbeatTicks, Math.floor(electionTicks / HEARTBEATS_PER_TIMEOUT_MIN))
     return {
       ...usual,
-      restingHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#shared.size / GROUPS_OF_HEARTBEAT)),
-      backoffMax: () => Math.min(BACKOFF_MAX, Math.ceil(this.#shared.size / GROUPS_OF_BACKOFF)),
+      idleHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#replicated.size / GROUPS_PER_HEARTBEAT_STEP)),
+      backoffMax: () => Math.min(BACKOFF_MAX, Math.ceil(this.#replicated.size / GROUPS_PER_BACKOFF_STEP)),
     }
   }
 
@@ -139,22 +139,22 @@ export class LateGroups {
   async #bringUp(given: Lane, group: GroupDriver, members: GroupMembers | undefined): Promise<void> {
     const { id, machine } = group
     const { node } = this.#host
-    if (this.#own.has(given)) await given.open()
-    const lane = this.#own.has(given) ? given : await this.#host.findLog(group, given)
+    if (this.#dedicated.has(given)) await given.open()
+    const lane = this.#dedicated.has(given) ? given : await this.#host.findLog(group, given)
     const known = lane.unclaimed.get(id)
     let recovered = known ?? this.#host.newGroup(id, members)
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
     const applied = await machine.open()
-    checkFits(recovered, applied)
+    checkLogMatchesState(recovered, applied)
     if (!this.#host.isRunning()) throw new PlatformError(ERROR_CODES.stopping, `group ${id} was not started: this node is stopping`)
     if (known === undefined) await lane.pipeline.writeOnce(bootstrapWrite(recovered))
     lane.claim(id)
     lane.groups.set(id, group)
     group.restore(recovered, applied)
-    if (!this.#host.isRunning()) group.refuse()
+    if (!this.#host.isRunning()) group.close()
     if (members !== undefined) {
-      this.#host.meet(group)
-      if (known === undefined && members.voters[0] === node) await group.stand()
+      this.#host.attach(group)
+      if (known === undefined && members.voters[0] === node) await group.campaign()
       return
     }
     // A sole voter leads after its first tick. One restored from a cluster's backup must first apply the removal of the other members.
@@ -167,13 +167,13 @@ export class LateGroups {
     const lane = this.#lanes.find(({ groups, unclaimed }) => groups.has(id) || unclaimed.has(id))
     if (lane === undefined) return
     const group = lane.groups.get(id)
-    if (group !== undefined && this.#shared.delete(id)) {
-      this.#host.part(id)
+    if (group !== undefined && this.#replicated.delete(id)) {
+      this.#host.detach(id)
       lane.groups.delete(id)
       await lane.reclaimer.idle()
       await group.abandon()
-    } else if (group !== undefined) await lane.end(group, FAREWELL_TICKS)
-    if (this.#own.has(lane)) await this.#close(lane)
+    } else if (group !== undefined) await lane.end(group, SHUTDOWN_TICKS)
+    if (this.#dedicated.has(lane)) await this.#close(lane)
     else await lane.pipeline.writeOnce({ group: id, entries: [], dropped: true })
     lane.unclaimed.delete(id)
   }
@@ -185,10 +185,10 @@ export class LateGroups {
     )
   }
 
-  #ownLane(store: LogStore): Lane {
+  #dedicatedLane(store: LogStore): Lane {
     const lane = this.#host.createLane(store)
     this.#lanes.push(lane)
-    this.#own.add(lane)
+    this.#dedicated.add(lane)
     return lane
   }
 
@@ -196,11 +196,11 @@ export class LateGroups {
     await lane.reclaimer.stop()
     await lane.pipeline.stop()
     await lane.close()
-    this.#own.delete(lane)
+    this.#dedicated.delete(lane)
     this.#lanes.splice(this.#lanes.indexOf(lane), 1)
   }
 
-  #mayChange(id: GroupId): void {
+  #assertChangeable(id: GroupId): void {
     assert(this.#host.isRunning() && !this.#changes.has(id), `group ${id} is added or removed while the host runs, one change at a time`)
   }
 

@@ -69,7 +69,7 @@ export interface LogStore {
    */
   readPieces(group: GroupId, pieces: readonly EntryPiece[]): Promise<readonly Buffer[]>
   /** Reads an entry's data without repairing it from peers; used to serve their repairs. Rejects with offsetOutOfRange or dataDamaged. */
-  readOwn?(group: GroupId, index: LogIndex): Promise<Buffer>
+  readLocal?(group: GroupId, index: LogIndex): Promise<Buffer>
   /** The log's size, and the groups that pin its oldest `bytes` (by default the oldest file), each with the index to compact to. */
   pressure(bytes?: number): LogPressure
   /** Statistics for metrics. */
@@ -77,12 +77,12 @@ export interface LogStore {
   /** Frees the files that no group needs any more. */
   reclaim(): Promise<void>
   /** Starts a new segment, so that the current one can be freed whatever its size. */
-  beginFile?(): Promise<void>
+  rollSegment?(): Promise<void>
   /**
    * Verifies all closed segments, and reports corruption that could not be repaired. Rejects if `throttle` does. May run concurrently
    * with anything.
    */
-  scrub?(pace: Pace): Promise<LogScrub>
+  scrub?(throttle: Throttle): Promise<LogScrub>
   /** Blocks all file changes, so that several stores can be copied at one point in time. */
   hold?(): Promise<HeldLog>
   /** Writes a clean-shutdown marker. */
@@ -92,7 +92,7 @@ export interface LogStore {
 /** Access to other replicas, for repairing corrupt entries. */
 export interface EntryCopies {
   /** Resolves with a peer's copy of an entry that passes `isValid`, or with undefined if none is available now. */
-  fetch(group: GroupId, index: LogIndex, isRight: (data: Buffer) => boolean): Promise<Buffer | undefined>
+  fetch(group: GroupId, index: LogIndex, isValid: (data: Buffer) => boolean): Promise<Buffer | undefined>
 }
 
 export interface HeldLog {
@@ -128,16 +128,16 @@ export interface LogUsage {
 }
 
 /** Called with the bytes read since the last call. Reading continues when it resolves. */
-export type Pace = (bytes: number) => Promise<void>
+export type Throttle = (bytes: number) => Promise<void>
 
 export interface LogScrub {
-  readonly damaged: readonly LogDamage[]
+  readonly damaged: readonly LogCorruption[]
   /** For each group, the index below which all entries were verified. */
   readonly verified: readonly { readonly group: GroupId; readonly before: LogIndex }[]
 }
 
 /** A corruption found by a scrub. */
-export interface LogDamage {
+export interface LogCorruption {
   /** The full path, for the operator. */
   readonly path: string
   /** The file offset; 0 for an index file. */

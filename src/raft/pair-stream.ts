@@ -55,7 +55,7 @@ export async function* validatePairs(
     yield chunk
   }
   decoder.end()
-  if (foundIndex !== index) throw damaged(what, `has no state of the announced index ${index}`)
+  if (foundIndex !== index) throw corruptSnapshot(what, `has no state of the announced index ${index}`)
 }
 
 /**
@@ -85,7 +85,7 @@ export async function installPairs(
     batch = []
     bytes = 0
   }
-  if (found === undefined) throw damaged(what, 'has no state')
+  if (found === undefined) throw corruptSnapshot(what, 'has no state')
   batch.push({ key: record, value: found })
   await kv.write(batch, { sync: true })
   return found
@@ -155,7 +155,7 @@ class PairDecoder {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     let at = 0
     while (bytes.length - at >= HEADER_BYTES) {
-      if (this.#ended) throw damaged(this.#what, 'goes on after its end')
+      if (this.#ended) throw corruptSnapshot(this.#what, 'goes on after its end')
       const keyEnd = at + HEADER_BYTES + bytes.readUInt32BE(at)
       const end = keyEnd + bytes.readUInt32BE(at + 4)
       if (end > bytes.length) break
@@ -166,16 +166,16 @@ class PairDecoder {
         yield pair
       } else {
         this.#ended = true
-        if (pair.value.length !== 8 || readUint64(pair.value, 0) !== this.#count) throw damaged(this.#what, 'has lost pairs')
+        if (pair.value.length !== 8 || readUint64(pair.value, 0) !== this.#count) throw corruptSnapshot(this.#what, 'has lost pairs')
       }
     }
     this.#rest = bytes.subarray(at)
   }
 
   end(): void {
-    if (!this.#ended || this.#rest.length > 0) throw damaged(this.#what, 'is cut short')
+    if (!this.#ended || this.#rest.length > 0) throw corruptSnapshot(this.#what, 'is cut short')
   }
 }
 
-const damaged = (what: string, how: string): PlatformError =>
+const corruptSnapshot = (what: string, how: string): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `the snapshot of ${what} ${how}; it has to be taken again`)

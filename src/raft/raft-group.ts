@@ -21,7 +21,7 @@ export interface GroupStatus {
 }
 
 /** The status of a replica that is not restored yet. */
-export const NOTHING_KNOWN: Omit<GroupStatus, 'id'> = Object.freeze({
+export const INITIAL_STATUS: Omit<GroupStatus, 'id'> = Object.freeze({
   role: 'follower',
   term: TERM_NONE,
   leader: NODE_NONE,
@@ -36,7 +36,7 @@ export const NOTHING_KNOWN: Omit<GroupStatus, 'id'> = Object.freeze({
 export interface RaftGroup {
   readonly id: GroupId
   /** Whether this replica leads and has applied all entries of earlier terms. */
-  readonly leads: boolean
+  readonly isLeader: boolean
   /** NODE_NONE while the leader is unknown. */
   readonly leader: NodeId
   readonly term: Term

@@ -57,20 +57,20 @@ export const bootstrapWrite = ({ group, hardState, start, confEntries }: Recover
 })
 
 /** Throws dataDamaged unless the log holds everything between what the state machine has applied and what was committed. */
-export function checkFits(recovered: RecoveredGroup, applied: LogIndex): void {
+export function checkLogMatchesState(recovered: RecoveredGroup, applied: LogIndex): void {
   const { group, hardState, start, lastIndex } = recovered
   const log = `the log holds entries ${start.index + 1} to ${lastIndex}`
-  const damaged = (what: string): PlatformError =>
+  const mismatch = (what: string): PlatformError =>
     new PlatformError(ERROR_CODES.dataDamaged, `raft group ${group}: ${what}. ${REMEDY}`, {
       detail: { group, applied, commit: hardState.commit, startIndex: start.index, lastIndex },
     })
-  if (applied > lastIndex) throw damaged(`the log has lost entries that were applied: the state covers entry ${applied}, ${log}`)
-  if (hardState.commit > lastIndex) throw damaged(`the log has lost entries that were committed: up to ${hardState.commit}, ${log}`)
-  if (applied < start.index) throw damaged(`the state is older than the beginning of the log: it covers entry ${applied}, ${log}`)
+  if (applied > lastIndex) throw mismatch(`the log has lost entries that were applied: the state covers entry ${applied}, ${log}`)
+  if (hardState.commit > lastIndex) throw mismatch(`the log has lost entries that were committed: up to ${hardState.commit}, ${log}`)
+  if (applied < start.index) throw mismatch(`the state is older than the beginning of the log: it covers entry ${applied}, ${log}`)
 }
 
 /** Moves the log start to an installed snapshot. Later entries are kept if the log matches at that index. Returns the resulting state. */
-export async function beginLogAt(
+export async function startLogAt(
   start: LogStart,
   recovered: RecoveredGroup,
   store: Pick<LogStore, 'term' | 'write'>,

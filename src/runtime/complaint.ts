@@ -3,13 +3,13 @@
 import { performance } from 'node:perf_hooks'
 import type { LogFields, Logger, LogLevel } from '#base/port/logger'
 
-export class Complaint {
+export class RateLimitedLog {
   readonly #logger: Logger
   readonly #level: LogLevel
   readonly #message: string
   readonly #periodMs: number
-  #saidAtMs = Number.NEGATIVE_INFINITY
-  #unsaidCount = 0
+  #loggedAtMs = Number.NEGATIVE_INFINITY
+  #suppressedCount = 0
 
   constructor(logger: Logger, level: LogLevel, message: string, periodMs: number) {
     this.#logger = logger
@@ -19,14 +19,14 @@ export class Complaint {
   }
 
   /** Logs at most once per period. The `unsaid` field counts the messages suppressed since the last line. */
-  say(fields: LogFields): void {
+  log(fields: LogFields): void {
     const nowMs = performance.now()
-    if (nowMs - this.#saidAtMs < this.#periodMs) {
-      this.#unsaidCount++
+    if (nowMs - this.#loggedAtMs < this.#periodMs) {
+      this.#suppressedCount++
       return
     }
-    this.#logger.log(this.#level, this.#message, { ...fields, unsaid: this.#unsaidCount === 0 ? undefined : this.#unsaidCount })
-    this.#saidAtMs = nowMs
-    this.#unsaidCount = 0
+    this.#logger.log(this.#level, this.#message, { ...fields, unsaid: this.#suppressedCount === 0 ? undefined : this.#suppressedCount })
+    this.#loggedAtMs = nowMs
+    this.#suppressedCount = 0
   }
 }

@@ -4,23 +4,23 @@ import { randomBytes, randomFillSync } from 'node:crypto'
 import { assert } from '#base/assert'
 import type { Random } from '#base/port/random'
 
-const DRAW_COUNT = 1024
+const POOL_SIZE = 1024
 const UINT32_COUNT = 2 ** 32
 const SAFE_COUNT = 2 ** 53
 
 export class CryptoRandom implements Random {
-  readonly #draws = new Uint32Array(DRAW_COUNT)
-  #next = DRAW_COUNT
+  readonly #pool = new Uint32Array(POOL_SIZE)
+  #next = POOL_SIZE
 
   uint32(): number {
-    if (this.#next === DRAW_COUNT) {
-      randomFillSync(this.#draws)
+    if (this.#next === POOL_SIZE) {
+      randomFillSync(this.#pool)
       this.#next = 0
     }
-    const draw = this.#draws[this.#next] as number
-    this.#draws[this.#next] = 0
+    const value = this.#pool[this.#next] as number
+    this.#pool[this.#next] = 0
     this.#next += 1
-    return draw
+    return value
   }
 
   range(min: number, max: number): number {
@@ -29,9 +29,9 @@ export class CryptoRandom implements Random {
     assert(span <= SAFE_COUNT, 'a range has at most 2^53 values')
     // Rejection sampling avoids modulo bias.
     const limit = SAFE_COUNT - (SAFE_COUNT % span)
-    let draw = this.#uint53()
-    while (draw >= limit) draw = this.#uint53()
-    return min + (draw % span)
+    let value = this.#uint53()
+    while (value >= limit) value = this.#uint53()
+    return min + (value % span)
   }
 
   chance(ratio: number): boolean {

@@ -2,7 +2,7 @@
 // Budgets the process's file descriptors. Storage gets a reserve, so that client sockets cannot starve it.
 import { readFileSync, statSync } from 'node:fs'
 
-export interface Descriptors {
+export interface DescriptorBudget {
   /** Tables that RocksDB keeps open. */
   readonly tables: number
   /** Connections to the admin port. */
@@ -12,7 +12,7 @@ export interface Descriptors {
 }
 
 /** For the write-ahead log, idle and busy files of logs, certificates, other nodes and what Node.js itself opens. */
-const REST_COUNT = 192
+const RESERVED_COUNT = 192
 const ADMIN_MIN = 64
 const ADMIN_MAX = 512
 const TABLES_MIN = 32
@@ -20,10 +20,10 @@ const TABLES_MAX = 1000
 /** Minimum share for sockets when the reserve would take the whole limit. */
 const SOCKETS_SHARE_MIN = 0.25
 
-export function shareDescriptors(limit: number): Descriptors {
+export function budgetDescriptors(limit: number): DescriptorBudget {
   const tables = Math.max(TABLES_MIN, Math.min(TABLES_MAX, Math.floor(limit / 16)))
   const admin = Math.max(ADMIN_MIN, Math.min(ADMIN_MAX, Math.floor(limit / 16)))
-  return { tables, admin, sockets: Math.max(Math.floor(limit * SOCKETS_SHARE_MIN), limit - REST_COUNT - tables - admin) }
+  return { tables, admin, sockets: Math.max(Math.floor(limit * SOCKETS_SHARE_MIN), limit - RESERVED_COUNT - tables - admin) }
 }
 
 /** Linux 6.2 and later report the count without a directory listing; 0 elsewhere. */

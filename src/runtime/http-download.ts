@@ -14,20 +14,24 @@ import { outcomeOf } from './http-caller.ts'
 import { pinnedTo } from './tls/pinned-certificate.ts'
 
 /** Generous, because the node may wait for other nodes and throttles its output. */
-const SILENCE_MS_MAX = 60_000
+const IDLE_TIMEOUT_MS = 60_000
 const MIB = 1024 * 1024
 
 /**
  * `destination` is a file, or a directory for the server's proposed file name. `verify` checks the complete file and returns the JSON
  * result. Responses other than files are returned unchanged. Rejects if the destination or the file is unusable.
  */
-export async function downloadHttp(request: AdminRequest, place: string, verify: (name: string) => Promise<string>): Promise<HttpOutcome> {
+export async function downloadHttp(
+  request: AdminRequest,
+  destination: string,
+  verify: (name: string) => Promise<string>,
+): Promise<HttpOutcome> {
   const response = await begin(request)
   if ('kind' in response) return response
   if (!response.headers['content-type']?.startsWith('application/octet-stream')) return outcomeOf(response)
   try {
-    const name = await freeName(place, response)
-    await requireRoom(name, Number(response.headers['robustmq-file-bytes'] ?? 0))
+    const name = await freeName(destination, response)
+    await requireSpace(name, Number(response.headers['robustmq-file-bytes'] ?? 0))
     return { kind: 'answered', status: 200, contentType: 'application/json', body: await save(response, name, verify) }
   } finally {
     response.destroy()
@@ -37,23 +41,23 @@ export async function downloadHttp(request: AdminRequest, place: string, verify:
 function begin({ method, url, headers, pinnedCertificate }: AdminRequest): Promise<IncomingMessage | HttpOutcome> {
   return new Promise((resolve) => {
     const send = url.startsWith('https:') ? requestTls : requestPlain
-    const request = send(url, { method, headers, timeout: SILENCE_MS_MAX, ...pinnedTo(pinnedCertificate) }, resolve)
+    const request = send(url, { method, headers, timeout: IDLE_TIMEOUT_MS, ...pinnedTo(pinnedCertificate) }, resolve)
     request.on('timeout', () => request.destroy(Object.assign(new Error('no answer'), { code: 'ETIMEDOUT' })))
     request.on('error', (error: NodeJS.ErrnoException) => resolve({ kind: 'failed', reason: error.code ?? error.message }))
     request.end()
   })
 }
 
-async function freeName(place: string, { headers }: IncomingMessage): Promise<string> {
+async function freeName(destination: string, { headers }: IncomingMessage): Promise<string> {
   const proposed = /filename="([\w.-]+)"/.exec(headers['content-disposition'] ?? '')?.[1] ?? 'download'
-  const stats = await files.stat(place).catch(() => undefined)
-  const name = stats?.isDirectory() ? path.join(place, proposed) : place
+  const stats = await files.stat(destination).catch(() => undefined)
+  const name = stats?.isDirectory() ? path.join(destination, proposed) : destination
   if ((await files.stat(name).catch(() => undefined)) !== undefined)
     throw new PlatformError(ERROR_CODES.conflict, `${name} exists already: remove it, or name another file`)
   return name
 }
 
-async function requireRoom(name: string, bytes: number): Promise<void> {
+async function requireSpace(name: string, bytes: number): Promise<void> {
   const directory = path.dirname(path.resolve(name))
   const { freeBytes } = await new FileSystemSpace(directory)
     .measure()

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time from the operating system and the event loop.
 import { performance } from 'node:perf_hooks'
-import { LoneInput } from '#base/pace/lone-input'
+import { IdleFastPath } from '#base/pace/lone-input'
 import { soon } from '#base/pace/soon'
 import type { Clock, Timer } from '#base/port/clock'
 
@@ -9,7 +9,7 @@ import type { Clock, Timer } from '#base/port/clock'
 const TIMEOUT_MS_MAX = 0x7fff_ffff
 
 export class NodeClock implements Clock {
-  readonly lone = new LoneInput(() => performance.nodeTiming.idleTime)
+  readonly fastPath = new IdleFastPath(() => performance.nodeTiming.idleTime)
 
   monotonic(): number {
     return performance.now()

@@ -38,7 +38,7 @@ export class NodeMemory implements Memory {
 
   /** Reads from a descriptor that stays open. Node's own function opens a file and throws when descriptors run out. */
   residentBytes(): number {
-    this.#lastResidentBytes = (this.#status === undefined ? undefined : readResident(this.#status)) ?? this.#askNode()
+    this.#lastResidentBytes = (this.#status === undefined ? undefined : readResident(this.#status)) ?? this.#fallbackResidentBytes()
     return this.#lastResidentBytes
   }
 
@@ -69,7 +69,7 @@ export class NodeMemory implements Memory {
     this.#bulkEnd = setTimeout(() => tuneHeap('--heap-growing-percent=0'), BULK.lastsMs).unref()
   }
 
-  #askNode(): number {
+  #fallbackResidentBytes(): number {
     try {
       return process.memoryUsage.rss()
     } catch {

@@ -45,7 +45,7 @@ export const nodeThreads: Threads = { start: (module, heapBytesMax) => new NodeT
 
 class NodeThread implements Thread {
   readonly #worker: Worker
-  #asker: { resolve(result: unknown): void; reject(reason: Error): void } | undefined
+  #pending: { resolve(result: unknown): void; reject(reason: Error): void } | undefined
   /** Why the thread has ended. */
   #failure: Error | undefined
 
@@ -55,7 +55,7 @@ class NodeThread implements Thread {
       eval: typeof module === 'string',
       resourceLimits: { maxOldGenerationSizeMb: heapBytesMax / 2 ** 20 },
     })
-    this.#worker.on('message', (result) => this.#asker?.resolve(result))
+    this.#worker.on('message', (result) => this.#pending?.resolve(result))
     this.#worker.on('error', (cause: NodeJS.ErrnoException) => {
       const isOutOfMemory = cause.code === 'ERR_WORKER_OUT_OF_MEMORY'
       this.#fail(isOutOfMemory ? new PlatformError(ERROR_CODES.tooLarge, 'the work takes too much memory', { cause }) : cause)
@@ -63,10 +63,10 @@ class NodeThread implements Thread {
     this.#worker.on('exit', () => this.#fail(new Error(`the thread ${name} has ended`)))
   }
 
-  ask(job: unknown, moved: readonly ArrayBuffer[]): Promise<unknown> {
+  run(job: unknown, moved: readonly ArrayBuffer[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) return reject(this.#failure)
-      this.#asker = { resolve, reject }
+      this.#pending = { resolve, reject }
       this.#worker.postMessage(job, moved)
     })
   }
@@ -77,6 +77,6 @@ class NodeThread implements Thread {
 
   #fail(reason: Error): void {
     this.#failure ??= reason
-    this.#asker?.reject(this.#failure)
+    this.#pending?.reject(this.#failure)
   }
 }

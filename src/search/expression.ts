@@ -51,7 +51,7 @@ export interface Expression {
 
 export interface ExpressionOptions {
   /** Rejects expressions that can build values far larger than the message. Set for searches, which viewers may run (D-942). */
-  readonly isFrugal?: boolean
+  readonly isMemoryBounded?: boolean
 }
 
 const LIMITS = { maxAstNodes: 500, maxDepth: 32 }
@@ -71,7 +71,7 @@ const MULTIPLYING: readonly unknown[] = ['map', 'join', 'bind']
 /** Functions whose output is up to twice their input. */
 const DOUBLING: readonly unknown[] = ['hex', 'base64']
 /** Operators that are done with one operand before they evaluate the next. All others hold their operands at the same time. */
-const ONE_BY_ONE: readonly string[] = ['||', '&&', '?:']
+const SHORT_CIRCUIT: readonly string[] = ['||', '&&', '?:']
 /** Copies of a message that a memory-bounded expression may hold at a time. */
 const COPIES_MAX = 16
 /** A literal is short beside the largest payload, but it can be doubled as well. */
@@ -80,7 +80,7 @@ const PATTERNS_MAX = 100
 const PATTERN_COMPILE_STEPS = 200_000
 
 /** Rejects with configInvalid for an invalid expression, and with platformUnsupported without the CEL package. */
-export async function compileExpression(text: string, { isFrugal = false }: ExpressionOptions = {}): Promise<Expression> {
+export async function compileExpression(text: string, { isMemoryBounded = false }: ExpressionOptions = {}): Promise<Expression> {
   const { Environment, parse } = await loadOptional('@marcbachmann/cel-js', () => import('@marcbachmann/cel-js'))
   const environment = prepare(new Environment({ homogeneousAggregateLiterals: false, limits: LIMITS }), parse)
   const patterns = new Map<string, LinearRegex>()
@@ -96,7 +96,7 @@ export async function compileExpression(text: string, { isFrugal = false }: Expr
     throw refusal(text, summaryOf(error))
   }
   refuseCostly(compiled.ast, text, false)
-  if (isFrugal) copiesIn(compiled.ast, text)
+  if (isMemoryBounded) copiesIn(compiled.ast, text)
   const variables = new Set(namesIn(compiled.ast))
   const needed = VARIABLES.filter(([name]) => variables.has(name))
   const defects = literalDefects(compiled.ast, environment, patterns)
@@ -185,7 +185,10 @@ function copiesIn(node: ASTNode, text: string): number {
   const name = calledBy(node)
   if (MULTIPLYING.includes(name)) throw refusal(text, `a search can't use ${name}(), whose memory has no bound`)
   const inner = nodesIn(node.args).map((operand) => copiesIn(operand, text))
-  const held = Math.max(LITERAL_COPIES, ONE_BY_ONE.includes(node.op) ? Math.max(...inner) : inner.reduce((sum, copies) => sum + copies, 0))
+  const held = Math.max(
+    LITERAL_COPIES,
+    SHORT_CIRCUIT.includes(node.op) ? Math.max(...inner) : inner.reduce((sum, copies) => sum + copies, 0),
+  )
   const copies = node.op === 'id' ? 1 : DOUBLING.includes(name) ? 2 * held : held
   if (copies > COPIES_MAX) throw refusal(text, `a search can't put more than ${COPIES_MAX} values of a message together`)
   return copies

@@ -13,7 +13,7 @@ export interface Slice {
   /** Records from this position on are not part of the slice. */
   readonly end: Position
   /** The walk's offset after this slice. */
-  readonly place: Position
+  readonly offset: Position
 }
 
 /** Reading and copying a slice blocks the event loop for a few milliseconds. */
@@ -30,7 +30,7 @@ const READS_MAX = 8
 export class LogWalk {
   readonly log: LogDescription
   /** Forwards, the first unscanned offset; backwards, the last scanned one. Undefined before the first read. */
-  place: Position | undefined
+  offset: Position | undefined
   readonly #source: LogSource
   readonly #filter: string
   readonly #range: SearchRange
@@ -38,26 +38,26 @@ export class LogWalk {
   #goal: Position | undefined
   #span = SPAN_FIRST
 
-  constructor(source: LogSource, log: LogDescription, filter: string, range: SearchRange, place: Position | undefined) {
+  constructor(source: LogSource, log: LogDescription, filter: string, range: SearchRange, offset: Position | undefined) {
     this.#source = source
     this.log = log
     this.#filter = filter
     this.#range = range
-    this.place = place
+    this.offset = offset
   }
 
   get isDone(): boolean {
-    if (this.place === undefined || this.#goal === undefined) return false
-    return this.#range.isNewestFirst ? this.place <= this.#goal : this.place >= this.#goal
+    if (this.offset === undefined || this.#goal === undefined) return false
+    return this.#range.isNewestFirst ? this.offset <= this.#goal : this.offset >= this.#goal
   }
 
   /** The next slice, possibly empty. The caller advances `offset`, so an abandoned read skips nothing. */
   async peek(): Promise<Slice> {
     const { isNewestFirst } = this.#range
-    this.place ??= await (isNewestFirst ? this.#end() : this.#start())
+    this.offset ??= await (isNewestFirst ? this.#end() : this.#start())
     this.#goal ??= await (isNewestFirst ? this.#start() : this.#end())
-    if (this.isDone) return { batches: [], end: this.place, place: this.place }
-    return await (isNewestFirst ? this.#before(this.place, this.#goal) : this.#from(this.place, this.#goal))
+    if (this.isDone) return { batches: [], end: this.offset, offset: this.offset }
+    return await (isNewestFirst ? this.#before(this.offset, this.#goal) : this.#from(this.offset, this.#goal))
   }
 
   async #start(): Promise<Position> {
@@ -90,7 +90,7 @@ export class LogWalk {
   async #from(from: Position, end: Position): Promise<Slice> {
     const request = { log: this.log.id, from, filters: [this.#filter], bytesMax: SLICE_BYTES, recordsMax: end - from }
     const { batches, next, atEnd } = await this.#source.read(request)
-    return { batches: batches.filter(({ basePosition }) => basePosition < end), end, place: atEnd ? end : Math.min(next, end) }
+    return { batches: batches.filter(({ basePosition }) => basePosition < end), end, offset: atEnd ? end : Math.min(next, end) }
   }
 
   /**
@@ -104,14 +104,14 @@ export class LogWalk {
     for (let reads = 0; at < end; reads++) {
       if (reads === READS_MAX || bytesOf(batches) >= SLICE_BYTES) {
         this.#span = Math.max(1, Math.min(at - start, Math.floor((end - start) / 2)))
-        return { batches: [], end, place: end }
+        return { batches: [], end, offset: end }
       }
       const part = await this.#from(at, end)
       batches.push(...part.batches)
-      at = part.place
+      at = part.offset
     }
     if (2 * bytesOf(batches) < SLICE_BYTES) this.#span *= batches.length === 0 ? 8 : 2
-    return { batches, end, place: start }
+    return { batches, end, offset: start }
   }
 }
 

@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import type { FoundMessage, FoundMessages, MessageQuestion } from '#contract/client/search-client'
+import type { FoundMessage, FoundMessages, MessageQuery } from '#contract/client/search-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import { storedMessageOf } from '#contract/record/stored-message'
 import type { LogWalk, Slice } from './log-walk.ts'
@@ -34,16 +34,16 @@ interface Match {
 
 export class MessageSearch {
   readonly #scan: Scan
-  readonly #question: MessageQuestion
+  readonly #query: MessageQuery
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #sign: 1 | -1
   /** The best matches so far, by rank. */
   #page: Match[] = []
   #isFull = false
 
-  constructor(scan: Scan, question: MessageQuestion, decode: (headers: Buffer) => MessageProperties) {
+  constructor(scan: Scan, query: MessageQuery, decode: (headers: Buffer) => MessageProperties) {
     this.#scan = scan
-    this.#question = question
+    this.#query = query
     this.#decode = decode
     this.#sign = scan.range.isNewestFirst ? -1 : 1
   }
@@ -90,7 +90,7 @@ export class MessageSearch {
     let sizeBytes = 0
     const lastKept = this.#page.findIndex((match, at) => {
       sizeBytes += match.sizeBytes
-      return at + 1 === this.#question.limit || sizeBytes >= PAGE_BYTES_MAX
+      return at + 1 === this.#query.limit || sizeBytes >= PAGE_BYTES_MAX
     })
     this.#isFull = lastKept !== -1
     if (this.#isFull) for (const match of this.#page.splice(lastKept + 1).reverse()) this.#putBack(match)
@@ -98,14 +98,14 @@ export class MessageSearch {
 
   /** The next request finds the match again. This one does not, since its lane is beyond the end of a full page. */
   #putBack({ lane, position, before }: Match): void {
-    lane.walk.place = this.#sign > 0 ? position : position + 1
+    lane.walk.offset = this.#sign > 0 ? position : position + 1
     lane.tally = before
   }
 
   /** Returns matches in search order, at most one more than a page. Putting the extra match back rewinds the walk to it. */
   #matchesIn(lane: Lane, { batches }: Slice, matches: Matches): Match[] {
     const { positions } = matches
-    const count = Math.min(positions.length, this.#question.limit + 1)
+    const count = Math.min(positions.length, this.#query.limit + 1)
     const found: Match[] = []
     const record = new RecordCursor()
     let at = this.#sign > 0 ? 0 : positions.length - count
@@ -115,7 +115,7 @@ export class MessageSearch {
         if (record.position !== positions[at]) continue
         // Copies, which do not keep the slice in memory.
         const stored = storedMessageOf(lane.walk.log, batch, record, this.#decode)
-        const payload = Buffer.from(stored.payload.subarray(0, this.#question.payloadBytesMax))
+        const payload = Buffer.from(stored.payload.subarray(0, this.#query.payloadBytesMax))
         found.push({
           lane,
           rank: this.#sign * batch.appendTimeMs,

@@ -3,21 +3,21 @@
 
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { within } from '#base/pace/deadline'
+import { withTimeout } from '#base/pace/deadline'
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
-import type { Mistake, Question, SearchRange } from '#contract/client/search-client'
+import type { InvalidQuery, SearchQuery, SearchRange } from '#contract/client/search-client'
 import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
-import type { Criteria, Grouping, JobRecords, Matches, SieveJob, SieveResults, Sums } from './sieve-job.ts'
-import type { SieveThread } from './sieve-thread.ts'
+import type { Criteria, Grouping, JobRecords, Matches, SearchJob, SearchJobResults, Sums } from './sieve-job.ts'
+import type { SearchWorker } from './sieve-thread.ts'
 
-export interface ScanGround {
+export interface ScanDeps {
   readonly clock: Clock
   readonly store: LogSource & Pick<EngineClient, 'logs'>
-  readonly thread: Pick<SieveThread, 'run'>
+  readonly thread: Pick<SearchWorker, 'run'>
 }
 
 /** A request ends with the slice that exhausts either limit. */
@@ -25,7 +25,7 @@ export interface Budget {
   readonly timeMs: number
   readonly bytes: number
   /** The caller accepts partial results, so a failed read returns what was found so far. */
-  readonly isOfPart: boolean
+  readonly allowsPartial: boolean
 }
 
 /** How long a read is waited for after the time of the budget is over. */
@@ -38,8 +38,8 @@ export class Scan {
   readonly walks: readonly LogWalk[]
   /** Why the request has to end although walks are not done. */
   cutShort: string | undefined
-  readonly #ground: ScanGround
-  readonly #question: Question
+  readonly #deps: ScanDeps
+  readonly #query: SearchQuery
   readonly #criteria: Criteria
   readonly #budget: Budget
   /** The time of the budget runs from the first read: starting the thread is no part of it. */
@@ -49,21 +49,16 @@ export class Scan {
   /** A request is never cut short before it makes progress, or its caller would repeat it forever. */
   #hasAdvanced = false
 
-  constructor(
-    ground: ScanGround,
-    question: Question & { readonly value?: string | undefined },
-    from: Bookmark | undefined,
-    budget: Budget,
-  ) {
-    const { filter, where, value } = question
-    const range = from?.range ?? question.range
+  constructor(deps: ScanDeps, query: SearchQuery & { readonly value?: string | undefined }, from: Bookmark | undefined, budget: Budget) {
+    const { filter, where, value } = query
+    const range = from?.range ?? query.range
     this.range = range
-    this.walks = ground.store
+    this.walks = deps.store
       .logs()
-      .filter(({ id, topic }) => (topic === undefined || matches(filter, topic)) && (from === undefined || from.places.has(id)))
-      .map((log) => new LogWalk(ground.store, log, filter, range, from?.places.get(log.id)))
-    this.#ground = ground
-    this.#question = question
+      .filter(({ id, topic }) => (topic === undefined || matches(filter, topic)) && (from === undefined || from.offsets.has(id)))
+      .map((log) => new LogWalk(deps.store, log, filter, range, from?.offsets.get(log.id)))
+    this.#deps = deps
+    this.#query = query
     this.#criteria = { where, value, fromMs: range.fromMs, toMs: range.toMs }
     this.#budget = budget
   }
@@ -71,10 +66,12 @@ export class Scan {
   /** Undefined when all walks are done. */
   get next(): string | undefined {
     const open = this.walks.filter(({ isDone }) => !isDone)
-    return open.length === 0 ? undefined : writeToken({ range: this.range, places: new Map(open.map(({ log, place }) => [log.id, place])) })
+    return open.length === 0
+      ? undefined
+      : writeToken({ range: this.range, offsets: new Map(open.map(({ log, offset }) => [log.id, offset])) })
   }
 
-  async check(): Promise<Mistake | undefined> {
+  async check(): Promise<InvalidQuery | undefined> {
     const criteria = this.#criteria
     if (criteria.where === undefined && criteria.value === undefined) return undefined
     return await this.#run({ kind: 'check', criteria })
@@ -85,7 +82,7 @@ export class Scan {
    * read fails.
    */
   async read(walk: LogWalk): Promise<Slice | undefined> {
-    const { clock } = this.#ground
+    const { clock } = this.#deps
     if (clock.monotonic() >= this.#turnEndsMs) {
       await sleep(clock, 0)
       this.#turnEndsMs = clock.monotonic() + TURN_MS_MAX
@@ -100,17 +97,17 @@ export class Scan {
     }
     try {
       if (leftMs + READ_GRACE_MS <= 0) throw slowRead()
-      const slice = await within(clock, leftMs + READ_GRACE_MS, walk.peek(), slowRead)
-      this.#hasAdvanced ||= slice.place !== walk.place || walk.isDone
+      const slice = await withTimeout(clock, leftMs + READ_GRACE_MS, walk.peek(), slowRead)
+      this.#hasAdvanced ||= slice.offset !== walk.offset || walk.isDone
       this.#bytes += bytesOf(slice.batches)
-      walk.place = slice.place
+      walk.offset = slice.offset
       return slice
     } catch (error) {
       if (!isPlatformError(error) || error.code.retry === 'never') throw error
       const failure = new PlatformError(ERROR_CODES.notReady, `some messages can't be read now, try again later: ${error.message}`, {
         cause: error,
       })
-      if (!this.#hasAdvanced || !this.#budget.isOfPart) throw failure
+      if (!this.#hasAdvanced || !this.#budget.allowsPartial) throw failure
       this.cutShort = failure.message
       return undefined
     }
@@ -124,15 +121,15 @@ export class Scan {
     return this.#run({ kind: 'sum', criteria: this.#criteria, records: recordsOf(walk, slice), grouping })
   }
 
-  async #run<J extends SieveJob>(job: J): Promise<SieveResults[J['kind']]> {
-    const result = await this.#ground.thread.run(job, () => this.#requireCaller())
+  async #run<J extends SearchJob>(job: J): Promise<SearchJobResults[J['kind']]> {
+    const result = await this.#deps.thread.run(job, () => this.#requireCaller())
     // Other work has had its turn meanwhile.
-    this.#turnEndsMs = this.#ground.clock.monotonic() + TURN_MS_MAX
+    this.#turnEndsMs = this.#deps.clock.monotonic() + TURN_MS_MAX
     return result
   }
 
   #requireCaller(): void {
-    if (this.#question.isAbandoned()) throw new PlatformError(ERROR_CODES.stopping, 'the search was aborted')
+    if (this.#query.isAbandoned()) throw new PlatformError(ERROR_CODES.stopping, 'the search was aborted')
   }
 }
 

@@ -9,7 +9,7 @@ import type { SearchRange } from '#contract/client/search-client'
 export interface Bookmark {
   readonly range: SearchRange
   /** The resume offset of each unfinished log; undefined for a log not yet started. */
-  readonly places: ReadonlyMap<LogId, Position | undefined>
+  readonly offsets: ReadonlyMap<LogId, Position | undefined>
 }
 
 const NUMBER = '[\\da-z]{1,10}'
@@ -19,8 +19,8 @@ const TOKEN = new RegExp(`^([ad])_(${NUMBER})_(${NUMBER})?_(${NUMBER})_(${PLACE}
 const write = (number: number): string => number.toString(36)
 const read = (text = ''): number => Number.parseInt(text, 36)
 
-export function writeToken({ range: { fromMs, toMs, fromOffset, isNewestFirst }, places }: Bookmark): string {
-  const written = [...places].map(([log, position]) => (position === undefined ? write(log) : `${write(log)}-${write(position)}`))
+export function writeToken({ range: { fromMs, toMs, fromOffset, isNewestFirst }, offsets }: Bookmark): string {
+  const written = [...offsets].map(([log, position]) => (position === undefined ? write(log) : `${write(log)}-${write(position)}`))
   return [isNewestFirst ? 'd' : 'a', write(fromMs), Number.isFinite(toMs) ? write(toMs) : '', write(fromOffset), written.join('.')].join(
     '_',
   )
@@ -31,9 +31,9 @@ export function readToken(text: string): Bookmark | undefined {
   const [, order, from, to, offset, written] = TOKEN.exec(text) ?? []
   if (written === undefined) return undefined
   const toMs = to === undefined ? Number.POSITIVE_INFINITY : read(to)
-  const places = written.split('.').map((place): [LogId, Position | undefined] => {
+  const offsets = written.split('.').map((place): [LogId, Position | undefined] => {
     const [log, position] = place.split('-')
     return [read(log), position === undefined ? undefined : read(position)]
   })
-  return { range: { fromMs: read(from), toMs, fromOffset: read(offset), isNewestFirst: order === 'd' }, places: new Map(places) }
+  return { range: { fromMs: read(from), toMs, fromOffset: read(offset), isNewestFirst: order === 'd' }, offsets: new Map(offsets) }
 }

@@ -7,18 +7,18 @@ import type { Ports } from '#base/port/ports'
 import type { MessageProperties } from '#contract/client/message-client'
 import type {
   FoundMessages,
-  MessageQuestion,
-  Mistake,
-  Question,
+  InvalidQuery,
+  MessageQuery,
   SearchClient,
+  SearchQuery,
   Series,
-  SeriesQuestion,
+  SeriesQuery,
 } from '#contract/client/search-client'
 import { MessageSearch } from './message-search.ts'
-import { type Budget, Scan, type ScanGround } from './scan.ts'
+import { type Budget, Scan, type ScanDeps } from './scan.ts'
 import { readToken } from './search-token.ts'
 import { buildSeries } from './series.ts'
-import { SieveThread } from './sieve-thread.ts'
+import { SearchWorker } from './sieve-thread.ts'
 
 export interface Budgets {
   /** For a paginated request. */
@@ -32,15 +32,15 @@ export const REQUESTS_MAX = 32
 const MIB = 1024 * 1024
 /** Grafana times out after 30 s, so an error that names the cause must arrive sooner. */
 const BUDGETS: Budgets = {
-  part: { timeMs: 3000, bytes: 256 * MIB, isOfPart: true },
-  whole: { timeMs: 20_000, bytes: 2048 * MIB, isOfPart: false },
+  part: { timeMs: 3000, bytes: 256 * MIB, allowsPartial: true },
+  whole: { timeMs: 20_000, bytes: 2048 * MIB, allowsPartial: false },
 }
-const NO_TOKEN: Mistake = { mistakeIn: 'after', message: 'expected the `next` of an earlier response to the same query' }
+const NO_TOKEN: InvalidQuery = { mistakeIn: 'after', message: 'expected the `next` of an earlier response to the same query' }
 
 export class Searches implements SearchClient, Component {
   readonly name = 'searches'
-  readonly #ground: ScanGround
-  readonly #thread: SieveThread
+  readonly #deps: ScanDeps
+  readonly #thread: SearchWorker
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #budgets: Budgets
   #requests = 0
@@ -48,12 +48,12 @@ export class Searches implements SearchClient, Component {
 
   constructor(
     { clock, threads }: Pick<Ports, 'clock' | 'threads'>,
-    store: ScanGround['store'],
+    store: ScanDeps['store'],
     decode: (headers: Buffer) => MessageProperties,
     budgets = BUDGETS,
   ) {
-    this.#thread = new SieveThread(clock, threads)
-    this.#ground = { clock, store, thread: this.#thread }
+    this.#thread = new SearchWorker(clock, threads)
+    this.#deps = { clock, store, thread: this.#thread }
     this.#decode = decode
     this.#budgets = budgets
   }
@@ -65,26 +65,26 @@ export class Searches implements SearchClient, Component {
     await this.#thread.stop()
   }
 
-  find(question: MessageQuestion): Promise<FoundMessages | Mistake> {
-    return this.#answer(question, this.#budgets.part, (scan) => new MessageSearch(scan, question, this.#decode).run())
+  find(query: MessageQuery): Promise<FoundMessages | InvalidQuery> {
+    return this.#execute(query, this.#budgets.part, (scan) => new MessageSearch(scan, query, this.#decode).run())
   }
 
-  series(question: SeriesQuestion): Promise<Series | Mistake> {
-    return this.#answer(question, question.takesParts ? this.#budgets.part : this.#budgets.whole, async (scan) =>
+  series(query: SeriesQuery): Promise<Series | InvalidQuery> {
+    return this.#execute(query, query.takesParts ? this.#budgets.part : this.#budgets.whole, async (scan) =>
       // Only the token of a search for messages can lack an end.
-      Number.isFinite(scan.range.toMs) ? await buildSeries(this.#ground.clock, scan, question) : NO_TOKEN,
+      Number.isFinite(scan.range.toMs) ? await buildSeries(this.#deps.clock, scan, query) : NO_TOKEN,
     )
   }
 
-  async #answer<T>(question: Question, budget: Budget, work: (scan: Scan) => Promise<T>): Promise<T | Mistake> {
-    const bookmark = question.after === undefined ? undefined : readToken(question.after)
-    if (question.after !== undefined && bookmark === undefined) return NO_TOKEN
+  async #execute<T>(query: SearchQuery, budget: Budget, work: (scan: Scan) => Promise<T>): Promise<T | InvalidQuery> {
+    const bookmark = query.after === undefined ? undefined : readToken(query.after)
+    if (query.after !== undefined && bookmark === undefined) return NO_TOKEN
     if (this.#requests === REQUESTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node is busy with ${REQUESTS_MAX} searches: try again in a moment`)
     this.#requests++
     try {
-      const isAbandoned = (): boolean => this.#isStopped || question.isAbandoned()
-      const scan = new Scan(this.#ground, { ...question, isAbandoned }, bookmark, budget)
+      const isAbandoned = (): boolean => this.#isStopped || query.isAbandoned()
+      const scan = new Scan(this.#deps, { ...query, isAbandoned }, bookmark, budget)
       return (await scan.check()) ?? (await work(scan))
     } finally {
       this.#requests--

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { maxOf, minOf, type Operand, sumOf } from '#base/value/operand'
-import type { Aggregate, Mistake, SearchRange, Series, SeriesPoint, SeriesQuestion } from '#contract/client/search-client'
+import type { Aggregate, InvalidQuery, SearchRange, Series, SeriesPoint, SeriesQuery } from '#contract/client/search-client'
 import type { Scan } from './scan.ts'
 import type { Cell } from './sieve-job.ts'
 
@@ -22,9 +22,9 @@ const INTERVALS_CHOSEN_MAX = 240
 const DAY_MS = 86_400_000
 const ROUND_SECONDS: readonly number[] = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200]
 
-export async function buildSeries(clock: Clock, scan: Scan, question: SeriesQuestion): Promise<Series | Mistake> {
+export async function buildSeries(clock: Clock, scan: Scan, query: SeriesQuery): Promise<Series | InvalidQuery> {
   const { range } = scan
-  const everyMs = question.everyMs ?? roundInterval(range, INTERVALS_CHOSEN_MAX)
+  const everyMs = query.everyMs ?? roundInterval(range, INTERVALS_CHOSEN_MAX)
   if (Math.ceil(range.toMs / everyMs) - Math.floor(range.fromMs / everyMs) > INTERVALS_MAX) {
     const enough = formatDuration(roundInterval(range, INTERVALS_MAX - 1))
     return { mistakeIn: 'every', message: `a series has at most ${INTERVALS_MAX} intervals: take ${enough} or more, or a shorter range` }
@@ -35,18 +35,18 @@ export async function buildSeries(clock: Clock, scan: Scan, question: SeriesQues
     while (!walk.isDone && scan.cutShort === undefined) {
       const slice = await scan.read(walk)
       if (slice === undefined || slice.batches.length === 0) continue
-      const sums = await scan.sum(walk, slice, { everyMs, isByTopic: question.isByTopic })
+      const sums = await scan.sum(walk, slice, { everyMs, isByTopic: query.isByTopic })
       for (const cell of sums.cells) table.add(cell)
       scanned += sums.scanned
       skipped += sums.skipped
     }
   }
   const { next, cutShort } = scan
-  if (cutShort !== undefined && !question.takesParts)
+  if (cutShort !== undefined && !query.takesParts)
     throw tooLarge(
       `the series is not complete, since ${cutShort}: take a shorter range or fewer topics, or get it in parts with partial=true`,
     )
-  return { points: await pointsOf(clock, table, question, range, everyMs), range, everyMs, scanned, skipped, next, cutShort }
+  return { points: await pointsOf(clock, table, query, range, everyMs), range, everyMs, scanned, skipped, next, cutShort }
 }
 
 /** The shortest round interval that divides the range into no more than `count`. */
@@ -58,7 +58,7 @@ function roundInterval({ fromMs, toMs }: SearchRange, count: number): number {
 class CellTable {
   /** By topic and time. */
   readonly cells = new Map<string, Map<number, Cell>>()
-  readonly #size = new AnswerSize()
+  readonly #size = new ResponseSize()
 
   add(cell: Cell): void {
     let ofTopic = this.cells.get(cell.topic)
@@ -80,7 +80,7 @@ class CellTable {
   }
 }
 
-class AnswerSize {
+class ResponseSize {
   #points = 0
   #topicText = 0
 
@@ -96,7 +96,7 @@ class AnswerSize {
 async function pointsOf(
   clock: Clock,
   { cells }: CellTable,
-  { aggregate, isByTopic }: SeriesQuestion,
+  { aggregate, isByTopic }: SeriesQuery,
   { fromMs, toMs }: SearchRange,
   everyMs: number,
 ): Promise<SeriesPoint[]> {
@@ -105,7 +105,7 @@ async function pointsOf(
   const topics = isByTopic ? [...cells.keys()].sort() : ['']
   // An empty interval has a count of 0, but no other aggregate.
   const hasZeros = aggregate === 'count'
-  const size = new AnswerSize()
+  const size = new ResponseSize()
   if (hasZeros) for (const topic of topics) size.add(topic, times.length)
   const points: SeriesPoint[] = []
   await inTurns(clock, times, (timeMs) => {

@@ -2,7 +2,7 @@
 // Jobs and results exchanged with the search worker. Jobs are self-contained, so the worker keeps no query state.
 import type { Operand } from '#base/value/operand'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { Mistake } from '#contract/client/search-client'
+import type { InvalidQuery } from '#contract/client/search-client'
 
 /** The same for all jobs of a request. */
 export interface Criteria {
@@ -26,7 +26,7 @@ export interface Grouping {
   readonly isByTopic: boolean
 }
 
-export type SieveJob =
+export type SearchJob =
   | { readonly kind: 'check'; readonly criteria: Criteria }
   | { readonly kind: 'match'; readonly criteria: Criteria; readonly records: JobRecords }
   | { readonly kind: 'sum'; readonly criteria: Criteria; readonly records: JobRecords; readonly grouping: Grouping }
@@ -60,8 +60,8 @@ export interface Sums extends Tally {
   readonly cells: Cell[]
 }
 
-export interface SieveResults {
-  readonly check: Mistake | undefined
+export interface SearchJobResults {
+  readonly check: InvalidQuery | undefined
   readonly match: Matches
   readonly sum: Sums
 }

@@ -4,10 +4,10 @@
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { within } from '#base/pace/deadline'
+import { withTimeout } from '#base/pace/deadline'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Thread, Threads } from '#base/port/threads'
-import type { SieveJob, SieveResults } from './sieve-job.ts'
+import type { SearchJob, SearchJobResults } from './sieve-job.ts'
 
 const MODULE = 'dist/roles/search-thread.js'
 const HEAP_BYTES_MAX = 512 * 1024 * 1024
@@ -17,7 +17,7 @@ export const JOB_MS_MAX = 10_000
 const CHECK_MS_MAX = 60_000
 export const IDLE_MS = 60_000
 
-export class SieveThread {
+export class SearchWorker {
   readonly #clock: Clock
   readonly #threads: Threads | undefined
   #thread: Thread | undefined
@@ -32,13 +32,13 @@ export class SieveThread {
   }
 
   /** `requireWanted` runs just before the job and throws to cancel it. */
-  run<J extends SieveJob>(job: J, requireWanted: () => void): Promise<SieveResults[J['kind']]> {
+  run<J extends SearchJob>(job: J, requireWanted: () => void): Promise<SearchJobResults[J['kind']]> {
     const result = this.#queue.then(() => {
       requireWanted()
-      return this.#ask(job)
+      return this.#execute(job)
     })
     this.#queue = result.catch(() => {})
-    return result as Promise<SieveResults[J['kind']]>
+    return result as Promise<SearchJobResults[J['kind']]>
   }
 
   async stop(): Promise<void> {
@@ -46,14 +46,14 @@ export class SieveThread {
     await this.#end()
   }
 
-  async #ask(job: SieveJob): Promise<unknown> {
+  async #execute(job: SearchJob): Promise<unknown> {
     if (this.#threads === undefined) throw new PlatformError(ERROR_CODES.platformUnsupported, 'searches need threads')
     this.#requireRunning()
     this.#idle?.cancel()
     this.#thread ??= this.#threads.start(MODULE, HEAP_BYTES_MAX)
     try {
-      const asked = this.#thread.ask(job, job.kind === 'check' ? [] : [job.records.batches.buffer as ArrayBuffer])
-      const result = await within(this.#clock, job.kind === 'check' ? CHECK_MS_MAX : JOB_MS_MAX, asked, overrun)
+      const asked = this.#thread.run(job, job.kind === 'check' ? [] : [job.records.batches.buffer as ArrayBuffer])
+      const result = await withTimeout(this.#clock, job.kind === 'check' ? CHECK_MS_MAX : JOB_MS_MAX, asked, overrun)
       this.#requireRunning()
       this.#idle = this.#clock.after(IDLE_MS, () => void this.#end())
       return result

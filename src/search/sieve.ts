@@ -7,10 +7,10 @@ import { valueOrUndefined } from '#base/value/json'
 import { maxOf, minOf, type Operand, operandOf, sumOf } from '#base/value/operand'
 import { isExactNumber } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
-import type { Mistake } from '#contract/client/search-client'
+import type { InvalidQuery } from '#contract/client/search-client'
 import { batchLengthOf, RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { compileExpression, type Expression, type ExpressionInput } from './expression.ts'
-import type { Cell, Criteria, Grouping, JobRecords, Matches, SieveJob, Sums, Tally } from './sieve-job.ts'
+import type { Cell, Criteria, Grouping, JobRecords, Matches, SearchJob, Sums, Tally } from './sieve-job.ts'
 
 type DecodeProperties = (headers: Buffer) => MessageProperties
 
@@ -19,7 +19,7 @@ export const PAYLOAD_BYTES_MAX = 1024 * 1024
 const EXPRESSIONS_KEPT_MAX = 256
 const UNPARSED = Symbol('unparsed')
 
-export class Sieve {
+export class SearchEvaluator {
   readonly #loadDecoder: () => Promise<DecodeProperties>
   #decode: DecodeProperties = () => ({})
   readonly #expressions = new Map<string, Expression>()
@@ -29,10 +29,10 @@ export class Sieve {
     this.#loadDecoder = loadDecoder
   }
 
-  async run(job: SieveJob): Promise<Mistake | undefined | Matches | Sums> {
+  async run(job: SearchJob): Promise<InvalidQuery | undefined | Matches | Sums> {
     switch (job.kind) {
       case 'check':
-        return (await this.#mistakeIn('where', job.criteria)) ?? (await this.#mistakeIn('value', job.criteria))
+        return (await this.#errorIn('where', job.criteria)) ?? (await this.#errorIn('value', job.criteria))
       case 'match':
         return await this.#match(job.criteria, job.records)
       case 'sum':
@@ -40,7 +40,7 @@ export class Sieve {
     }
   }
 
-  async #mistakeIn(part: 'where' | 'value', criteria: Criteria): Promise<Mistake | undefined> {
+  async #errorIn(part: 'where' | 'value', criteria: Criteria): Promise<InvalidQuery | undefined> {
     try {
       const message = (await this.#compile(criteria[part]))?.defects[0]
       return message === undefined ? undefined : { mistakeIn: part, message }
@@ -52,7 +52,7 @@ export class Sieve {
 
   async #match(criteria: Criteria, records: JobRecords): Promise<Matches> {
     const matches: Matches = { scanned: 0, skipped: 0, positions: [], scannedBefore: [], skippedBefore: [] }
-    await this.#sift(criteria, records, matches, (message) => {
+    await this.#forEachMatch(criteria, records, matches, (message) => {
       matches.positions.push(message.record.position)
       matches.scannedBefore.push(matches.scanned - 1)
       matches.skippedBefore.push(matches.skipped)
@@ -64,7 +64,7 @@ export class Sieve {
     const sums: Sums = { scanned: 0, skipped: 0, cells: [] }
     /** The newest cell of each topic: times do not fall within a log. */
     const open = new Map<string, Cell>()
-    await this.#sift(criteria, records, sums, (message, value) => {
+    await this.#forEachMatch(criteria, records, sums, (message, value) => {
       const timeMs = message.timeMs - (message.timeMs % everyMs)
       const topic = isByTopic ? message.topic : ''
       let cell = open.get(topic)
@@ -82,7 +82,7 @@ export class Sieve {
   }
 
   /** Calls `take` for each message in the range that meets the condition and has a value; 0 where none is asked for. */
-  async #sift(
+  async #forEachMatch(
     criteria: Criteria,
     records: JobRecords,
     tally: Tally,
@@ -110,7 +110,7 @@ export class Sieve {
     if (text === undefined) return undefined
     let expression = this.#expressions.get(text)
     if (expression === undefined) {
-      expression = await compileExpression(text, { isFrugal: true })
+      expression = await compileExpression(text, { isMemoryBounded: true })
       if (expression.variables.has('properties')) this.#decode = await this.#loadDecoder()
       if (this.#expressions.size >= EXPRESSIONS_KEPT_MAX) this.#expressions.clear()
       this.#expressions.set(text, expression)

@@ -4,14 +4,14 @@
 import type { LoopShare } from '#base/pace/loop-share'
 
 /** Pipelining is rare; a connection that queues more requests than this is closed. */
-const WAITING_MAX = 8
+const PIPELINED_MAX = 8
 
 interface Peer {
   readonly destroyed: boolean
   destroy(): unknown
 }
 
-interface Answer {
+interface ServerResponse {
   once(event: 'close', closed: () => void): unknown
 }
 
@@ -20,7 +20,7 @@ interface Request {
   destroy(): unknown
 }
 
-type Listener = (request: Request, response: Answer) => void
+type Listener = (request: Request, response: ServerResponse) => void
 
 interface Server {
   on(event: 'request', listener: Listener): unknown
@@ -29,17 +29,17 @@ interface Server {
 }
 
 /** Wraps the server's existing request listeners, which then run when `share` allows. */
-export function answerInTurn(server: Server, share: LoopShare): void {
+export function paceRequests(server: Server, share: LoopShare): void {
   const listeners = server.listeners('request') as readonly Listener[]
   server.removeAllListeners('request')
   /** The queued requests of each connection that has a response in progress. */
-  const lines = new WeakMap<Peer, Parameters<Listener>[]>()
+  const queues = new WeakMap<Peer, Parameters<Listener>[]>()
 
-  const answer = (peer: Peer, ...[request, response]: Parameters<Listener>): void => {
+  const dispatch = (peer: Peer, ...[request, response]: Parameters<Listener>): void => {
     response.once('close', () => {
-      const next = peer.destroyed ? undefined : lines.get(peer)?.shift()
-      if (next === undefined) lines.delete(peer)
-      else answer(peer, ...next)
+      const next = peer.destroyed ? undefined : queues.get(peer)?.shift()
+      if (next === undefined) queues.delete(peer)
+      else dispatch(peer, ...next)
     })
     share.run(() => {
       if (!peer.destroyed) for (const listener of listeners) listener(request, response)
@@ -48,11 +48,11 @@ export function answerInTurn(server: Server, share: LoopShare): void {
 
   server.on('request', (request, response) => {
     const { socket: peer } = request
-    const waiting = lines.get(peer)
-    if (waiting === undefined && !peer.destroyed) {
-      lines.set(peer, [])
-      answer(peer, request, response)
-    } else if (waiting !== undefined && waiting.length < WAITING_MAX) waiting.push([request, response])
+    const queue = queues.get(peer)
+    if (queue === undefined && !peer.destroyed) {
+      queues.set(peer, [])
+      dispatch(peer, request, response)
+    } else if (queue !== undefined && queue.length < PIPELINED_MAX) queue.push([request, response])
     else {
       peer.destroy()
       // Also reached for the rest of the parsed chunk. Without this, Node.js builds an Error with a stack trace for every request that

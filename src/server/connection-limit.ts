@@ -9,7 +9,7 @@ interface Peer {
   once(event: 'close', closed: () => void): unknown
 }
 
-interface Answer {
+interface ServerResponse {
   readonly headersSent: boolean
   readonly req: { readonly complete: boolean }
   once(event: 'close', closed: () => void): unknown
@@ -17,14 +17,14 @@ interface Answer {
 
 interface Server {
   on(event: 'connection', listener: (peer: Peer) => void): unknown
-  on(event: 'request', listener: (request: { readonly socket: Peer }, response: Answer) => void): unknown
+  on(event: 'request', listener: (request: { readonly socket: Peer }, response: ServerResponse) => void): unknown
 }
 
 /** An evicted peer gets a 503 that names the limit, unless its response has begun. */
 export function limitConnections(server: Server, countMax: number): void {
   const refusal = refusalText(countMax)
   /** The unfinished responses of each connection, least recently served connection first. */
-  const open = new Map<Peer, Answer[]>()
+  const open = new Map<Peer, ServerResponse[]>()
   server.on('connection', (peer) => {
     const evicted = open.size < countMax ? undefined : leastBusy(open)
     if (evicted !== undefined) {
@@ -36,18 +36,18 @@ export function limitConnections(server: Server, countMax: number): void {
     peer.once('close', () => open.delete(peer))
   })
   server.on('request', ({ socket: peer }, response) => {
-    const answers = open.get(peer) ?? []
-    answers.push(response)
+    const responses = open.get(peer) ?? []
+    responses.push(response)
     response.once('close', () => {
-      answers.shift()
-      if (open.delete(peer)) open.set(peer, answers)
+      responses.shift()
+      if (open.delete(peer)) open.set(peer, responses)
     })
   })
 }
 
 /** Picks the oldest connection that is idle or still sending its request, or else the oldest of all. */
-function leastBusy(open: ReadonlyMap<Peer, readonly Answer[]>): Peer | undefined {
-  for (const [peer, [answer]] of open) if (answer?.req.complete !== true) return peer
+function leastBusy(open: ReadonlyMap<Peer, readonly ServerResponse[]>): Peer | undefined {
+  for (const [peer, [response]] of open) if (response?.req.complete !== true) return peer
   return open.keys().next().value
 }
 

@@ -10,7 +10,7 @@ import { LoopShare } from '#base/pace/loop-share'
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { answerInTurn } from './answer-in-turn.ts'
+import { paceRequests } from './answer-in-turn.ts'
 import { limitConnections } from './connection-limit.ts'
 
 /** Tight limits defend against slow clients; health checks and scrapes are few and short. */
@@ -25,10 +25,10 @@ const DEFAULT_CONNECTIONS_MAX = 64
 /** Time that in-flight requests get to finish at shutdown. */
 const STOP_GRACE_MS = 1000
 /** Binding a port held by an outgoing connection is retried for slightly longer than TIME_WAIT lasts. */
-const HELD_RETRY_MS = 500
-const HELD_TRIES_MAX = 150
+const BIND_RETRY_MS = 500
+const BIND_ATTEMPTS_MAX = 150
 /** The smallest time slice: one request starts per event-loop turn. */
-const SHARE_MS = 0
+const TIME_SLICE_MS = 0
 
 /** Narrows the adaptor's server type, which also covers HTTP/2, to HTTP/1.1. */
 export type HttpListener = Extract<ReturnType<typeof createAdaptorServer>, { closeAllConnections(): void }>
@@ -71,7 +71,7 @@ export class HttpServer implements Component {
     assert('closeAllConnections' in server, 'the adaptor creates an HTTP/1.1 server by default')
     // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
     server.maxHeadersCount = 0
-    answerInTurn(server, new LoopShare(clock, SHARE_MS))
+    paceRequests(server, new LoopShare(clock, TIME_SLICE_MS))
     limitConnections(server, options.connectionsMax ?? DEFAULT_CONNECTIONS_MAX)
     this.#endTunnels = options.openTunnel?.(server) ?? (() => undefined)
     this.#server = server
@@ -89,8 +89,8 @@ export class HttpServer implements Component {
       try {
         return await this.#listen()
       } catch (error) {
-        const mayPass = isPlatformError(error, ERROR_CODES.addressInUse) && tries < HELD_TRIES_MAX && !this.#interrupted
-        if (!mayPass || !(await whenHeld?.nobodyListens(host, port))) throw error
+        const isRetriable = isPlatformError(error, ERROR_CODES.addressInUse) && tries < BIND_ATTEMPTS_MAX && !this.#interrupted
+        if (!isRetriable || !(await whenHeld?.nobodyListens(host, port))) throw error
       }
       if (tries === 1) {
         const advice = `keep it free with: sysctl net.ipv4.ip_local_reserved_ports=${port}`
@@ -99,7 +99,7 @@ export class HttpServer implements Component {
           advice,
         })
       }
-      await sleep(this.#clock, HELD_RETRY_MS)
+      await sleep(this.#clock, BIND_RETRY_MS)
     }
   }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The store of one archive, of any type. It opens the backend lazily, applies deadlines, retries transient failures and formats
 // errors.
-import { type ArchiveRow, PLACE_KEYS } from '#base/config/check/archive-check'
+import { type ArchiveRow, CONNECTION_KEYS } from '#base/config/check/archive-check'
 import { isSame } from '#base/config/reload'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
@@ -9,12 +9,12 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
 import { untilAborted } from '#base/pace/until-aborted'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
-import { type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, type Place, unreachable } from './backend.ts'
+import { type ArchiveLocation, type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, unreachable } from './backend.ts'
 import { openBackend } from './open-backend.ts'
-import { readPlace, withoutSecrets } from './place.ts'
+import { resolveLocation, withoutSecrets } from './place.ts'
 
 /** The configured `timeout` applies per this many bytes. */
-const BYTES_OF_TIMEOUT = 4 * 1024 * 1024
+const BYTES_PER_TIMEOUT = 4 * 1024 * 1024
 const CALLS_MAX = 1024
 /** Objects deleted per backend call. */
 const REMOVED_MAX = 64
@@ -22,10 +22,10 @@ const REMOVED_MAX = 64
  * Delays before the second and third attempt, enough for a stale connection, a deadlock or a single 503. Longer backoff is up to the
  * caller.
  */
-const PAUSES_MS = [50, 400]
+const RETRY_DELAYS_MS = [50, 400]
 
-interface Opened {
-  readonly place: Place
+interface OpenBackend {
+  readonly location: ArchiveLocation
   readonly backend: Backend
   /** Attempts in flight. A replaced backend is closed when the last one ends. */
   users: number
@@ -36,9 +36,9 @@ export class ArchiveStore implements PackStore {
   readonly #dataPath: string
   readonly #calls = new Set<AbortController>()
   #row: ArchiveRow
-  #opened: Opened | undefined
+  #opened: OpenBackend | undefined
   /** Cleared to make the next call reread the secrets. */
-  #place: Promise<Place> | undefined
+  #location: Promise<ArchiveLocation> | undefined
   #isClosed = false
   #warning: string | undefined
 
@@ -55,7 +55,7 @@ export class ArchiveStore implements PackStore {
   /** Applies new settings, and rereads their secrets on the next call. */
   change(row: ArchiveRow): void {
     this.#row = row
-    this.#place = undefined
+    this.#location = undefined
   }
 
   /** Rejects in-flight and future calls. */
@@ -66,16 +66,16 @@ export class ArchiveStore implements PackStore {
   }
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
-    this.#demandName(name)
+    this.#requireValidName(name)
     await this.#call(`write ${name}`, bytesOf(parts), (backend, signal) => backend.put(name, parts, signal))
   }
 
   async read(name: string, ranges: readonly ByteRange[]): Promise<readonly Buffer[]> {
-    this.#demandName(name)
+    this.#requireValidName(name)
     const wanted = ranges.filter(({ length }) => length > 0)
     // An empty read must still check that the object exists.
-    const asked = wanted.length > 0 ? wanted : [{ offset: 0, length: 1 }]
-    const buffers = await this.#call(`read ${name}`, bytesOf(asked), (backend, signal) => backend.read(name, asked, signal))
+    const requested = wanted.length > 0 ? wanted : [{ offset: 0, length: 1 }]
+    const buffers = await this.#call(`read ${name}`, bytesOf(requested), (backend, signal) => backend.read(name, requested, signal))
     if (buffers === undefined) throw this.#failure(ERROR_CODES.notFound, `there is no object ${name}`)
     let next = 0
     return ranges.map(({ offset, length }) => {
@@ -90,7 +90,7 @@ export class ArchiveStore implements PackStore {
   }
 
   async remove(names: readonly string[]): Promise<void> {
-    for (const name of names) this.#demandName(name)
+    for (const name of names) this.#requireValidName(name)
     for (let from = 0; from < names.length; from += REMOVED_MAX) {
       const some = names.slice(from, from + REMOVED_MAX)
       await this.#call(`remove ${some[0]}`, 0, (backend, signal) => backend.remove(some, signal))
@@ -98,35 +98,35 @@ export class ArchiveStore implements PackStore {
   }
 
   /** Prevents path traversal, because names also come from stored data. */
-  #demandName(name: string): void {
+  #requireValidName(name: string): void {
     if (!isObjectName(name)) throw this.#failure(ERROR_CODES.invalid, `${JSON.stringify(name)} is not a valid object name`)
   }
 
   /** Enforces the deadline even if the backend ignores the signal. */
-  async #call<T>(tried: string, bytes: number, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+  async #call<T>(operation: string, bytes: number, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
     const call = new AbortController()
     const { signal } = call
-    const timeoutMs = (this.#row.timeout ?? ARCHIVE_DEFAULTS.timeout) * Math.max(1, Math.ceil(bytes / BYTES_OF_TIMEOUT))
+    const timeoutMs = (this.#row.timeout ?? ARCHIVE_DEFAULTS.timeout) * Math.max(1, Math.ceil(bytes / BYTES_PER_TIMEOUT))
     const timer = this.#ports.clock.after(timeoutMs, () => call.abort(unreachable(`no answer within ${timeoutMs} ms`)))
     try {
       if (this.#isClosed) throw unreachable('it was closed')
       if (this.#calls.size >= CALLS_MAX) throw unreachable(`${CALLS_MAX} calls wait for it already`)
       this.#calls.add(call)
-      return await untilAborted(signal, this.#repeat(signal, work))
+      return await untilAborted(signal, this.#withRetries(signal, work))
     } catch (error) {
       const code = isPlatformError(error, ERROR_CODES.configInvalid) ? ERROR_CODES.configInvalid : ERROR_CODES.unreachable
       // A credential file may have been rotated.
-      if (code === ERROR_CODES.configInvalid) this.#place = undefined
-      throw this.#failure(code, `cannot ${tried}: ${messageOf(error)}`)
+      if (code === ERROR_CODES.configInvalid) this.#location = undefined
+      throw this.#failure(code, `cannot ${operation}: ${messageOf(error)}`)
     } finally {
       timer.cancel()
       this.#calls.delete(call)
     }
   }
 
-  async #repeat<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
+  async #withRetries<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, random } = this.#ports
-    for (const pauseMs of PAUSES_MS) {
+    for (const pauseMs of RETRY_DELAYS_MS) {
       try {
         return await this.#attempt(signal, work)
       } catch (error) {
@@ -138,42 +138,42 @@ export class ArchiveStore implements PackStore {
   }
 
   async #attempt<T>(signal: AbortSignal, work: (backend: Backend, signal: AbortSignal) => Promise<T>): Promise<T> {
-    this.#place ??= readPlace(this.#ports, this.#dataPath, this.#row)
-    const place = await this.#place
+    this.#location ??= resolveLocation(this.#ports, this.#dataPath, this.#row)
+    const location = await this.#location
     signal.throwIfAborted()
-    const opened = this.#open(place)
+    const opened = this.#open(location)
     opened.users++
     try {
       return await work(opened.backend, signal)
     } catch (error) {
       // No `cause`, because client library errors may contain credentials.
-      throw (isLasting(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), place))
+      throw (isPermanent(error) ? misconfigured : unreachable)(withoutSecrets(messageOf(error), location))
     } finally {
       if (--opened.users === 0 && opened !== this.#opened) opened.backend.close()
     }
   }
 
-  #open(place: Place): Opened {
+  #open(location: ArchiveLocation): OpenBackend {
     const before = this.#opened
-    if (before !== undefined && (before.place === place || isSame(whereIs(before.place), whereIs(place)))) return before
+    if (before !== undefined && (before.location === location || isSame(identityOf(before.location), identityOf(location)))) return before
     const { backends } = this.#ports
     if (backends === undefined) throw misconfigured('this node can reach no archives')
-    const backend = openBackend({ ...this.#ports, backends, warn: (warning) => this.#warn(warning) }, place)
-    const opened = { place, backend, users: 0 }
+    const backend = openBackend({ ...this.#ports, backends, warn: (warning) => this.#warn(warning) }, location)
+    const opened = { location, backend, users: 0 }
     this.#replace(opened)
     return opened
   }
 
-  #replace(next: Opened | undefined): void {
+  #replace(next: OpenBackend | undefined): void {
     if (this.#opened?.users === 0) this.#opened.backend.close()
     this.#opened = next
     this.#warning = undefined
   }
 
   #warn(warning: string | undefined): void {
-    const worded = warning === undefined ? undefined : `archive '${this.#row.name}': ${warning}`
-    if (worded !== undefined && worded !== this.#warning) this.#ports.logger.scope('archive').log('warn', worded)
-    this.#warning = worded
+    const message = warning === undefined ? undefined : `archive '${this.#row.name}': ${warning}`
+    if (message !== undefined && message !== this.#warning) this.#ports.logger.scope('archive').log('warn', message)
+    this.#warning = message
   }
 
   #failure(code: ErrorCode, reason: string): PlatformError {
@@ -186,10 +186,14 @@ export class ArchiveStore implements PackStore {
  * Misconfiguration, a missing package or an untrusted certificate. Clients use different codes for certificate errors but keep
  * OpenSSL's message.
  */
-const isLasting = (error: unknown): boolean =>
+const isPermanent = (error: unknown): boolean =>
   isPlatformError(error)
     ? [ERROR_CODES.configInvalid, ERROR_CODES.platformUnsupported].includes(error.code)
     : /certificate/i.test(messageOf(error))
 
 /** The settings whose change requires reopening the backend. */
-const whereIs = (place: Place): readonly unknown[] => [place.type, place.authority, ...PLACE_KEYS.map((key) => place[key])]
+const identityOf = (location: ArchiveLocation): readonly unknown[] => [
+  location.type,
+  location.authority,
+  ...CONNECTION_KEYS.map((key) => location[key]),
+]

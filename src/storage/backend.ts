@@ -26,12 +26,12 @@ export interface Backend {
 }
 
 /** An `[[archive]]` table with its secret references resolved. */
-export interface Place extends ArchiveRow {
+export interface ArchiveLocation extends ArchiveRow {
   /** Contents of the `ca` file. */
   readonly authority?: string
 }
 
-export interface BackendGround extends ArchivePorts {
+export interface BackendDeps extends ArchivePorts {
   readonly backends: Backends
   /** Sets a non-fatal operator warning, or clears it with undefined. */
   warn(warning: string | undefined): void

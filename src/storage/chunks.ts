@@ -16,18 +16,18 @@ export const chunkCount = (bytes: number): number => Math.max(1, Math.ceil(bytes
 /** Assembles chunks lazily. */
 export function* chunksOf(parts: readonly Buffer[]): Generator<Buffer> {
   let slices: Buffer[] = []
-  let room = CHUNK_BYTES
+  let freeBytes = CHUNK_BYTES
   for (const part of parts) {
     for (let from = 0; from < part.length; ) {
-      if (room === 0) {
+      if (freeBytes === 0) {
         yield Buffer.concat(slices)
         slices = []
-        room = CHUNK_BYTES
+        freeBytes = CHUNK_BYTES
       }
-      const slice = part.subarray(from, from + room)
+      const slice = part.subarray(from, from + freeBytes)
       slices.push(slice)
       from += slice.length
-      room -= slice.length
+      freeBytes -= slice.length
     }
   }
   yield Buffer.concat(slices)
@@ -41,10 +41,10 @@ export async function readInPieces(
   ranges: readonly ByteRange[],
   read: (pieces: readonly Piece[]) => Promise<readonly Buffer[]>,
 ): Promise<readonly Buffer[]> {
-  const ofRanges = ranges.map(piecesOf)
+  const piecesByRange = ranges.map(piecesOf)
   const found: Buffer[] = []
   let batch: Piece[] = []
-  for (const piece of ofRanges.flat()) {
+  for (const piece of piecesByRange.flat()) {
     if (batch.length === PIECES_MAX || bytesOf(batch) >= CHUNK_BYTES) {
       found.push(...(await read(batch)))
       batch = []
@@ -52,7 +52,7 @@ export async function readInPieces(
     batch.push(piece)
   }
   found.push(...(await read(batch)))
-  return ofRanges.map(({ length }) => Buffer.concat(found.splice(0, length)))
+  return piecesByRange.map(({ length }) => Buffer.concat(found.splice(0, length)))
 }
 
 function piecesOf({ offset, length }: ByteRange): readonly Piece[] {

@@ -8,7 +8,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { ArchiveStore } from './archive-store.ts'
 import type { ArchivePorts } from './backend.ts'
-import { describePlace } from './place.ts'
+import { describeLocation } from './place.ts'
 
 export interface ArchiveDescription {
   readonly type: ArchiveType
@@ -65,11 +65,11 @@ export class ConfiguredArchives implements Archives, Component {
 
   describe(name: string): ArchiveDescription | undefined {
     const row = this.#entries.get(name)?.row
-    return row === undefined ? undefined : { type: row.type, place: describePlace(row) }
+    return row === undefined ? undefined : { type: row.type, place: describeLocation(row) }
   }
 
   /** Describes a conflict between run-time topic settings and this node's archives, if any. */
-  problemOf(topic: TopicRow): string | undefined {
+  conflictOf(topic: TopicRow): string | undefined {
     const [conflict] = conflictsWithNode(topic, this.#config)
     return conflict === undefined ? undefined : `${conflict.path} = "${topic.archive}": expected ${conflict.expected}`
   }

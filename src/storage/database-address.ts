@@ -2,9 +2,9 @@
 // Combines the URL, password and certificate authority of a database archive.
 import type { DatabaseAddress } from '#base/port/backends'
 import { withPassword } from '#base/text/host-urls'
-import type { Place } from './backend.ts'
+import type { ArchiveLocation } from './backend.ts'
 
-export const databaseAddress = ({ url = '', password, authority }: Place): DatabaseAddress => ({
+export const databaseAddress = ({ url = '', password, authority }: ArchiveLocation): DatabaseAddress => ({
   url: password === undefined ? url : withPassword(url, password),
   authority,
 })

@@ -6,7 +6,7 @@ import { messageOf } from '#base/error'
 import { maskUrl } from '#base/secret/mask'
 import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import { fillSecrets, readSecrets, secretPath } from '#base/secret/reference'
-import { type ArchivePorts, misconfigured, type Place } from './backend.ts'
+import { type ArchiveLocation, type ArchivePorts, misconfigured } from './backend.ts'
 
 const SECRET_KEYS = ['url', 'accessKey', 'secretKey', 'sessionToken', 'password'] as const
 
@@ -14,11 +14,15 @@ const SECRET_KEYS = ['url', 'accessKey', 'secretKey', 'sessionToken', 'password'
  * Rejects with configInvalid. Archives come only from the node's configuration, so unlike connectors they may reference any variable
  * or file.
  */
-export async function readPlace({ environment = {}, files }: ArchivePorts, dataPath: string, row: ArchiveRow): Promise<Place> {
+export async function resolveLocation(
+  { environment = {}, files }: ArchivePorts,
+  dataPath: string,
+  row: ArchiveRow,
+): Promise<ArchiveLocation> {
   const read = (path: string): Promise<Buffer> => files.read(path).catch((error) => Promise.reject(misconfigured(messageOf(error))))
   const texts = SECRET_KEYS.flatMap((key) => row[key] ?? [])
   const values = await readSecrets(texts, environment, (name) => read(secretPath(dataPath, name)))
-  const filled: { -readonly [Key in keyof Place]: Place[Key] } = { ...row }
+  const filled: { -readonly [Key in keyof ArchiveLocation]: ArchiveLocation[Key] } = { ...row }
   for (const key of SECRET_KEYS) {
     const text = row[key]
     if (text !== undefined) filled[key] = fillSecrets(text, values)
@@ -31,14 +35,14 @@ export async function readPlace({ environment = {}, files }: ArchivePorts, dataP
 }
 
 /** Server and client errors may quote credentials. */
-export function withoutSecrets(message: string, { url, accessKey, secretKey, sessionToken, password }: Place): string {
+export function withoutSecrets(message: string, { url, accessKey, secretKey, sessionToken, password }: ArchiveLocation): string {
   // If `password` is set, a lone name in the URL is a user name and not a token.
   const address = password === undefined ? url : url?.replace(/\/\/[^:/@]*@/, '//')
   return redactor([accessKey, secretKey, sessionToken, password, ...secretsOfUrl(address)])(message)
 }
 
 /** A human-readable location, without secrets. */
-export function describePlace({ type, path = '', url, bucket, prefix, region, table = ARCHIVE_DEFAULTS.table }: ArchiveRow): string {
+export function describeLocation({ type, path = '', url, bucket, prefix, region, table = ARCHIVE_DEFAULTS.table }: ArchiveRow): string {
   const server = url === undefined ? `Amazon, ${region}` : maskUrl(url)
   switch (type) {
     case 'directory':

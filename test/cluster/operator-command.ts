@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How commands of the operator are expected to go.
 import assert from 'node:assert/strict'
-import type { ClusterPicture } from '../../src/cli/cluster-look.ts'
+import type { ClusterStatus } from '../../src/cli/cluster-look.ts'
 import type { CommandOutcome, MetaCluster } from './meta-cluster.ts'
 
 /** What it said. */
@@ -17,5 +17,5 @@ export async function refused(outcome: Promise<CommandOutcome>, words: RegExp): 
   assert.match(stderr, words)
 }
 
-export const picture = async (cluster: MetaCluster): Promise<ClusterPicture> =>
-  JSON.parse(await done(cluster.ctl('status', '--json'))) as ClusterPicture
+export const picture = async (cluster: MetaCluster): Promise<ClusterStatus> =>
+  JSON.parse(await done(cluster.ctl('status', '--json'))) as ClusterStatus

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The node's part in `robustmq recover`: it completes a pending recovery before starting, and exits when a new one is requested.
 import { DataReplacement } from '#backup'
-import { onlyServesClients } from '#base/broker-node'
+import { isBrokerOnly } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { Ports } from '#base/port/ports'
 import { NodeDisk } from '#runtime'
 
@@ -17,7 +17,7 @@ export async function yieldToRecovery(
   loaded: LoadedConfig,
 ): Promise<void> {
   const { dataPath, roles } = loaded.config
-  if (onlyServesClients(roles)) return
+  if (isBrokerOnly(roles)) return
   const disk = await NodeDisk.open(dataPath)
   const replacement = new DataReplacement(disk)
   if ((await replacement.stage()) !== undefined) {
@@ -36,5 +36,5 @@ export async function yieldToRecovery(
       if (!isPlatformError(error)) throw error
     }
   }
-  new Rounds(clock, CHECK_MS, endIfRequested).start()
+  new PeriodicTask(clock, CHECK_MS, endIfRequested).start()
 }

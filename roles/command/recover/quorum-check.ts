@@ -12,16 +12,16 @@ import { linkOptions } from '../../cluster/cluster-grpc.ts'
 import { GROUP } from '../../wiring/group-ids.ts'
 import { SILENT } from '../../wiring/silent-logger.ts'
 
-const ASK_MS = 5_000
+const QUERY_TIMEOUT_MS = 5_000
 /** A founder writes this entry by itself, even on an empty disk. */
 const BOOTSTRAP_INDEX = 1
 
 /** Returns the other reachable nodes. Rejects with conflict if they and the survivor form a metadata quorum. */
 export async function requireNoQuorum(disk: Disk, config: Config, survivor: number): Promise<readonly number[]> {
-  const answers = await askAll(disk, config)
-  const others = [...answers.keys()].filter((node) => node !== survivor).sort((a, b) => a - b)
-  for (const { voters } of answers.values()) {
-    const available = voters.filter((node) => node === survivor || answers.has(node))
+  const responses = await queryAll(disk, config)
+  const others = [...responses.keys()].filter((node) => node !== survivor).sort((a, b) => a - b)
+  for (const { voters } of responses.values()) {
+    const available = voters.filter((node) => node === survivor || responses.has(node))
     if (available.length <= voters.length / 2) continue
     const advice =
       'start this node if it is stopped, and let the lost nodes rejoin. If logs have permanently lost their quorum, stop all nodes and repeat the command'
@@ -34,18 +34,20 @@ export async function requireNoQuorum(disk: Disk, config: Config, survivor: numb
 }
 
 /** Returns the root metadata group's status from each reachable node that has data. */
-async function askAll(disk: Disk, config: Config): Promise<ReadonlyMap<number, MetaGroupStatus>> {
+async function queryAll(disk: Disk, config: Config): Promise<ReadonlyMap<number, MetaGroupStatus>> {
   const ports = { clock: new NodeClock(), random: new CryptoRandom(), logger: SILENT }
   const addresses = new Map([
     ...(await PeerFile.inspect(disk, ports.clock)).addresses,
     ...config.metaAddrs.map(({ node, address }) => [node, address] as const),
   ])
   const operator = createOperatorClient(ports, config, await linkOptions(new NodeFileReader(), config))
-  const answers = new Map<number, MetaGroupStatus>()
-  const ask = async (node: number): Promise<void> => {
+  const responses = new Map<number, MetaGroupStatus>()
+  const query = async (node: number): Promise<void> => {
     try {
-      const root = (await new RpcAdminClient(operator.client, node, ASK_MS).status()).find(({ group }) => group === GROUP.metadata)
-      if (root !== undefined && root.commit > BOOTSTRAP_INDEX) answers.set(node, root)
+      const root = (await new RpcAdminClient(operator.client, node, QUERY_TIMEOUT_MS).status()).find(
+        ({ group }) => group === GROUP.metadata,
+      )
+      if (root !== undefined && root.commit > BOOTSTRAP_INDEX) responses.set(node, root)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       if (error.code !== ERROR_CODES.refusedByPeer) return
@@ -57,8 +59,8 @@ async function askAll(disk: Disk, config: Config): Promise<ReadonlyMap<number, M
   }
   try {
     operator.setPeers(addresses)
-    await Promise.all([...addresses.keys()].map(ask))
-    return answers
+    await Promise.all([...addresses.keys()].map(query))
+    return responses
   } finally {
     operator.close()
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Makes a sole survivor's Raft groups consistent with each other (D-071). Every entry that the survivor has counts as committed. Logs
 // without a full replica restart empty, and metadata positions are clamped to the end of their log.
-import { beginGroups, logDirectories, type RestoredGroup } from '#backup'
+import { bootstrapGroups, logDirectories, type RestoredGroup } from '#backup'
 import { pagesOf } from '#base/collection/kv-pages'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
@@ -10,7 +10,7 @@ import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { rewindProgress } from '#connector'
 import { kindOfLog, RESTORED_INDEX, SurvivingLog } from '#engine'
-import { createMetaMachine, META_RANGE, MetaCensus, RestoredMeta, rewindMeta } from '#meta'
+import { createMetaMachine, META_RANGE, MetaObjectCounter, RestoredMeta, rewindMeta } from '#meta'
 import { type Entry, FileLogStore, type LogStore, type RecoveredGroup } from '#raft'
 import { WAL_DIRECTORY } from '../../compose/node.ts'
 import { GROUP } from '../../wiring/group-ids.ts'
@@ -35,7 +35,7 @@ export async function reconcile(ports: ReconcilePorts, config: Config, survivor:
   const restarted = await replayMeta(ports, config)
   const meta = new RestoredMeta(config.nodeId, GROUP)
   await rewriteMeta(ports, (pair) => meta.take(pair)?.value)
-  await ports.kv.write(meta.rest(), { sync: false })
+  await ports.kv.write(meta.extraPairs(), { sync: false })
 
   const logs = expectedLogs(ports, config, meta, survivor)
   for (const directory of await logDirectories(ports.disk)) await inspectLogs(ports, directory, logs)
@@ -44,7 +44,7 @@ export async function reconcile(ports: ReconcilePorts, config: Config, survivor:
     if (copy !== 'full') restarted.push({ group: GROUP.log + log, applied: RESTORED_INDEX, directory })
   }
 
-  const census = new MetaCensus()
+  const census = new MetaObjectCounter()
   const clamp = (log: number, position: number): number => {
     const found = logs.get(log)
     if (found === undefined) return position
@@ -56,7 +56,7 @@ export async function reconcile(ports: ReconcilePorts, config: Config, survivor:
     return rewindMeta(pair, clamp, rewindProgress)
   })
   await ports.kv.write([], { sync: true })
-  await beginGroups(ports, config.nodeId, restarted)
+  await bootstrapGroups(ports, config.nodeId, restarted)
   const outcomes = [...logs].map(([log, { topic, copy, knownEnd, replica }]) => ({
     log,
     topic,

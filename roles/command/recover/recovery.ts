@@ -7,7 +7,7 @@
 import { Backups, closedLogFiles, DataReplacement, logDirectories, removeRestored } from '#backup'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
-import { SHARED_NUMBERS } from '#base/config/shared-numbers'
+import { GROUP_COUNT_KEYS } from '#base/config/shared-numbers'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
@@ -15,10 +15,10 @@ import type { Disk } from '#base/port/disk'
 import type { Kv } from '#base/port/kv'
 import { replaceFile } from '#base/replace-file'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { fileFacts, NodeClock, NodeDisk, NodeFileReader } from '#runtime'
+import { NodeClock, NodeDisk, NodeFileReader, statFile } from '#runtime'
 import { REFUSAL_FILE, REPLICA_ENTRIES } from '../../cluster/data-directory.ts'
 import { acceptIdentity, IDENTITY_FILE } from '../../cluster/identity.ts'
-import { identityOf, withNumbersOfData } from '../../cluster/shared-numbers.ts'
+import { identityOf, withStoredCounts } from '../../cluster/shared-numbers.ts'
 import { SEGMENT_DIRECTORY } from '../../compose/node.ts'
 import { openStore } from '../../ports.ts'
 import { aboutNode, openCensus } from '../../wiring/backup-source.ts'
@@ -29,7 +29,7 @@ import { requireNoQuorum } from './quorum-check.ts'
 /** The entries that tie a data directory to its cluster. Other files, such as secrets, are left in place. */
 const CLUSTER_DATA = [...REPLICA_ENTRIES, REFUSAL_FILE, 'admission']
 const REPORT_FILE = 'report.txt'
-const NODE_END_MS = 30_000
+const NODE_EXIT_TIMEOUT_MS = 30_000
 const LOCK_RETRY_MS = 250
 
 type Crash = (reason: Error) => void
@@ -37,8 +37,8 @@ type Crash = (reason: Error) => void
 /** Resolves with the report. Rejects with configInvalid, conflict, dataLocked, diskFull or dataDamaged; the data is then unchanged. */
 export async function recoverNode(loaded: LoadedConfig, crash: Crash): Promise<string> {
   const { dataPath } = loaded.config
-  if (fileFacts(dataPath) === undefined) throw noData(dataPath)
-  if (fileFacts(`${dataPath}/${IDENTITY_FILE}`)?.isOwn === false)
+  if (statFile(dataPath) === undefined) throw noData(dataPath)
+  if (statFile(`${dataPath}/${IDENTITY_FILE}`)?.isOwn === false)
     throw new PlatformError(
       ERROR_CODES.configInvalid,
       `run the command as the user who owns ${dataPath}, or the node cannot read the result`,
@@ -102,7 +102,7 @@ export class Recovery {
   async #build(): Promise<string> {
     const target = await NodeDisk.open(this.#replacement.newPath)
     await removeRestored(target)
-    const kv = await this.#openWhenFree(this.#disk, NODE_END_MS, 'the node did not exit: stop it and repeat the command')
+    const kv = await this.#openWhenFree(this.#disk, NODE_EXIT_TIMEOUT_MS, 'the node did not exit: stop it and repeat the command')
     try {
       const { old, others } = await this.#check()
       const files = await closedLogFiles(this.#disk, await logDirectories(this.#disk))
@@ -111,12 +111,12 @@ export class Recovery {
         {
           about: aboutNode(old),
           catchUp: async () => {},
-          lacks: () => undefined,
+          missingData: () => undefined,
           copy: async (view) => ({ view: view(), logs: [{ files, close: async () => {} }] }),
-          census: openCensus,
+          inventory: openCensus,
         },
       )
-      const report = await restoreInto(target, (await backups.begin(true)).chunks, this.#loaded, this.#crash)
+      const report = await restoreInto(target, (await backups.start(true)).chunks, this.#loaded, this.#crash)
       const { nodeId, dataPath } = this.#loaded.config
       const running = others.length === 0 ? '' : `Stop the nodes of the old cluster that still run: ${others.join(', ')}.\n`
       return `node ${nodeId} is now a cluster of its own; start it with the same configuration\n${report}${running}The old data is kept in ${dataPath}/before-recovery-*.\n`
@@ -127,14 +127,14 @@ export class Recovery {
 
   /** Resolves with the configuration that the data was written with, and the other members that still run. */
   async #check(): Promise<{ readonly old: Config; readonly others: readonly number[] }> {
-    const { config } = await withNumbersOfData(this.#files, this.#loaded)
+    const { config } = await withStoredCounts(this.#files, this.#loaded)
     const { dataPath, roles, join, engine } = config
     if (!(await this.#disk.exists(IDENTITY_FILE))) throw noData(dataPath)
     const recorded = (await identityOf(this.#files, dataPath))?.settings
     const nodeId = Number(recorded?.get('node_id'))
     const old = { ...config, nodeId }
     // A meta-only node has no stripes, so the number that it recorded does not bind it.
-    const stripes = (await this.#disk.exists(SEGMENT_DIRECTORY)) ? engine.stripes : Number(recorded?.get(SHARED_NUMBERS.stripes))
+    const stripes = (await this.#disk.exists(SEGMENT_DIRECTORY)) ? engine.stripes : Number(recorded?.get(GROUP_COUNT_KEYS.stripes))
     acceptIdentity(await this.#files.read(`${dataPath}/${IDENTITY_FILE}`), { ...old, engine: { ...engine, stripes } }, dataPath)
     const others = await requireNoQuorum(this.#disk, config, nodeId)
     if (join || !roles.includes('meta') || !roles.includes('engine')) {
@@ -178,7 +178,7 @@ async function requireNoInstallation(disk: Disk): Promise<void> {
 async function requireSpace(disk: Disk): Promise<void> {
   let bytes = 0
   for (const directory of ['kv', ...(await logDirectories(disk))])
-    for (const name of await disk.list(directory)) bytes += fileFacts(disk.fullPath(`${directory}/${name}`))?.size ?? 0
+    for (const name of await disk.list(directory)) bytes += statFile(disk.fullPath(`${directory}/${name}`))?.size ?? 0
   const { freeBytes } = await disk.space()
   if (freeBytes >= bytes) return
   const advice = 'enlarge the disk, or use "ctl backup --as-it-is" and restore elsewhere'

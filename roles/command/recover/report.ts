@@ -26,11 +26,13 @@ Messages may be delivered again. Check the offsets of Kafka consumer groups, whi
 
 export function survivorText({ counts, logs }: SurvivorReport, nowMs: number): string {
   const used = logs.filter(({ copy, end, knownEnd }) => copy === 'none' || end > 0 || knownEnd > 0)
-  const lines = used.map((one) => `log ${one.log}${one.topic === undefined ? '' : ` ${JSON.stringify(one.topic)}`}: ${fateOf(one)}\n`)
+  const lines = used.map(
+    (one) => `log ${one.log}${one.topic === undefined ? '' : ` ${JSON.stringify(one.topic)}`}: ${describeOutcome(one)}\n`,
+  )
   return `${recordText(counts, nowMs)}${lines.join('')}${CAVEATS}`
 }
 
-function fateOf({ copy, end, knownEnd, newestMs }: LogOutcome): string {
+function describeOutcome({ copy, end, knownEnd, newestMs }: LogOutcome): string {
   switch (copy) {
     case 'none':
       return 'LOST, this node had no replica'

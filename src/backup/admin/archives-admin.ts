@@ -4,12 +4,12 @@ import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { SnapshotReport } from '../snapshot/snapshots.ts'
 
 /** One node's view of an archive. Times are epoch milliseconds. */
-export interface ArchiveOfNode {
+export interface NodeArchiveStatus {
   readonly name: string
   /** Undefined when logs name the archive and the configuration of the node does not. */
   readonly description: { readonly type: string; readonly place: string } | undefined
@@ -28,7 +28,7 @@ export interface ArchiveOfNode {
 }
 
 export interface ArchivesOfNode {
-  list(): Promise<readonly ArchiveOfNode[]>
+  list(): Promise<readonly NodeArchiveStatus[]>
   /** Packs the backlog of the logs that the node leads, and waits for the other logs. Rejects with notReady on timeout. */
   pack(withinMs: number): Promise<void>
   /** False when another node writes the snapshots. */
@@ -38,7 +38,7 @@ export interface ArchivesOfNode {
 /** These timeouts add up to less than the one-minute timeout of API clients. */
 const PACK_MS = 25_000
 const SNAPSHOT_MS = 25_000
-const ANSWER_MS = 2_000
+const RESPONSE_MARGIN_MS = 2_000
 
 const COUNT = z.number().int()
 const ARCHIVE = z
@@ -60,33 +60,32 @@ const ARCHIVE = z
   .meta({ id: 'Archive' })
 const LIST = z.object({ data: z.array(ARCHIVE), meta: z.object(MISSING_NODES) })
 
-type Seen = ArchiveOfNode & { readonly node: number }
+type NodeReport = NodeArchiveStatus & { readonly node: number }
 
 /** `local` is undefined on a node that stores no records. */
-export function archiveRoutes(nodes: EveryNode, own: ArchivesOfNode | undefined): readonly ApiRoute[] {
+export function archiveRoutes(nodes: ClusterQueries, local: ArchivesOfNode | undefined): readonly ApiRoute[] {
   const part = nodes.share('archives', {
-    list: async () => (await own?.list()) ?? [],
-    pack: (withinMs: number) => outcomeOf(async () => await own?.pack(withinMs)),
-    snapshot: () => outcomeOf(async () => await own?.snapshot()),
+    list: async () => (await local?.list()) ?? [],
+    pack: (withinMs: number) => outcomeOf(async () => await local?.pack(withinMs)),
+    snapshot: () => outcomeOf(async () => await local?.snapshot()),
   })
   const list = async (): Promise<z.input<typeof LIST>> => {
     const { answers, missing } = await part.all('list', [])
-    const seen = answers.flatMap(({ node, value }) => value.map((archive) => ({ ...archive, node })))
-    const names = [...new Set(seen.map(({ name }) => name))].sort()
-    return { data: names.map((name) => shownOf(seen.filter((archive) => archive.name === name))), meta: missingIn(missing) }
+    const reports = answers.flatMap(({ node, value }) => value.map((archive) => ({ ...archive, node })))
+    const names = [...new Set(reports.map(({ name }) => name))].sort()
+    return { data: names.map((name) => toResponse(reports.filter((archive) => archive.name === name))), meta: missingIn(missing) }
   }
   const snapshot = async (): Promise<z.input<typeof LIST>> => {
     if ((await list()).data.length === 0) throw new PlatformError(ERROR_CODES.notFound, 'no node has an [[archive]] table')
     // Each node waits for all logs, so one that is missing does not matter.
-    const packed = await part.all('pack', [PACK_MS], { withinMs: PACK_MS + ANSWER_MS })
+    const packed = await part.all('pack', [PACK_MS], { withinMs: PACK_MS + RESPONSE_MARGIN_MS })
     const written = await part.all('snapshot', [], { withinMs: SNAPSHOT_MS })
-    const problems = [...packed.answers, ...written.answers].flatMap(({ node, value: { problem } }) =>
+    const errors = [...packed.answers, ...written.answers].flatMap(({ node, value: { problem } }) =>
       problem === undefined ? [] : [`node ${node}: ${problem}`],
     )
-    if (problems.length === 0 && !written.answers.some(({ value }) => value.result === true))
-      problems.push('no node has said that it wrote a snapshot; one may still be writing it, or leaders have changed')
-    if (problems.length > 0)
-      throw new PlatformError(ERROR_CODES.notReady, `the archives do not have everything yet: ${problems.join('; ')}`)
+    if (errors.length === 0 && !written.answers.some(({ value }) => value.result === true))
+      errors.push('no node has said that it wrote a snapshot; one may still be writing it, or leaders have changed')
+    if (errors.length > 0) throw new PlatformError(ERROR_CODES.notReady, `the archives do not have everything yet: ${errors.join('; ')}`)
     return await list()
   }
   const common = { tag: 'Storage', reply: LIST }
@@ -116,30 +115,30 @@ async function outcomeOf<Result>(work: () => Promise<Result>): Promise<{ readonl
   }
 }
 
-function shownOf(seen: readonly Seen[]): z.input<typeof ARCHIVE> {
-  const { name, packs, bytes, records, oldestMs } = seen.reduce((most, one) => (one.packs > most.packs ? one : most))
-  const last = seen.find(({ snapshots }) => snapshots?.last !== undefined)?.snapshots?.last
-  const waiting = seen.flatMap(({ waitingSinceMs }) => waitingSinceMs ?? [])
+function toResponse(reports: readonly NodeReport[]): z.input<typeof ARCHIVE> {
+  const { name, packs, bytes, records, oldestMs } = reports.reduce((most, one) => (one.packs > most.packs ? one : most))
+  const last = reports.find(({ snapshots }) => snapshots?.last !== undefined)?.snapshots?.last
+  const waiting = reports.flatMap(({ waitingSinceMs }) => waitingSinceMs ?? [])
   return {
     name,
-    ...seen.find(({ description }) => description !== undefined)?.description,
-    ...stateOf(seen),
+    ...reports.find(({ description }) => description !== undefined)?.description,
+    ...stateOf(reports),
     packs,
     bytes,
     messages: records,
     ...(oldestMs !== undefined && { oldestAt: formatRfc3339(oldestMs) }),
-    waitingBytes: seen.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0),
+    waitingBytes: reports.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0),
     ...(waiting.length > 0 && { waitingSince: formatRfc3339(Math.min(...waiting)) }),
     ...(last !== undefined && { snapshotAt: formatRfc3339(last.createdAtMs), snapshotBytes: last.bytes }),
   }
 }
 
-function stateOf(seen: readonly Seen[]): Pick<z.input<typeof ARCHIVE>, 'state' | 'error'> {
-  for (const { node, damaged } of seen)
-    if (damaged.length > 0) return { state: 'damaged', error: `node ${node}: ${damaged[0]} is missing or damaged` }
-  for (const { node, description } of seen)
+function stateOf(reports: readonly NodeReport[]): Pick<z.input<typeof ARCHIVE>, 'state' | 'error'> {
+  for (const { node, damaged: corrupt } of reports)
+    if (corrupt.length > 0) return { state: 'damaged', error: `node ${node}: ${corrupt[0]} is missing or damaged` }
+  for (const { node, description } of reports)
     if (description === undefined) return { state: 'unconfigured', error: `node ${node} has no [[archive]] table of this name` }
-  for (const { node, failures, snapshots } of seen) {
+  for (const { node, failures, snapshots } of reports) {
     const reason = failures[0] ?? snapshots?.failure
     if (reason !== undefined) return { state: 'failing', error: `node ${node}: ${reason}` }
   }

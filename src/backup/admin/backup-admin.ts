@@ -21,7 +21,7 @@ export function backupRoutes(backups: Backups): readonly ApiRoute[] {
         failures: [ERROR_CODES.quotaExceeded, ERROR_CODES.notReady, ERROR_CODES.conflict],
       },
       async ({ query }) => {
-        const { createdAt, bytes, chunks } = await backups.begin(query.asItIs === 'true')
+        const { createdAt, bytes, chunks } = await backups.start(query.asItIs === 'true')
         return { name: `robustmq-${createdAt.replaceAll(/[^\dTZ]/g, '')}.backup`, bytes, chunks }
       },
     ),

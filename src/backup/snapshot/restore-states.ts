@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fills an empty data directory with the state machines of a snapshot, each with an empty Raft log.
 import type { Kv, KvPair } from '#base/port/kv'
-import { beginLogs, FileLogStore, type GroupId, type LogIndex } from '#raft'
+import { createEmptyLogs, FileLogStore, type GroupId, type LogIndex } from '#raft'
 import { fillEmpty, type RestorePorts } from '../restore.ts'
 
 export interface RestoredGroup {
@@ -29,13 +29,13 @@ export function restoreStates({ disk, clock }: RestorePorts, { nodeId, open, pag
     } finally {
       await kv.close()
     }
-    await beginGroups({ disk, clock }, nodeId, groups)
+    await bootstrapGroups({ disk, clock }, nodeId, groups)
   })
 }
 
 /** Gives each group an empty Raft log, with this node as its only member. */
-export async function beginGroups({ disk, clock }: RestorePorts, nodeId: number, groups: readonly RestoredGroup[]): Promise<void> {
+export async function bootstrapGroups({ disk, clock }: RestorePorts, nodeId: number, groups: readonly RestoredGroup[]): Promise<void> {
   const stores = new Map<string, Map<GroupId, LogIndex>>()
   for (const { group, applied, directory } of groups) stores.set(directory, (stores.get(directory) ?? new Map()).set(group, applied))
-  for (const [directory, applied] of stores) await beginLogs(new FileLogStore(disk, clock, { directory }), nodeId, applied)
+  for (const [directory, applied] of stores) await createEmptyLogs(new FileLogStore(disk, clock, { directory }), nodeId, applied)
 }

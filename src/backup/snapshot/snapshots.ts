@@ -5,13 +5,13 @@ import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { backoffMs } from '#base/pace/backoff'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { type BackupHead, BackupWriter } from '../backup-format.ts'
-import type { Census } from '../census.ts'
+import type { Inventory } from '../census.ts'
 import { pairRecords } from '../paced-records.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
 
@@ -25,7 +25,7 @@ export interface SnapshotSource {
   seriesMark(archive: string): number | undefined
   /** The metadata and log tables, including everything committed before the first page is requested. */
   pairs(): AsyncIterable<readonly KvPair[]>
-  census(): Census
+  inventory(): Inventory
 }
 
 /** Snapshot status of an archive, known only on the writer. */
@@ -49,10 +49,10 @@ interface Progress {
 }
 
 export const SNAPSHOTS_KEPT = 3
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 const GAP_MS_MIN = 60_000
 /** Snapshots triggered by new series are spaced by this multiple of their duration. */
-const GAP_OF_DURATION = 20
+const GAP_DURATION_FACTOR = 20
 const RETRY_BACKOFF = { initialMs: 2_000, maxMs: 300_000 }
 
 export class Snapshots implements Component {
@@ -60,7 +60,7 @@ export class Snapshots implements Component {
   readonly #ports: SnapshotPorts
   readonly #archives: Archives
   readonly #source: SnapshotSource
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
   readonly #progress = new Map<string, Progress>()
   /** In-flight work by archive, so a slow archive blocks no other. The promises never reject. */
   readonly #work = new Map<string, Promise<void>>()
@@ -70,7 +70,7 @@ export class Snapshots implements Component {
     this.#ports = ports
     this.#archives = archives
     this.#source = source
-    this.#rounds = new Rounds(ports.clock, LOOK_MS, async () => this.#look())
+    this.#rounds = new PeriodicTask(ports.clock, POLL_MS, async () => this.#poll())
   }
 
   async start(): Promise<void> {
@@ -116,7 +116,7 @@ export class Snapshots implements Component {
     return true
   }
 
-  #look(): void {
+  #poll(): void {
     const archives = this.#source.isWriter() ? this.#archives.all() : []
     for (const name of this.#progress.keys()) if (!archives.some((archive) => archive.name === name)) this.#progress.delete(name)
     for (const archive of archives) {
@@ -173,7 +173,7 @@ export class Snapshots implements Component {
   async #write(archive: Archive, progress: Progress): Promise<void> {
     const { clock, random, logger } = this.#ports
     const { store } = archive
-    const begunMs = clock.monotonic()
+    const startedMs = clock.monotonic()
     const mark = this.#source.seriesMark(archive.name)
     const earlier = await this.#list(archive, progress)
     // Clean up first, so that repeated failures do not fill the archive.
@@ -187,7 +187,7 @@ export class Snapshots implements Component {
     const last = await putSnapshot(store, name, this.#chunks(formatRfc3339(name.createdAtMs)))
     progress.known = { last }
     progress.mark = mark
-    progress.gapMs = Math.max(GAP_MS_MIN, GAP_OF_DURATION * (clock.monotonic() - begunMs))
+    progress.gapMs = Math.max(GAP_MS_MIN, GAP_DURATION_FACTOR * (clock.monotonic() - startedMs))
     logger.log('info', 'wrote a snapshot', { archive: archive.name, bytes: bytesOf(last) })
     await this.#removeOld(archive, earlier)
   }
@@ -205,13 +205,13 @@ export class Snapshots implements Component {
   async *#chunks(createdAt: string): AsyncGenerator<Buffer, void> {
     const { about } = this.#source
     const writer = new BackupWriter()
-    const census = this.#source.census()
-    yield writer.begin({ ...about, createdAt })
-    for await (const chunk of pairRecords(this.#ports.clock, this.#source.pairs(), writer, census)) {
+    const inventory = this.#source.inventory()
+    yield writer.start({ ...about, createdAt })
+    for await (const chunk of pairRecords(this.#ports.clock, this.#source.pairs(), writer, inventory)) {
       if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
       yield chunk
     }
-    yield writer.json('contents', census.result())
+    yield writer.json('contents', inventory.result())
     yield writer.end()
   }
 }

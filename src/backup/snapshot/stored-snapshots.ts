@@ -7,7 +7,7 @@
 // `stamp` is random, so two writers never share a name. Parts count from 0; the '.end' part is written last.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { objectsBelow } from '#contract/client/pack-listing'
+import { listAllObjects } from '#contract/client/pack-listing'
 import type { PackStore, StoredObject } from '#contract/client/pack-store'
 
 export interface SnapshotName {
@@ -42,7 +42,7 @@ export const bytesOf = ({ parts }: StoredSnapshot): number => parts.reduce((sum,
 /** The snapshots of one cluster, the newest first. Objects with other names are left out. */
 export async function listSnapshots(store: PackStore, owner: string): Promise<readonly StoredSnapshot[]> {
   const found = new Map<string, SnapshotName & { readonly parts: StoredObject[] }>()
-  for await (const object of objectsBelow(store, `${owner}/snapshots/`)) {
+  for await (const object of listAllObjects(store, `${owner}/snapshots/`)) {
     const [, folder, number, time, stamp] = NAME.exec(object.name) ?? []
     if (folder === undefined || stamp === undefined) continue
     const snapshot = found.get(folder) ?? { owner, number: Number(number), createdAtMs: Number(time), stamp, parts: [] }
@@ -74,18 +74,18 @@ export async function listOwners(store: PackStore): Promise<readonly string[]> {
 /** A failure of `chunks` or the store may leave some parts behind. */
 export async function putSnapshot(store: PackStore, name: SnapshotName, chunks: AsyncIterable<Buffer>): Promise<StoredSnapshot> {
   const parts: StoredObject[] = []
-  let held: Buffer[] = []
+  let buffered: Buffer[] = []
   let bytes = 0
   const put = async (isLast: boolean): Promise<void> => {
     const part = { name: partName(name, parts.length, isLast), bytes }
-    await store.put(part.name, held)
+    await store.put(part.name, buffered)
     parts.push(part)
-    held = []
+    buffered = []
     bytes = 0
   }
   for await (const chunk of chunks) {
     if (bytes >= PART_BYTES) await put(false)
-    held.push(chunk)
+    buffered.push(chunk)
     bytes += chunk.length
   }
   await put(true)

@@ -12,7 +12,7 @@ const USES_BEFORE_VIEW = 3
 const EMPTY: Buffer = Buffer.alloc(0)
 
 /** Caches a DataView of the most recently used buffer, which keeps that buffer alive. */
-export class RepeatedView {
+export class CachedView {
   #bytes = EMPTY
   #uses = 0
   #view: DataView | undefined
@@ -34,8 +34,8 @@ export class RepeatedView {
 }
 
 export class ByteCopier {
-  readonly #source = new RepeatedView()
-  readonly #target = new RepeatedView()
+  readonly #source = new CachedView()
+  readonly #target = new CachedView()
 
   /** As `copyBytes`. Keeps both buffers alive until the next call. */
   copy(target: Buffer, to: number, source: Buffer, start: number, end: number): number {

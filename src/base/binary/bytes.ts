@@ -28,19 +28,19 @@ export function setUint32(into: Buffer, at: number, value: number): void {
 /** Writes a safe, non-negative integer as u64, big-endian. */
 export function writeUint64(into: Buffer, value: number, at: number): void {
   assert(Number.isSafeInteger(value) && value >= 0, 'a u64 written from memory is a safe, non-negative integer')
-  checkPlace(into, at)
+  checkBounds(into, at)
   setUint32(into, at, value / HIGH)
   setUint32(into, at + 4, value)
 }
 
 /** Returns NaN beyond the safe integers, which valid data never contains. */
 export function readUint64(from: Buffer, at: number): number {
-  checkPlace(from, at)
+  checkBounds(from, at)
   const value = getUint32(from, at) * HIGH + getUint32(from, at + 4)
   return Number.isSafeInteger(value) ? value : Number.NaN
 }
 
-function checkPlace(bytes: Buffer, at: number): void {
+function checkBounds(bytes: Buffer, at: number): void {
   if (!(at >= 0 && at + 8 <= bytes.length)) throw new RangeError(`a u64 at ${at} is outside of ${bytes.length} bytes`)
 }
 

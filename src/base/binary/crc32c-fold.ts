@@ -29,15 +29,15 @@ declare const WebAssembly: {
   ) => { readonly exports: { readonly fold: Fold; readonly memory: { readonly buffer: ArrayBuffer } } }
 }
 
-export class Folder {
+export class CrcFolder {
   /** A Buffer, like every other input of the table loop, which keeps that loop monomorphic. */
   readonly memory: Buffer
   readonly #fold: Fold
 
   /** Undefined where WebAssembly is turned off, has no vector instructions, or gets no address space. */
-  static open(): Folder | undefined {
+  static open(): CrcFolder | undefined {
     try {
-      return new Folder()
+      return new CrcFolder()
     } catch {
       return undefined
     }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // CRC-32C (Castagnoli, RFC 3720 appendix B.4) with slicing-by-8 tables. Long inputs are folded first.
 import { must } from '../assert.ts'
-import { FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, Folder, REST_AT } from './crc32c-fold.ts'
+import { CrcFolder, FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, REST_AT } from './crc32c-fold.ts'
 
 export const POLYNOMIAL = 0x82f63b78
 const TABLE = buildTables()
-const FOLDER = Folder.open()
+const FOLDER = CrcFolder.open()
 
 function buildTables(): Int32Array {
   const tables = new Int32Array(8 * 256)
@@ -46,7 +46,7 @@ export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end = bytes.lengt
   return ~crc >>> 0
 }
 
-function byFolding(folder: Folder, bytes: Uint8Array, seed: number, start: number, end: number): number {
+function byFolding(folder: CrcFolder, bytes: Uint8Array, seed: number, start: number, end: number): number {
   let crc = seed
   let at = start
   while (end - at >= FOLDED_BYTES_MIN) {

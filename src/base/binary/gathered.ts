@@ -65,7 +65,7 @@ export class GatherWriter {
 }
 
 /** Reserves `headerBytes` at the start of `small` for the caller, followed by `bytes`. */
-export function behindHeader(headerBytes: number, bytes: Gathered): GatherWriter {
+export function withHeaderSpace(headerBytes: number, bytes: Gathered): GatherWriter {
   const writer = new GatherWriter(headerBytes + copiedCountOf(bytes))
   writer.at = headerBytes
   writer.add(bytes)

@@ -2,7 +2,7 @@
 // An ordered list of items with topic filters, such as topic settings, indexed for lookup by topic. Scales to 100,000 items.
 import { FilterShapes } from './filter-shapes.ts'
 
-const NOWHERE: readonly number[] = []
+const NO_MATCHES: readonly number[] = []
 
 interface Index {
   readonly shapes: FilterShapes
@@ -30,17 +30,17 @@ export class FilterList<Item extends { readonly filter: string }> {
     this.#index ??= indexOf(this.items)
     const { shapes, places } = this.#index
     const found: number[] = []
-    for (const filter of shapes.candidates(topic)) for (const place of places.get(filter) ?? NOWHERE) found.push(place)
-    return found.sort((a, b) => a - b).map((place) => this.items[place] as Item)
+    for (const filter of shapes.candidates(topic)) for (const itemIndex of places.get(filter) ?? NO_MATCHES) found.push(itemIndex)
+    return found.sort((a, b) => a - b).map((itemIndex) => this.items[itemIndex] as Item)
   }
 }
 
 function indexOf(items: readonly { readonly filter: string }[]): Index {
   const places = new Map<string, number[]>()
-  items.forEach(({ filter }, place) => {
+  items.forEach(({ filter }, itemIndex) => {
     const others = places.get(filter)
-    if (others !== undefined) others.push(place)
-    else places.set(filter, [place])
+    if (others !== undefined) others.push(itemIndex)
+    else places.set(filter, [itemIndex])
   })
   return { shapes: new FilterShapes(places.keys()), places }
 }

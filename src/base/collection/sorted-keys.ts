@@ -12,33 +12,33 @@ export class SortedKeys {
   add(key: string): void {
     const at = this.#chunkOf(key)
     const chunk = this.#chunks[at] as string[]
-    const place = placeOf(chunk, key)
-    if (chunk[place] === key) return
-    chunk.splice(place, 0, key)
+    const index = lowerBound(chunk, key)
+    if (chunk[index] === key) return
+    chunk.splice(index, 0, key)
     if (chunk.length > CHUNK_MAX) this.#chunks.splice(at + 1, 0, chunk.splice(CHUNK_MAX / 2))
   }
 
   delete(key: string): void {
     const at = this.#chunkOf(key)
     const chunk = this.#chunks[at] as string[]
-    const place = placeOf(chunk, key)
-    if (chunk[place] !== key) return
-    chunk.splice(place, 1)
+    const index = lowerBound(chunk, key)
+    if (chunk[index] !== key) return
+    chunk.splice(index, 1)
     if (chunk.length === 0 && this.#chunks.length > 1) this.#chunks.splice(at, 1)
   }
 
   /** The keys greater than `key`, or all if undefined. The set must not change during iteration. */
   *after(key: string | undefined): Iterable<string> {
     let at = key === undefined ? 0 : this.#chunkOf(key)
-    let place = 0
+    let index = 0
     if (key !== undefined) {
       const chunk = this.#chunks[at] as string[]
-      place = placeOf(chunk, key)
-      if (chunk[place] === key) place++
+      index = lowerBound(chunk, key)
+      if (chunk[index] === key) index++
     }
-    for (; at < this.#chunks.length; at++, place = 0) {
+    for (; at < this.#chunks.length; at++, index = 0) {
       const chunk = this.#chunks[at] as string[]
-      for (; place < chunk.length; place++) yield chunk[place] as string
+      for (; index < chunk.length; index++) yield chunk[index] as string
     }
   }
 
@@ -49,6 +49,6 @@ export class SortedKeys {
 }
 
 /** The index or insertion point of `key`. */
-function placeOf(chunk: readonly string[], key: string): number {
+function lowerBound(chunk: readonly string[], key: string): number {
   return partitionPoint(0, chunk.length, (at) => (chunk[at] as string) < key)
 }

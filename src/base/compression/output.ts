@@ -54,7 +54,7 @@ export class Output {
 
   /** Appends a literal. The caller has checked the source bounds. */
   literal(source: Uint8Array, start: number, length: number): void {
-    const bytes = this.#room(length)
+    const bytes = this.#reserve(length)
     const at = this.#at
     if (length > LOOPED_BYTES_MAX) bytes.set(source.subarray(start, start + length), at)
     else for (let done = 0; done < length; done++) bytes[at + done] = source[start + done] as number
@@ -64,7 +64,7 @@ export class Output {
   /** Appends a back-reference, which may overlap its own output. Throws invalid. */
   repeat(distance: number, length: number): void {
     if (distance <= 0 || distance > this.#at - this.#windowStart) throw undecodable('a back-reference is out of range')
-    const bytes = this.#room(length)
+    const bytes = this.#reserve(length)
     const from = this.#at - distance
     const end = this.#at + length
     if (length <= LOOPED_BYTES_MAX) for (let at = this.#at; at < end; at++) bytes[at] = bytes[at - distance] as number
@@ -73,7 +73,7 @@ export class Output {
   }
 
   fill(byte: number, length: number): void {
-    this.#room(length).fill(byte, this.#at, this.#at + length)
+    this.#reserve(length).fill(byte, this.#at, this.#at + length)
     this.#at += length
   }
 
@@ -81,7 +81,7 @@ export class Output {
     return this.#bytes.subarray(0, this.#at)
   }
 
-  #room(length: number): Buffer {
+  #reserve(length: number): Buffer {
     const needed = this.#at + length
     if (needed <= this.#bytes.length) return this.#bytes
     if (needed > this.#bytesMax)

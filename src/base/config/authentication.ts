@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Query order and validation of the [authentication] sources.
 
-import { repetitionsOf } from './check/repetition.ts'
+import { findDuplicates } from './check/repetition.ts'
 import type { Conflict } from './problem.ts'
 import { type Config, rowPath } from './schema.ts'
 import { BUILT_IN_USERS } from './section/authentication-schema.ts'
@@ -15,7 +15,7 @@ export const SOURCE_LISTS = ['jwt', 'http', 'sql', 'redis', 'ldap'] as const
 export const orderOf = (authentication: AuthenticationSettings, own?: readonly string[]): readonly string[] =>
   own ?? (authentication.sources.length > 0 ? authentication.sources : [BUILT_IN_USERS, ...namesOf(authentication)])
 
-export const hasOutsideSources = (authentication: AuthenticationSettings): boolean =>
+export const hasExternalSources = (authentication: AuthenticationSettings): boolean =>
   SOURCE_LISTS.some((list) => authentication[list].length > 0)
 
 const namesOf = (authentication: AuthenticationSettings): readonly string[] =>
@@ -57,7 +57,7 @@ function checkNames(authentication: AuthenticationSettings): readonly Conflict[]
   const places = SOURCE_LISTS.flatMap((list) =>
     authentication[list].map(({ name }, index) => ({ name, path: `${rowPath(`authentication.${list}`, index)}.name` })),
   )
-  return repetitionsOf([BUILT_IN_USERS, ...places.map(({ name }) => name)]).map(({ index }) => ({
+  return findDuplicates([BUILT_IN_USERS, ...places.map(({ name }) => name)]).map(({ index }) => ({
     path: places[index - 1]?.path ?? 'authentication',
     expected: `a name that no other source has; "${BUILT_IN_USERS}" is reserved for [[security.users]]`,
   }))

@@ -10,10 +10,10 @@ export const environmentName = (path: string): string => PREFIX + path.toUpperCa
 export const pathOfVariable = (variable: string): string => variable.slice(PREFIX.length).toLowerCase().replaceAll('__', '.')
 
 /** Read by the CLI. Having them in a shell profile must not prevent a node from starting. */
-const OF_COMMANDS: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN']
+const CLI_VARIABLES: readonly string[] = ['ROBUSTMQ_URL', 'ROBUSTMQ_TOKEN']
 
 export const isConfiguration = (variable: string, text: string): boolean =>
-  variable.startsWith(PREFIX) && !OF_COMMANDS.includes(variable) && !isLink(variable, text)
+  variable.startsWith(PREFIX) && !CLI_VARIABLES.includes(variable) && !isLink(variable, text)
 
 /**
  * Recognizes variables injected for Kubernetes Services and Docker links. A service named robustmq or robustmq-http produces names

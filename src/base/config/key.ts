@@ -5,7 +5,7 @@ import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
 import { MASK } from '../secret/mask.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
-import { listed, plain, spelling } from './text/plain.ts'
+import { canonicalName, normalizeInput, splitList } from './text/plain.ts'
 import { formatSize, parseSize } from './text/size.ts'
 
 /** Parses and formats one type of value. */
@@ -188,9 +188,9 @@ export function texts(
   }
   return entry(options, {
     expected: `a list of distinct strings, each ${expected}`,
-    explain: (value) => (typeof value === 'string' && listed(value).every(isText) ? 'a list of strings, ["…", "…"]' : undefined),
+    explain: (value) => (typeof value === 'string' && splitList(value).every(isText) ? 'a list of strings, ["…", "…"]' : undefined),
     parse,
-    parseText: (value) => parse(value.trim() === '' ? [] : listed(value)),
+    parseText: (value) => parse(value.trim() === '' ? [] : splitList(value)),
     format: (value) => `[${value.map((part) => JSON.stringify(part)).join(', ')}]`,
   })
 }
@@ -219,7 +219,7 @@ export function integer(options: (KeyOptions<number> | ColumnOptions<number>) & 
 
 /** Also accepts a quoted integer. */
 function numberOf(value: unknown): number | undefined {
-  const number = typeof value === 'string' && /^-?\d{1,16}$/.test(plain(value)) ? Number(plain(value)) : value
+  const number = typeof value === 'string' && /^-?\d{1,16}$/.test(normalizeInput(value)) ? Number(normalizeInput(value)) : value
   return typeof number === 'number' && Number.isSafeInteger(number) ? number : undefined
 }
 
@@ -238,7 +238,7 @@ export function integers(
   return entry(options, {
     expected: `a list of distinct integers from ${min} to ${max}`,
     parse,
-    parseText: (value) => parse(listed(value)),
+    parseText: (value) => parse(splitList(value)),
     format: (value) => `[${value.join(', ')}]`,
   })
 }
@@ -251,7 +251,7 @@ export function boolean(options: ColumnOptions<boolean>): Column<boolean>
 export function boolean(options: KeyOptions<boolean> | ColumnOptions<boolean>): Key<boolean> | Column<boolean> {
   const parse = (value: unknown): boolean | undefined => {
     if (typeof value === 'boolean') return value
-    const word = typeof value === 'string' || typeof value === 'number' ? plain(String(value)) : ''
+    const word = typeof value === 'string' || typeof value === 'number' ? normalizeInput(String(value)) : ''
     return TRUE.includes(word) ? true : FALSE.includes(word) ? false : undefined
   }
   return entry(options, {
@@ -308,7 +308,7 @@ export function duration(options: (KeyOptions<string> | ColumnOptions<string>) &
   const minMs = parseDuration(min) ?? 0
   const maxMs = parseDuration(max) ?? Number.MAX_SAFE_INTEGER
   const parseText = (value: string): number | undefined => {
-    const written = plain(value)
+    const written = normalizeInput(value)
     if (never && written === 'never') return Number.POSITIVE_INFINITY
     const isNumber = /^\d+$/.test(written)
     const durationMs = isNumber && (seconds || Number(written) === 0) ? Number(written) * 1000 : parseDuration(value.normalize('NFKC'))
@@ -339,8 +339,8 @@ export function size(options: (KeyOptions<string> | ColumnOptions<string>) & Siz
   const minBytes = parseSize(min) ?? 0
   const maxBytes = parseSize(max) ?? Number.MAX_SAFE_INTEGER
   const parseText = (value: string): number | undefined => {
-    if (auto && plain(value) === 'auto') return Number.POSITIVE_INFINITY
-    const bytes = parseSize(plain(value))
+    if (auto && normalizeInput(value) === 'auto') return Number.POSITIVE_INFINITY
+    const bytes = parseSize(normalizeInput(value))
     return bytes !== undefined && bytes >= minBytes && bytes <= maxBytes ? bytes : undefined
   }
   return entry(options, {
@@ -376,9 +376,9 @@ function memberOf<T extends string>({ values, aliases = {} }: Members<T>, value:
   // Fast path for files with many rules.
   const exact = values.find((known) => known === value)
   if (exact !== undefined) return exact
-  const written = spelling(value)
-  const alias = Object.keys(aliases).find((name) => spelling(name) === written)
-  return alias === undefined ? values.find((known) => spelling(known) === written) : aliases[alias]
+  const written = canonicalName(value)
+  const alias = Object.keys(aliases).find((name) => canonicalName(name) === written)
+  return alias === undefined ? values.find((known) => canonicalName(known) === written) : aliases[alias]
 }
 
 /** Distinct members of a closed set, at least one, in the order of the set. */
@@ -389,7 +389,7 @@ export function list<const T extends string>(
 ): Key<readonly T[]> | Column<readonly T[]> {
   const { values } = options
   const parse = (value: unknown): readonly T[] | undefined => {
-    const written = typeof value === 'string' ? listed(value) : value
+    const written = typeof value === 'string' ? splitList(value) : value
     if (!Array.isArray(written) || written.length === 0) return undefined
     const named = new Set(written.map((name) => memberOf(options, name)))
     return named.has(undefined) || named.size < written.length ? undefined : values.filter((known) => named.has(known))

@@ -14,7 +14,7 @@ export interface ListenerAdmission {
   readonly sources: readonly string[] | undefined
 }
 
-export const ADMISSION_OF_NODE: ListenerAdmission = Object.freeze({
+export const DEFAULT_ADMISSION: ListenerAdmission = Object.freeze({
   allowAnonymous: undefined,
   identity: undefined,
   authenticators: undefined,
@@ -64,7 +64,7 @@ export interface KeyPairFiles {
 export const isTls = (transport: Transport): boolean => transport === 'tls' || transport === 'wss'
 export const isWebSocket = (transport: Transport): boolean => transport === 'ws' || transport === 'wss'
 
-export const listenersOf = (config: Config): readonly ListenerSettings[] => [...simpleListeners(config), ...furtherListeners(config)]
+export const listenersOf = (config: Config): readonly ListenerSettings[] => [...simpleListeners(config), ...additionalListeners(config)]
 
 export const isKafkaOn = ({ kafka }: Config): boolean => kafka.port !== 0 || kafka.tlsPort !== 0
 
@@ -74,7 +74,7 @@ export function kafkaListenersOf({ kafka, mqtt, tls, security }: Config): readon
     path: '',
     origins: [],
     connectionsMax: kafka.connectionsMax,
-    admission: ADMISSION_OF_NODE,
+    admission: DEFAULT_ADMISSION,
     maxMessageRate: 0,
     maxByteRate: 0,
     hostPath: kafka.bind === mqtt.bind ? 'mqtt.bind' : 'kafka.bind',
@@ -109,7 +109,7 @@ function simpleListeners({ mqtt, tls, security }: Config): readonly ListenerSett
       path: mqtt.wsPath,
       origins: mqtt.wsOrigins,
       connectionsMax: mqtt.connectionsMax,
-      admission: ADMISSION_OF_NODE,
+      admission: DEFAULT_ADMISSION,
       maxMessageRate: 0,
       maxByteRate: 0,
       tls: isTls(transport) ? tlsOf({}, tls) : undefined,
@@ -120,7 +120,7 @@ function simpleListeners({ mqtt, tls, security }: Config): readonly ListenerSett
   })
 }
 
-const furtherListeners = ({ mqtt, tls, listener, security }: Config): readonly ListenerSettings[] =>
+const additionalListeners = ({ mqtt, tls, listener, security }: Config): readonly ListenerSettings[] =>
   listener.map((row, index) => ({
     name: row.name,
     transport: row.transport,

@@ -2,22 +2,22 @@
 // Builds the configuration from layers: defaults, file, runtime overrides, environment, command line. Later layers win. Errors from
 // all layers are reported together.
 
-import { onlyServesClients } from '../broker-node.ts'
+import { isBrokerOnly } from '../broker-node.ts'
 import { hasReference, referencesIn } from '../secret/reference.ts'
 import { SOURCE_LISTS } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
 import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
-import { type ConfigProblem, formatSource, type Source, showShape, showValue } from './problem.ts'
+import { type ConfigError, formatSource, type Source, showShape, showValue } from './problem.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
 import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
 import type { RuntimeValues } from './runtime-keys.ts'
-import { buildConfig, type Config, type KeyPlace, keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from './schema.ts'
+import { buildConfig, type Config, keysOf, rowPath, SCHEMA, type SchemaKey, snakeCase, tablesOf } from './schema.ts'
 import { type Setting, sourceInTable } from './setting.ts'
 import { nearest } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
-import { spelling, unquoted } from './text/plain.ts'
+import { canonicalName, unquoted } from './text/plain.ts'
 import { type TableLines, tomlLines } from './text/toml-lines.ts'
 
 export interface ConfigFile {
@@ -45,7 +45,7 @@ export interface LoadedConfig {
 
 export type LoadOutcome =
   | ({ readonly kind: 'loaded' } & LoadedConfig)
-  | { readonly kind: 'refused'; readonly problems: readonly ConfigProblem[] }
+  | { readonly kind: 'refused'; readonly problems: readonly ConfigError[] }
 
 export function loadConfig(layers: ConfigLayers): LoadOutcome {
   const loader = new Loader(layers.environment?.['HOME'])
@@ -58,18 +58,18 @@ export function loadConfig(layers: ConfigLayers): LoadOutcome {
 }
 
 /** Validates each runtime override in isolation. */
-export function problemsOf(runtime: RuntimeValues): readonly ConfigProblem[] {
+export function validateRuntimeValues(runtime: RuntimeValues): readonly ConfigError[] {
   const loader = new Loader(undefined)
   loader.readRuntime(runtime)
   return loader.problems
 }
 
 /** Derives dependent defaults, builds the configuration and runs the cross-key checks. Lists must have passed `checkLists`. */
-export function settle(settings: Map<string, Setting>, check = checkRelations): LoadOutcome {
+export function finalizeConfig(settings: Map<string, Setting>, check = checkRelations): LoadOutcome {
   derive(settings)
   const config = buildConfig((path) => settings.get(path)?.value)
   const isSet = (path: string): boolean => settings.get(path)?.source.kind !== 'default'
-  const problems = check(config, isSet).map(({ path, expected }): ConfigProblem => {
+  const problems = check(config, isSet).map(({ path, expected }): ConfigError => {
     const { value, source } = settingAt(settings, path)
     return { path, value: shownAt(path, value), expected, nearest: undefined, source }
   })
@@ -81,7 +81,7 @@ function shownAt(path: string, value: unknown): string | undefined {
   if (value === undefined) return undefined
   const [, list = '', name] = /^([^[]*)\[\d+\]\.(.*)$/.exec(path) ?? []
   const column = Object.entries(LISTS.get(list)?.columns ?? {}).find(([key]) => snakeCase(key) === name)?.[1]
-  return (PLACES.get(path)?.key ?? column)?.format(value) ?? showValue(value)
+  return (KEYS_BY_PATH.get(path)?.key ?? column)?.format(value) ?? showValue(value)
 }
 
 /** `path` may name a key, a list, a table ('topic[0]') or a key in a table. */
@@ -118,7 +118,7 @@ function deriveMembers(settings: Map<string, Setting>): void {
     if (settings.get(path)?.source.kind === 'default') settings.set(path, { value, source })
   }
   set('meta_addrs', token.members)
-  set('join', !onlyServesClients((settings.get('roles')?.value ?? []) as readonly string[]))
+  set('join', !isBrokerOnly((settings.get('roles')?.value ?? []) as readonly string[]))
 }
 
 /** Once users are configured, anonymous access requires an explicit setting. */
@@ -129,15 +129,15 @@ function deriveAnonymous(settings: Map<string, Setting>): void {
   settings.set('security.allow_anonymous', { ...anonymous, value: LISTS_OF_USERS.every(isEmpty) })
 }
 
-const KEYS: readonly KeyPlace[] = keysOf(SCHEMA)
-const PLACES: ReadonlyMap<string, KeyPlace> = new Map(KEYS.map((place) => [place.path, place]))
+const KEYS: readonly SchemaKey[] = keysOf(SCHEMA)
+const KEYS_BY_PATH: ReadonlyMap<string, SchemaKey> = new Map(KEYS.map((place) => [place.path, place]))
 const LISTS: ReadonlyMap<string, Tables> = new Map(tablesOf(SCHEMA).map(({ path, tables }) => [path, tables]))
-const PATHS: readonly string[] = [...PLACES.keys(), ...LISTS.keys()]
+const PATHS: readonly string[] = [...KEYS_BY_PATH.keys(), ...LISTS.keys()]
 const LISTS_OF_USERS = ['security.users', ...SOURCE_LISTS.map((list) => `authentication.${list}`)]
 const DEFAULT: Source = { kind: 'default' }
 
 /** 'mqtt.maxQos' and 'MQTT.max-qos' are 'mqtt.max_qos'. */
-const PATHS_BY_SPELLING: ReadonlyMap<string, string> = new Map(PATHS.map((path) => [spelling(path), path]))
+const PATHS_BY_SPELLING: ReadonlyMap<string, string> = new Map(PATHS.map((path) => [canonicalName(path), path]))
 
 const checkAll: typeof checkRelations = (config, isSet) => [...checkRelations(config, isSet), ...checkLists(config)]
 
@@ -146,7 +146,7 @@ class Loader {
     ...KEYS.map(({ path, key }): [string, Setting] => [path, { value: key.default, source: DEFAULT }]),
     ...[...LISTS.keys()].map((path): [string, Setting] => [path, { value: Object.freeze([]), source: DEFAULT }]),
   ])
-  readonly problems: ConfigProblem[] = []
+  readonly problems: ConfigError[] = []
   readonly #home: string | undefined
 
   constructor(home: string | undefined) {
@@ -155,10 +155,12 @@ class Loader {
 
   readFile(file: ConfigFile): void {
     const lines = tomlLines(file.text)
-    const visit = (section: Section, table: Readonly<Record<string, unknown>>, above: Written, lineAbove: number | undefined): void => {
-      const entries = new Map(Object.entries(section.entries).map(([name, entry]) => [spelling(name), { name: snakeCase(name), entry }]))
+    const visit = (section: Section, table: Readonly<Record<string, unknown>>, above: PathPrefix, lineAbove: number | undefined): void => {
+      const entries = new Map(
+        Object.entries(section.entries).map(([name, entry]) => [canonicalName(name), { name: snakeCase(name), entry }]),
+      )
       for (const [name, value] of Object.entries(table)) {
-        const known = entries.get(spelling(name))
+        const known = entries.get(canonicalName(name))
         const [path, written] = [above.path + (known?.name ?? name), above.written + name]
         const line = lines.paths.get(written) ?? lineAbove
         const source = { kind: 'file', file: file.name, line } as const
@@ -193,7 +195,7 @@ class Loader {
       const text = environment[variable]
       if (text === undefined || !isConfiguration(variable, text)) continue
       const path = pathOfVariable(variable)
-      if (referenced.has(variable) && !PATHS_BY_SPELLING.has(spelling(path))) continue
+      if (referenced.has(variable) && !PATHS_BY_SPELLING.has(canonicalName(path))) continue
       this.#setText(path, text, { kind: 'environment', variable })
     }
   }
@@ -210,7 +212,7 @@ class Loader {
 
   finish(sources: SecretSources): LoadOutcome {
     const problems = [...this.problems, ...resolveSecrets(this.#settings, sources)]
-    return problems.length > 0 ? { kind: 'refused', problems } : settle(this.#settings, checkAll)
+    return problems.length > 0 ? { kind: 'refused', problems } : finalizeConfig(this.#settings, checkAll)
   }
 
   #setTables(path: string, tables: Tables, value: unknown, sourceOf: SourceOf, lines?: TableLines): void {
@@ -221,8 +223,8 @@ class Loader {
 
   /** Sets a key from its string form. */
   #setText(written: string, text: string, source: Source): void {
-    const path = PATHS_BY_SPELLING.get(spelling(written))
-    const key = PLACES.get(path ?? '')?.key
+    const path = PATHS_BY_SPELLING.get(canonicalName(written))
+    const key = KEYS_BY_PATH.get(path ?? '')?.key
     const list = LISTS.get(path ?? '')
     // Quotes around a secret are part of it. Stripping them would break authentication with older nodes.
     const value = key?.secret?.isPublicUrl === false && !hasReference(text) ? text.trim() : unquoted(text)
@@ -239,7 +241,7 @@ class Loader {
     try {
       this.#setTables(path, tables, JSON.parse(text), () => source)
     } catch {
-      this.#refuse(path, showShape(text), howInJson(path, tables), source)
+      this.#refuse(path, showShape(text), jsonHint(path, tables), source)
     }
   }
 
@@ -247,7 +249,7 @@ class Loader {
     key.path === true ? withHome(value, this.#home) : value
 
   #set(path: string, value: unknown, written: unknown, source: Source): void {
-    const key = PLACES.get(path)?.key
+    const key = KEYS_BY_PATH.get(path)?.key
     if (value !== undefined) this.#settings.set(path, { value, source })
     else this.#refuse(path, key?.secret !== undefined ? HIDDEN : showValue(written), key?.explain?.(written) ?? key?.expected, source)
   }
@@ -270,22 +272,22 @@ class Loader {
   #refuseUnknown(path: string, source: Source): void {
     const list = [...LISTS].find(([known]) => path.startsWith(`${known}.`) || path.startsWith(`${known}[`))
     if (list !== undefined && source.kind !== 'file') {
-      this.#refuse(path, HIDDEN, `${list[0]} as a whole, ${howInJson(...list)}`, source)
+      this.#refuse(path, HIDDEN, `${list[0]} as a whole, ${jsonHint(...list)}`, source)
       return
     }
-    const meant = nearest(path, PATHS)
-    const shown = source.kind === 'environment' && meant !== undefined ? environmentName(meant) : meant
+    const suggestion = nearest(path, PATHS)
+    const shown = source.kind === 'environment' && suggestion !== undefined ? environmentName(suggestion) : suggestion
     this.problems.push({ path, value: undefined, expected: undefined, nearest: shown, source })
   }
 }
 
-const lineOf = ({ source }: ConfigProblem): number => (source.kind === 'file' ? (source.line ?? 0) : 0)
+const lineOf = ({ source }: ConfigError): number => (source.kind === 'file' ? (source.line ?? 0) : 0)
 
 /** A section's path prefix, in canonical form and as spelled in the file. */
-interface Written {
+interface PathPrefix {
   readonly path: string
   readonly written: string
 }
 
-const howInJson = (path: string, { columns }: Tables): string =>
+const jsonHint = (path: string, { columns }: Tables): string =>
   `a list in JSON, such as [{"${snakeCase(Object.keys(columns)[0] ?? '')}": …}]; or [[${path}]] in the file`

@@ -19,7 +19,7 @@ export interface Conflict {
   readonly expected: string
 }
 
-export interface ConfigProblem {
+export interface ConfigError {
   /** 'mqtt.max_qos'. */
   readonly path: string
   /** The value for display. Undefined if the key is missing, or unknown and so possibly a password. */
@@ -50,10 +50,10 @@ export function formatSource(source: Source): string {
 }
 
 /** One line: where, which key, which value, what was expected. */
-export function formatProblem({ path, value, expected, nearest, source }: ConfigProblem): string {
-  const place = `${formatSource(source)}: ${path}`
-  if (expected !== undefined) return `${place}${value === undefined ? ' is missing' : ` = ${value}`}: expected ${expected}`
-  return nearest === undefined ? `${place}: there is no such key` : `${place}: there is no such key, did you mean ${nearest}?`
+export function formatConfigError({ path, value, expected, nearest, source }: ConfigError): string {
+  const location = `${formatSource(source)}: ${path}`
+  if (expected !== undefined) return `${location}${value === undefined ? ' is missing' : ` = ${value}`}: expected ${expected}`
+  return nearest === undefined ? `${location}: there is no such key` : `${location}: there is no such key, did you mean ${nearest}?`
 }
 
 /** Shows only the type of a value that might be a misplaced password. */

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a parsed TOML array of tables against its schema, collecting its errors.
 import { HIDDEN, type Tables } from './key.ts'
-import { type ConfigProblem, type Source, showShape, showValue } from './problem.ts'
+import { type ConfigError, type Source, showShape, showValue } from './problem.ts'
 import { rowPath, snakeCase } from './schema.ts'
 import { nearest, SUGGESTIONS_MAX } from './text/nearest.ts'
 import { withHome } from './text/place.ts'
-import { spelling } from './text/plain.ts'
+import { canonicalName } from './text/plain.ts'
 
 /** Tables after this many errors are not validated. */
 const PROBLEMS_MAX = 10_000
 
-export interface TablesReading {
+export interface TablesResult {
   /** Keyed by camelCase name. Omitted optional keys are absent. */
   readonly rows: readonly Row[]
-  readonly problems: readonly ConfigProblem[]
+  readonly problems: readonly ConfigError[]
 }
 
 export type Row = Readonly<Record<string, unknown>>
@@ -25,14 +25,14 @@ export const isTable = (value: unknown): value is Readonly<Record<string, unknow
 export type SourceOf = (table?: number, name?: string) => Source
 
 /** `home` is the home directory, for paths that begin with it. */
-export function readTables(path: string, { columns }: Tables, value: unknown, sourceOf: SourceOf, home?: string): TablesReading {
+export function readTables(path: string, { columns }: Tables, value: unknown, sourceOf: SourceOf, home?: string): TablesResult {
   if (!Array.isArray(value) || !value.every(isTable)) {
     const holdsSecrets = Object.values(columns).some(({ secret, takesOthers }) => secret !== undefined || takesOthers === true)
     const shown = holdsSecrets ? showShape(value) : showValue(value)
     const problem = { path, value: shown, expected: `a list of tables, each under [[${path}]]`, nearest: undefined }
     return { rows: [], problems: [{ ...problem, source: sourceOf() }] }
   }
-  const problems: ConfigProblem[] = []
+  const problems: ConfigError[] = []
   const places = Object.entries(columns).flatMap(([name, column]) =>
     column.takesOthers === true ? [] : [{ name, key: snakeCase(name), column }],
   )
@@ -72,13 +72,13 @@ class TableNames {
   readonly #exact: ReadonlySet<string>
   readonly #bySpelling: ReadonlyMap<string, string>
   readonly #sourceOf: SourceOf
-  readonly #problems: ConfigProblem[]
+  readonly #problems: ConfigError[]
 
-  constructor(path: string, names: readonly string[], sourceOf: SourceOf, problems: ConfigProblem[]) {
+  constructor(path: string, names: readonly string[], sourceOf: SourceOf, problems: ConfigError[]) {
     this.#path = path
     this.#names = names
     this.#exact = new Set(names)
-    this.#bySpelling = new Map(names.map((name) => [spelling(name), name]))
+    this.#bySpelling = new Map(names.map((name) => [canonicalName(name), name]))
     this.#sourceOf = sourceOf
     this.#problems = problems
   }
@@ -89,15 +89,15 @@ class TableNames {
     if (keys.every((key) => this.#exact.has(key))) return undefined
     const written = new Map<string, string>()
     for (const key of keys) {
-      const known = this.#exact.has(key) ? key : this.#bySpelling.get(spelling(key))
+      const known = this.#exact.has(key) ? key : this.#bySpelling.get(canonicalName(key))
       if (known !== undefined && !written.has(known)) {
         written.set(known, key)
         continue
       }
       const place = { path: `${rowPath(this.#path, index)}.${known ?? key}`, value: known === undefined ? undefined : HIDDEN }
       const expected = known === undefined ? undefined : 'one value: the key is there in another spelling, too'
-      const meant = known === undefined && this.#problems.length < SUGGESTIONS_MAX ? nearest(key, this.#names) : undefined
-      this.#problems.push({ ...place, expected, nearest: meant, source: this.#sourceOf(index, key) })
+      const suggestion = known === undefined && this.#problems.length < SUGGESTIONS_MAX ? nearest(key, this.#names) : undefined
+      this.#problems.push({ ...place, expected, nearest: suggestion, source: this.#sourceOf(index, key) })
     }
     return written
   }

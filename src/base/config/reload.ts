@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Plans a configuration reload: which changes apply now and which need a restart.
-import { type LoadedConfig, type LoadOutcome, settle } from './load.ts'
+import { finalizeConfig, type LoadedConfig, type LoadOutcome } from './load.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
-import { isLeftToData } from './shared-numbers.ts'
+import { isInheritedCount } from './shared-numbers.ts'
 
 export interface ReloadPlan {
   /** The running configuration plus the reloadable changes. Refused if those conflict with the remaining keys. */
@@ -15,29 +15,30 @@ export interface ReloadPlan {
   readonly fixed: readonly string[]
 }
 
-interface Place {
+interface ReloadRule {
   readonly path: string
   readonly effect: 'applied' | 'deferred' | 'fixed'
 }
 
-const PLACES: readonly Place[] = [
-  ...keysOf(SCHEMA).map(({ path, key }): Place => ({ path, effect: key.fixed ? 'fixed' : key.reload ? 'applied' : 'deferred' })),
-  ...tablesOf(SCHEMA).map(({ path, tables }): Place => ({ path, effect: tables.reload ? 'applied' : 'deferred' })),
+const RELOAD_RULES: readonly ReloadRule[] = [
+  ...keysOf(SCHEMA).map(({ path, key }): ReloadRule => ({ path, effect: key.fixed ? 'fixed' : key.reload ? 'applied' : 'deferred' })),
+  ...tablesOf(SCHEMA).map(({ path, tables }): ReloadRule => ({ path, effect: tables.reload ? 'applied' : 'deferred' })),
 ]
 
 export function planReload(running: LoadedConfig, next: LoadedConfig): ReloadPlan {
-  const changed = PLACES.filter(({ path }) => {
+  const changed = RELOAD_RULES.filter(({ path }) => {
     const after = next.settings.get(path)
     // A value that the cluster supplied, such as an assigned node id, is not changed by still leaving its key out.
     if (after?.source.kind === 'default' && running.settings.get(path)?.source.kind === 'stored') return false
-    return !isSame(running.settings.get(path)?.value, after?.value) && !isLeftToData(path, after?.source.kind)
+    return !isSame(running.settings.get(path)?.value, after?.value) && !isInheritedCount(path, after?.source.kind)
   })
-  const pathsOf = (effect: Place['effect']): readonly string[] => changed.filter((place) => place.effect === effect).map(({ path }) => path)
-  const waits = new Set(PLACES.filter(({ effect }) => effect !== 'applied').map(({ path }) => path))
+  const pathsOf = (effect: ReloadRule['effect']): readonly string[] =>
+    changed.filter((rule) => rule.effect === effect).map(({ path }) => path)
+  const waits = new Set(RELOAD_RULES.filter(({ effect }) => effect !== 'applied').map(({ path }) => path))
   const settings = new Map(
     [...next.settings].map(([path, setting]) => [path, waits.has(path) ? (running.settings.get(path) ?? setting) : setting]),
   )
-  return { outcome: settle(settings), applied: pathsOf('applied'), deferred: pathsOf('deferred'), fixed: pathsOf('fixed') }
+  return { outcome: finalizeConfig(settings), applied: pathsOf('applied'), deferred: pathsOf('deferred'), fixed: pathsOf('fixed') }
 }
 
 /** Deep equality of setting values. */

@@ -12,7 +12,7 @@ import {
   secretPath,
 } from '../secret/reference.ts'
 import type { Kind } from './key.ts'
-import type { ConfigProblem, Source } from './problem.ts'
+import type { ConfigError, Source } from './problem.ts'
 import type { Row } from './read-tables.ts'
 import { keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from './schema.ts'
 import { cellKey, type Setting, sourceInTable } from './setting.ts'
@@ -32,8 +32,8 @@ export interface SecretSources {
 const isResolvedAtLoad = ({ secret }: Kind<unknown>): boolean => secret?.isDeferred === false
 
 /** Replaces the settings that have references, and returns the problems of those that cannot be resolved. */
-export function resolveSecrets(settings: Map<string, Setting>, sources: SecretSources): readonly ConfigProblem[] {
-  const problems: ConfigProblem[] = []
+export function resolveSecrets(settings: Map<string, Setting>, sources: SecretSources): readonly ConfigError[] {
+  const problems: ConfigError[] = []
   const dataPath = String(settings.get('data_path')?.value)
   const resolve = (path: string, kind: Kind<unknown>, text: string, source: Source): string => {
     const outcome = resolveText(kind, text, sources, dataPath)

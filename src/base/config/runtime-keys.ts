@@ -4,7 +4,7 @@
 
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { nearest } from './text/nearest.ts'
-import { spelling } from './text/plain.ts'
+import { canonicalName } from './text/plain.ts'
 
 /** Runtime overrides by path, in the string form used by environment variables. */
 export interface RuntimeValues {
@@ -16,7 +16,7 @@ export interface RuntimeValues {
 export const NO_RUNTIME_VALUES: RuntimeValues = Object.freeze({ version: 0, values: Object.freeze({}) })
 
 /** Ports, addresses and files, which differ between nodes. */
-const OF_ONE_NODE =
+const NODE_SPECIFIC =
   /^(roles|data_path|node_ip|grpc_port|meta_addrs|join|http_host|http_port|listener|cluster\.\w+|tls\.(cert|key|ca|certificates)|mqtt\.(bind|\w+_port))$/
 
 interface RuntimeKey {
@@ -28,7 +28,7 @@ interface RuntimeKey {
 const keyOf = (path: string, needsRestart: boolean, isFixed: boolean, isSecret: boolean): [string, RuntimeKey] => {
   const obstacles: readonly (readonly [boolean, string])[] = [
     [isFixed, 'it is fixed once a node holds data'],
-    [OF_ONE_NODE.test(path), 'it belongs to one node: set it in the configuration of that node'],
+    [NODE_SPECIFIC.test(path), 'it belongs to one node: set it in the configuration of that node'],
     [isSecret, 'it holds secrets, and runtime overrides are kept in a history: set it in the configuration of each node'],
   ]
   return [path, { obstacle: obstacles.find(([applies]) => applies)?.[1], needsRestart }]
@@ -47,7 +47,7 @@ const KEYS: ReadonlyMap<string, RuntimeKey> = new Map([
 ])
 
 const PATHS = [...KEYS.keys()]
-const PATHS_BY_SPELLING: ReadonlyMap<string, string> = new Map(PATHS.map((path) => [spelling(path), path]))
+const PATHS_BY_SPELLING: ReadonlyMap<string, string> = new Map(PATHS.map((path) => [canonicalName(path), path]))
 
 /** Whether a key, a list, or a key in a table of a list can be set at run time. */
 export const isRuntimeKey = (path: string): boolean => KEYS.get(path.replace(/\[.*$/, ''))?.obstacle === undefined
@@ -57,10 +57,10 @@ export const needsRestart = (path: string): boolean => KEYS.get(path)?.needsRest
 
 /** Resolves a name to its canonical path, or explains why it cannot be overridden. */
 export function findRuntimeKey(name: string): { readonly path: string } | { readonly problem: string } {
-  const path = PATHS_BY_SPELLING.get(spelling(name))
+  const path = PATHS_BY_SPELLING.get(canonicalName(name))
   if (path === undefined) {
-    const meant = nearest(name, PATHS)
-    return { problem: meant === undefined ? 'there is no such key' : `there is no such key, did you mean ${meant}?` }
+    const suggestion = nearest(name, PATHS)
+    return { problem: suggestion === undefined ? 'there is no such key' : `there is no such key, did you mean ${suggestion}?` }
   }
   const obstacle = KEYS.get(path)?.obstacle
   return obstacle === undefined ? { path } : { problem: obstacle }

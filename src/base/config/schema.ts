@@ -442,7 +442,7 @@ export const SCHEMA = section('', {
 export type Config = ValueOf<typeof SCHEMA>
 
 /** A key with its path in the file and in `Config`. */
-export interface KeyPlace {
+export interface SchemaKey {
   /** 'mqtt.max_qos'. */
   readonly path: string
   /** 'mqtt', 'maxQos'. */
@@ -451,7 +451,7 @@ export interface KeyPlace {
 }
 
 /** A list of tables with its path in the file and in `Config`. */
-export interface TablesPlace {
+export interface SchemaTables {
   readonly path: string
   readonly names: readonly string[]
   readonly tables: Tables
@@ -463,16 +463,16 @@ export const snakeCase = (name: string): string => name.replaceAll(/[A-Z]/g, (le
 export const rowPath = (path: string, index: number): string => `${path}[${index}]`
 
 /** All keys under a section in schema order, excluding table columns. */
-export const keysOf = (parent: Section): readonly KeyPlace[] => placesOf(parent, []).filter((place) => 'key' in place)
+export const keysOf = (parent: Section): readonly SchemaKey[] => flatten(parent, []).filter((place) => 'key' in place)
 
 /** All lists of tables under a section in schema order. */
-export const tablesOf = (parent: Section): readonly TablesPlace[] => placesOf(parent, []).filter((place) => 'tables' in place)
+export const tablesOf = (parent: Section): readonly SchemaTables[] => flatten(parent, []).filter((place) => 'tables' in place)
 
-function placesOf(parent: Section, above: readonly string[]): readonly (KeyPlace | TablesPlace)[] {
-  return Object.entries(parent.entries).flatMap(([name, entry]): readonly (KeyPlace | TablesPlace)[] => {
+function flatten(parent: Section, above: readonly string[]): readonly (SchemaKey | SchemaTables)[] {
+  return Object.entries(parent.entries).flatMap(([name, entry]): readonly (SchemaKey | SchemaTables)[] => {
     const names = [...above, name]
     const path = names.map(snakeCase).join('.')
-    if ('entries' in entry) return placesOf(entry, names)
+    if ('entries' in entry) return flatten(entry, names)
     return 'columns' in entry ? [{ path, names, tables: entry }] : [{ path, names, key: entry }]
   })
 }

@@ -2,18 +2,18 @@
 // Validates users and ACL rules from the admin API with the same rules as the configuration file.
 
 import { checkSecurity } from './check/security-check.ts'
-import type { ConfigProblem, Source } from './problem.ts'
+import type { ConfigError, Source } from './problem.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
 
 export type UserRow = Config['security']['users'][number]
 export type RuleRow = Config['security']['acl'][number]
 
-export type SecurityReading<Row> =
+export type SecurityRowResult<Row> =
   | { readonly kind: 'read'; readonly row: Row }
-  | { readonly kind: 'refused'; readonly problems: readonly KeyProblem[] }
+  | { readonly kind: 'refused'; readonly problems: readonly KeyError[] }
 
-export interface KeyProblem {
+export interface KeyError {
   /** The camelCase property name, such as 'clientIds'. */
   readonly key: string
   /** 'expected …' */
@@ -24,30 +24,30 @@ const { users: USERS, acl: ACL } = SCHEMA.entries.security.entries
 const NOBODY = { users: [], acl: [] }
 
 /** `table`: keys and values of [[security.users]]. */
-export const readUser = (table: Readonly<Record<string, unknown>>): SecurityReading<UserRow> =>
+export const readUser = (table: Readonly<Record<string, unknown>>): SecurityRowResult<UserRow> =>
   read('security.users', USERS, 'users', table)
 
 /** `table`: keys and values of [[security.acl]]. */
-export const readRule = (table: Readonly<Record<string, unknown>>): SecurityReading<RuleRow> => read('security.acl', ACL, 'acl', table)
+export const readRule = (table: Readonly<Record<string, unknown>>): SecurityRowResult<RuleRow> => read('security.acl', ACL, 'acl', table)
 
 function read<Row>(
   path: string,
   schema: typeof USERS | typeof ACL,
   list: 'users' | 'acl',
   table: Readonly<Record<string, unknown>>,
-): SecurityReading<Row> {
+): SecurityRowResult<Row> {
   const source: Source = { kind: 'stored', name: list === 'users' ? 'user' : 'rule' }
   const { rows, problems } = readTables(path, schema, [table], () => source)
-  const found: ConfigProblem[] = [...problems]
+  const found: ConfigError[] = [...problems]
   if (found.length === 0) {
     const conflicts = checkSecurity({ security: { ...NOBODY, [list]: rows } } as unknown as Config)
     found.push(...conflicts.map((conflict) => ({ ...conflict, value: undefined, nearest: undefined, source })))
   }
-  return found.length === 0 ? { kind: 'read', row: rows[0] as Row } : { kind: 'refused', problems: found.map(keyProblem) }
+  return found.length === 0 ? { kind: 'read', row: rows[0] as Row } : { kind: 'refused', problems: found.map(keyError) }
 }
 
 /** Strips the list prefix, which is meaningless for a single table. */
-const keyProblem = ({ path, expected }: ConfigProblem): KeyProblem => ({
+const keyError = ({ path, expected }: ConfigError): KeyError => ({
   key: path.replace(/^security\.\w+\[0\]\.?/, '').replaceAll(/_(\w)/g, (_, letter: string) => letter.toUpperCase()),
   text: expected === undefined ? 'there is no such key' : `expected ${expected}`,
 })

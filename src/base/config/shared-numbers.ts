@@ -2,33 +2,36 @@
 // The group and stripe counts on which all nodes must agree, since they decide where sessions and messages are stored. A node that
 // leaves them unset adopts the counts of its data or of the cluster it joins.
 import { hasLogs } from '../broker-node.ts'
-import { type LoadedConfig, settle } from './load.ts'
+import { finalizeConfig, type LoadedConfig } from './load.ts'
 import { type Config, keysOf, SCHEMA } from './schema.ts'
 
-export const SHARED_NUMBERS = Object.freeze({
+export const GROUP_COUNT_KEYS = Object.freeze({
   offsetGroups: 'meta.offset_groups',
   dataGroups: 'meta.data_groups',
   stripes: 'engine.stripes',
 })
 
 /** By path. */
-export type SharedNumbers = ReadonlyMap<string, number>
+export type ClusterGroupCounts = ReadonlyMap<string, number>
 
 const PATHS: readonly string[] = keysOf(SCHEMA)
   .map(({ path }) => path)
-  .filter((path) => Object.values<string>(SHARED_NUMBERS).includes(path))
+  .filter((path) => Object.values<string>(GROUP_COUNT_KEYS).includes(path))
 
 /** The counts that apply to the node's roles. */
-export function sharedNumbersOf({ roles, meta, engine }: Config): SharedNumbers {
+export function groupCountsOf({ roles, meta, engine }: Config): ClusterGroupCounts {
   const numbers = new Map<string, number>([
-    [SHARED_NUMBERS.offsetGroups, meta.offsetGroups],
-    [SHARED_NUMBERS.dataGroups, meta.dataGroups],
+    [GROUP_COUNT_KEYS.offsetGroups, meta.offsetGroups],
+    [GROUP_COUNT_KEYS.dataGroups, meta.dataGroups],
   ])
-  return hasLogs(roles) ? numbers.set(SHARED_NUMBERS.stripes, engine.stripes) : numbers
+  return hasLogs(roles) ? numbers.set(GROUP_COUNT_KEYS.stripes, engine.stripes) : numbers
 }
 
 /** The first key whose values differ. */
-export function disagreement(own: SharedNumbers, others: SharedNumbers): { path: string; own: number; others: number } | undefined {
+export function findCountMismatch(
+  own: ClusterGroupCounts,
+  others: ClusterGroupCounts,
+): { path: string; own: number; others: number } | undefined {
   for (const [path, value] of own) {
     const other = others.get(path)
     if (other !== undefined && other !== value) return { path, own: value, others: other }
@@ -37,16 +40,16 @@ export function disagreement(own: SharedNumbers, others: SharedNumbers): { path:
 }
 
 /** Applies `numbers` to the keys left at their defaults. `name` describes their source. */
-export function withSharedNumbers(loaded: LoadedConfig, numbers: ReadonlyMap<string, unknown>, name: string): LoadedConfig {
+export function withGroupCounts(loaded: LoadedConfig, numbers: ReadonlyMap<string, unknown>, name: string): LoadedConfig {
   const settings = new Map(loaded.settings)
   for (const path of PATHS) {
     const value = numbers.get(path)
     if (value === undefined || settings.get(path)?.source.kind !== 'default' || settings.get(path)?.value === value) continue
     settings.set(path, { value, source: { kind: 'stored', name } })
   }
-  const outcome = settle(settings)
+  const outcome = finalizeConfig(settings)
   return outcome.kind === 'loaded' ? outcome : loaded
 }
 
 /** Whether `path` is an unset count, whose value therefore comes from stored data. */
-export const isLeftToData = (path: string, source: string | undefined): boolean => source === 'default' && PATHS.includes(path)
+export const isInheritedCount = (path: string, source: string | undefined): boolean => source === 'default' && PATHS.includes(path)

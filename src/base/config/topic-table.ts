@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates topic settings from the admin API with the same rules as a [[topic]] table.
 import { conflictsInTopic } from './check/archive-check.ts'
-import { type ConfigProblem, type Source, showValue } from './problem.ts'
+import { type ConfigError, type Source, showValue } from './problem.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
-import { spelling } from './text/plain.ts'
+import { canonicalName } from './text/plain.ts'
 
 /** One table of [[topic]]: durations in milliseconds, sizes in bytes. */
 export type TopicRow = Config['topic'][number]
 
-export type TopicReading =
+export type TopicRowResult =
   | { readonly kind: 'read'; readonly row: TopicRow }
-  | { readonly kind: 'refused'; readonly problems: readonly ConfigProblem[] }
+  | { readonly kind: 'refused'; readonly problems: readonly ConfigError[] }
 
 /** `name` identifies the settings in error messages. */
-export function readTopicTable(name: string, table: Readonly<Record<string, unknown>>): TopicReading {
+export function readTopicTable(name: string, table: Readonly<Record<string, unknown>>): TopicRowResult {
   const source: Source = { kind: 'stored', name: `topic settings '${name}'` }
   const { rows, problems } = readTables('topic', SCHEMA.entries.topic, [table], () => source)
   if (problems.length > 0) return { kind: 'refused', problems: problems.map((problem) => ({ ...problem, path: keyOf(problem.path) })) }
   const row = rows[0] as TopicRow
-  const conflicts = conflictsInTopic(row).map(({ path, expected }): ConfigProblem => {
-    const written = Object.entries(table).find(([key]) => spelling(key) === spelling(path))?.[1]
+  const conflicts = conflictsInTopic(row).map(({ path, expected }): ConfigError => {
+    const written = Object.entries(table).find(([key]) => canonicalName(key) === canonicalName(path))?.[1]
     return { path, value: showValue(written), expected, nearest: undefined, source }
   })
   return conflicts.length > 0 ? { kind: 'refused', problems: conflicts } : { kind: 'read', row }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives a worker's configuration from its node's. A worker runs as a broker-only cluster member.
 import { joinAddress } from '../address.ts'
-import { onlyServesClients } from '../broker-node.ts'
+import { isBrokerOnly } from '../broker-node.ts'
 import type { NodeAddress } from './key.ts'
 import type { LoadedConfig } from './load.ts'
 import { buildConfig, type Config } from './schema.ts'
@@ -35,7 +35,7 @@ export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =
 
 /** A worker's seed nodes: its parent first, unless the parent is broker-only. */
 function membersFor({ nodeId, nodeIp, grpcPort, metaAddrs, roles }: Config): readonly NodeAddress[] {
-  if (onlyServesClients(roles)) return metaAddrs
+  if (isBrokerOnly(roles)) return metaAddrs
   const own = metaAddrs.find(({ node }) => node === nodeId) ?? { node: nodeId, address: joinAddress(nodeIp, grpcPort) }
   return [own, ...metaAddrs.filter(({ node }) => node !== nodeId)]
 }

@@ -3,7 +3,7 @@
 // open transaction.
 import type { DatabaseConnection } from '../port/backends.ts'
 import type { Clock } from '../port/clock.ts'
-import { Slots } from './slots.ts'
+import { Semaphore } from './slots.ts'
 import { untilAborted } from './until-aborted.ts'
 
 const CONNECTIONS_MAX = 4
@@ -12,18 +12,18 @@ const IDLE_MS_MAX = 60_000
 
 interface Idle<C> {
   readonly connection: C
-  readonly life: AbortController
+  readonly lifetime: AbortController
   readonly sinceMs: number
 }
 
 export class ConnectionPool<C extends DatabaseConnection> {
   readonly #clock: Clock
-  readonly #connect: (life: AbortSignal) => Promise<C>
-  readonly #slots: Slots
+  readonly #connect: (lifetime: AbortSignal) => Promise<C>
+  readonly #slots: Semaphore
   readonly #idle: Idle<C>[] = []
 
-  constructor(clock: Clock, connect: (life: AbortSignal) => Promise<C>, connectionsMax = CONNECTIONS_MAX) {
-    this.#slots = new Slots(connectionsMax)
+  constructor(clock: Clock, connect: (lifetime: AbortSignal) => Promise<C>, connectionsMax = CONNECTIONS_MAX) {
+    this.#slots = new Semaphore(connectionsMax)
     this.#clock = clock
     this.#connect = connect
   }
@@ -34,18 +34,18 @@ export class ConnectionPool<C extends DatabaseConnection> {
 
   async #use<T>(signal: AbortSignal, work: (connection: C) => Promise<T>): Promise<T> {
     const idle = this.#take()
-    const life = idle?.life ?? new AbortController()
+    const lifetime = idle?.lifetime ?? new AbortController()
     const run = async (): Promise<readonly [C, T]> => {
-      const connection = idle?.connection ?? (await this.#connect(life.signal))
+      const connection = idle?.connection ?? (await this.#connect(lifetime.signal))
       return [connection, await work(connection)]
     }
     try {
       // Release the slot on abort even if the driver never notices its closed socket.
       const [connection, result] = await untilAborted(signal, run())
-      this.#idle.push({ connection, life, sinceMs: this.#clock.monotonic() })
+      this.#idle.push({ connection, lifetime, sinceMs: this.#clock.monotonic() })
       return result
     } catch (error) {
-      life.abort()
+      lifetime.abort()
       // The idle connections go to the same server, which may be down or demoted to a replica.
       this.closeIdle()
       throw error
@@ -53,13 +53,13 @@ export class ConnectionPool<C extends DatabaseConnection> {
   }
 
   closeIdle(): void {
-    for (const { life } of this.#idle.splice(0)) life.abort()
+    for (const { lifetime } of this.#idle.splice(0)) lifetime.abort()
   }
 
   #take(): Idle<C> | undefined {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (idle.connection.isOpen() && this.#clock.monotonic() - idle.sinceMs < IDLE_MS_MAX) return idle
-      idle.life.abort()
+      idle.lifetime.abort()
     }
     return undefined
   }

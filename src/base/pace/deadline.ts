@@ -3,7 +3,7 @@
 import type { Clock } from '../port/clock.ts'
 
 /** Settles like `work`, or rejects with `failure()` after `waitMs`. A late result is ignored. */
-export function within<T>(clock: Clock, waitMs: number, work: Promise<T>, failure: () => Error): Promise<T> {
+export function withTimeout<T>(clock: Clock, waitMs: number, work: Promise<T>, failure: () => Error): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(waitMs, () => reject(failure()))
     work.then(
@@ -21,5 +21,5 @@ export function within<T>(clock: Clock, waitMs: number, work: Promise<T>, failur
 
 /** Resolves when `work` settles or `waitMs` has passed, whichever is first. Never rejects; for best-effort cleanup. */
 export async function waitAtMost(clock: Clock, waitMs: number, work: Promise<unknown>): Promise<void> {
-  await Promise.allSettled([within(clock, waitMs, work, () => new Error('timed out'))])
+  await Promise.allSettled([withTimeout(clock, waitMs, work, () => new Error('timed out'))])
 }

@@ -14,10 +14,10 @@ export interface LiveFeedOptions<T, S> {
 
 export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
   readonly #options: LiveFeedOptions<T, S>
-  readonly #waiting: ({ readonly value: T } | { readonly lost: number })[] = []
+  readonly #queue: ({ readonly value: T } | { readonly lost: number })[] = []
   #lost = 0
   #wake: (() => void) | undefined
-  #isOver = false
+  #isEnded = false
   #isClosed = false
 
   constructor(options: LiveFeedOptions<T, S>) {
@@ -25,21 +25,21 @@ export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
   }
 
   push(value: T): void {
-    if (this.#isOver) return
+    if (this.#isEnded) return
     // After an overflow, wait until the queue is half empty. Otherwise gaps and values would alternate.
-    const room = this.#lost === 0 ? this.#options.sizeMax : this.#options.sizeMax >> 1
-    if (this.#waiting.length >= room) {
+    const capacity = this.#lost === 0 ? this.#options.sizeMax : this.#options.sizeMax >> 1
+    if (this.#queue.length >= capacity) {
       this.#lost++
       return
     }
-    this.#tellLost()
-    this.#waiting.push({ value })
+    this.#enqueueGap()
+    this.#queue.push({ value })
     this.#wake?.()
   }
 
   /** Stops accepting values. Queued ones can still be read. */
   end(): void {
-    this.#isOver = true
+    this.#isEnded = true
     this.#wake?.()
   }
 
@@ -48,20 +48,20 @@ export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
   }
 
   async next(): Promise<IteratorResult<S>> {
-    while (this.#waiting.length === 0 && this.#lost === 0 && !this.#isOver) {
+    while (this.#queue.length === 0 && this.#lost === 0 && !this.#isEnded) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
       this.#wake = undefined
     }
-    if (this.#waiting.length === 0) this.#tellLost()
-    const first = this.#waiting.shift()
+    if (this.#queue.length === 0) this.#enqueueGap()
+    const first = this.#queue.shift()
     if (first === undefined) return this.return()
     return { done: false, value: 'lost' in first ? this.#options.showLost(first.lost) : this.#options.show(first.value) }
   }
 
   async return(): Promise<IteratorReturnResult<undefined>> {
-    this.#waiting.length = 0
+    this.#queue.length = 0
     this.#lost = 0
     this.end()
     if (!this.#isClosed) {
@@ -71,9 +71,9 @@ export class LiveFeed<T, S> implements AsyncIterableIterator<S> {
     return { done: true, value: undefined }
   }
 
-  #tellLost(): void {
+  #enqueueGap(): void {
     if (this.#lost === 0) return
-    this.#waiting.push({ lost: this.#lost })
+    this.#queue.push({ lost: this.#lost })
     this.#lost = 0
   }
 }

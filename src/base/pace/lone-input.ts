@@ -6,9 +6,9 @@
 /** A larger chunk is part of a stream, or takes longer to process than the wait saved. */
 const BYTES_MAX = 2048
 
-export class LoneInput {
-  readonly #sleptMs: () => number
-  #sleptBeforeMs = -1
+export class IdleFastPath {
+  readonly #idleMs: () => number
+  #previousIdleMs = -1
   /** The previous chunk was small and the first after an idle period. Otherwise traffic is bursty and worth batching. */
   #wasFirst = true
   #isOpen = false
@@ -17,23 +17,23 @@ export class LoneInput {
   #count = 0
 
   /** `idleMs` returns the event loop's cumulative idle time. */
-  constructor(sleptMs: () => number) {
-    this.#sleptMs = sleptMs
+  constructor(idleMs: () => number) {
+    this.#idleMs = idleMs
   }
 
   /** Call before handling a chunk. If it returns true, the fast path is active and `end` must follow. */
   begin(bytes: number): boolean {
     if (this.#isOpen) return false
-    const sleptMs = bytes > BYTES_MAX ? this.#sleptBeforeMs : this.#sleptMs()
-    const isFirst = sleptMs !== this.#sleptBeforeMs
+    const idleMs = bytes > BYTES_MAX ? this.#previousIdleMs : this.#idleMs()
+    const isFirst = idleMs !== this.#previousIdleMs
     this.#isOpen = isFirst && this.#wasFirst
     this.#wasFirst = isFirst
-    this.#sleptBeforeMs = sleptMs
+    this.#previousIdleMs = idleMs
     return this.#isOpen
   }
 
   /** Queues `step` for `end`. Returns false outside the fast path; the caller then schedules it as usual. */
-  takes(step: () => void): boolean {
+  tryDefer(step: () => void): boolean {
     if (this.#isOpen) this.#steps[this.#count++] = step
     return this.#isOpen
   }

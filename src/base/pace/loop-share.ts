@@ -5,7 +5,7 @@ import type { Clock } from '../port/clock.ts'
 /** Small, because several kinds of work each have a budget and trigger further work. */
 const SHARE_MS = 3
 /** Callers admitted without yielding. Their work runs in microtasks, so the clock does not reflect it yet. */
-const TOGETHER = 8
+const BURST_MAX = 8
 /** Items that `each` processes between budget checks. */
 const STEP_ITEMS = 256
 
@@ -18,7 +18,7 @@ export class LoopShare {
   /** When this turn's budget ends; undefined until first use in the turn. */
   #untilMs: number | undefined
   /** Callers admitted since the last yield. */
-  #together = 0
+  #burst = 0
   #isServing = false
 
   constructor(clock: Clock, shareMs = SHARE_MS) {
@@ -38,8 +38,8 @@ export class LoopShare {
       this.#clock.endOfTurn(this.#endOfTurn)
     }
     const hasTime = this.#clock.monotonic() <= this.#untilMs
-    if (hasTime && this.size === 0 && this.#together < TOGETHER) {
-      this.#together++
+    if (hasTime && this.size === 0 && this.#burst < BURST_MAX) {
+      this.#burst++
       return undefined
     }
     const turn = new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -65,7 +65,7 @@ export class LoopShare {
   }
 
   readonly #endOfTurn = (): void => {
-    this.#together = 0
+    this.#burst = 0
     if (this.size === 0) {
       this.#untilMs = undefined
       return
@@ -85,11 +85,11 @@ export class LoopShare {
       await undefined
     } while (this.size > 0 && this.#clock.monotonic() <= (this.#untilMs ?? 0))
     this.#isServing = false
-    this.#together = 0
+    this.#burst = 0
     if (this.size === 0) {
       this.#waiting = []
       this.#next = 0
-    } else if (this.#next >= CLOSE_UP_COUNT) {
+    } else if (this.#next >= COMPACT_THRESHOLD) {
       this.#waiting = this.#waiting.slice(this.#next)
       this.#next = 0
     }
@@ -97,4 +97,4 @@ export class LoopShare {
 }
 
 /** Admitted entries that may accumulate before the queue is compacted. */
-const CLOSE_UP_COUNT = 1024
+const COMPACT_THRESHOLD = 1024

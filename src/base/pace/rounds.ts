@@ -2,16 +2,16 @@
 // Runs an asynchronous task repeatedly, with a fixed delay between runs.
 import type { Clock, Timer } from '../port/clock.ts'
 
-export class Rounds {
+export class PeriodicTask {
   readonly #clock: Pick<Clock, 'after'>
   readonly #pauseMs: number
-  readonly #round: () => Promise<void>
+  readonly #task: () => Promise<void>
   #timer: Timer | undefined
 
-  constructor(clock: Pick<Clock, 'after'>, pauseMs: number, round: () => Promise<void>) {
+  constructor(clock: Pick<Clock, 'after'>, pauseMs: number, task: () => Promise<void>) {
     this.#clock = clock
     this.#pauseMs = pauseMs
-    this.#round = round
+    this.#task = task
   }
 
   get isRunning(): boolean {
@@ -21,7 +21,7 @@ export class Rounds {
   /** The first run follows one delay. */
   start(): void {
     this.#timer = this.#clock.after(this.#pauseMs, () => {
-      void this.#round().then(() => {
+      void this.#task().then(() => {
         if (this.isRunning) this.start()
       })
     })

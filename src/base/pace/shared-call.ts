@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Coalesces requests for a fresh result, such as a leader's commit index. At most one call is in flight and one is queued.
 
-export class SharedCall<T> {
+export class CoalescedCall<T> {
   readonly #call: () => Promise<T>
   /** Resolves when the latest scheduled call has settled. */
   #ended: Promise<unknown> = Promise.resolve()

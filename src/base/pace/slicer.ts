@@ -3,7 +3,7 @@
 import { assert } from '../assert.ts'
 import type { Clock } from '../port/clock.ts'
 import { LoopShare } from './loop-share.ts'
-import { Slots } from './slots.ts'
+import { Semaphore } from './slots.ts'
 
 /** Yielded by work that is about to hold many megabytes. A slicer runs one such job at a time. */
 export const LARGE = Symbol('large')
@@ -14,7 +14,7 @@ export type Sliced<Result> = Generator<Pause, Result, void>
 
 export class Slicer {
   readonly #share: LoopShare
-  readonly #large = new Slots(1)
+  readonly #large = new Semaphore(1)
 
   constructor(clock: Clock) {
     this.#share = new LoopShare(clock)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A FIFO semaphore that limits concurrent work by count and optionally by bytes.
 
-export interface SlotClaim {
+export interface AcquireOptions {
   /** What the work counts towards `bytesMax`. */
   readonly bytes?: number
   /** Aborts the wait. Work that has started keeps its slot until it ends. */
@@ -14,12 +14,12 @@ interface Waiter {
   readonly admit: () => void
   readonly refuse: (reason: unknown) => void
   readonly signal: AbortSignal | undefined
-  readonly giveUp: () => void
+  readonly onAbort: () => void
   previous: Waiter | undefined
   next: Waiter | undefined
 }
 
-export class Slots {
+export class Semaphore {
   readonly #countMax: number
   readonly #bytesMax: number
   #count = 0
@@ -39,9 +39,9 @@ export class Slots {
   }
 
   /** `work` must not wait for other work on the same semaphore, or it may deadlock. */
-  async run<T>(work: () => Promise<T>, { bytes = 0, signal }: SlotClaim = {}): Promise<T> {
+  async run<T>(work: () => Promise<T>, { bytes = 0, signal }: AcquireOptions = {}): Promise<T> {
     signal?.throwIfAborted()
-    if (this.#first !== undefined || !this.#take(bytes)) await this.#wait(bytes, signal)
+    if (this.#first !== undefined || !this.#tryAcquire(bytes)) await this.#wait(bytes, signal)
     try {
       signal?.throwIfAborted()
       return await work()
@@ -57,7 +57,7 @@ export class Slots {
     while (this.#first !== undefined) this.#remove(this.#first).refuse(error)
   }
 
-  #take(bytes: number): boolean {
+  #tryAcquire(bytes: number): boolean {
     if (this.#count > 0 && (this.#count >= this.#countMax || this.#bytes + bytes > this.#bytesMax)) return false
     this.#count++
     this.#bytes += bytes
@@ -65,33 +65,33 @@ export class Slots {
   }
 
   #admitWaiting(): void {
-    while (this.#first !== undefined && this.#take(this.#first.bytes)) this.#remove(this.#first).admit()
+    while (this.#first !== undefined && this.#tryAcquire(this.#first.bytes)) this.#remove(this.#first).admit()
   }
 
   #wait(bytes: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((admit, refuse) => {
-      const giveUp = (): void => {
+      const onAbort = (): void => {
         this.#remove(waiter).refuse(signal?.reason)
         // Smaller work queued behind this waiter may fit now.
         this.#admitWaiting()
       }
-      const waiter: Waiter = { bytes, admit, refuse, signal, giveUp, previous: this.#last, next: undefined }
+      const waiter: Waiter = { bytes, admit, refuse, signal, onAbort, previous: this.#last, next: undefined }
       if (this.#last === undefined) this.#first = waiter
       else this.#last.next = waiter
       this.#last = waiter
       this.#waitingCount++
-      signal?.addEventListener('abort', giveUp)
+      signal?.addEventListener('abort', onAbort)
     })
   }
 
   #remove(waiter: Waiter): Waiter {
-    const { previous, next, signal, giveUp } = waiter
+    const { previous, next, signal, onAbort } = waiter
     if (previous === undefined) this.#first = next
     else previous.next = next
     if (next === undefined) this.#last = previous
     else next.previous = previous
     this.#waitingCount--
-    signal?.removeEventListener('abort', giveUp)
+    signal?.removeEventListener('abort', onAbort)
     return waiter
   }
 }

@@ -5,10 +5,10 @@
 const MEBIBYTE = 1024 * 1024
 
 /** High watermark of received but unstored bytes. Publishers pause above it and resume at half. */
-export const RESTING_BYTES = 64 * MEBIBYTE
+export const BACKPRESSURE_BYTES = 64 * MEBIBYTE
 
 /**
  * Backlog at which a group or log rejects writes. Paused publishers add at most one packet each, so this is a last defence against
  * running out of memory.
  */
-export const REFUSING_BYTES = 4096 * MEBIBYTE
+export const WRITE_BACKLOG_BYTES_MAX = 4096 * MEBIBYTE

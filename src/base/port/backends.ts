@@ -6,7 +6,7 @@ export interface DirectoryEntry {
   readonly isDirectory: boolean
 }
 
-export interface FileFacts {
+export interface FileStat {
   readonly bytes: number
   /** By the clock of the file system. */
   readonly modifiedMs: number
@@ -16,13 +16,13 @@ export interface FileFacts {
  * A directory outside data_path, possibly a network mount. Paths are relative; '' is the root. Rejects like `Disk`, with
  * `detail.errno`. A hung mount never exhausts the threads that the node's own disk needs.
  */
-export interface OutsideDirectory {
+export interface ExternalDirectory {
   /** Creates a file, whose bytes are durable when it resolves. */
   write(path: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void>
   /** A buffer is shorter than its range only at the end of the file. */
   read(path: string, ranges: readonly { readonly offset: number; readonly length: number }[], signal: AbortSignal): Promise<Buffer[]>
   /** Undefined if the path does not exist. */
-  facts(path: string, signal: AbortSignal): Promise<FileFacts | undefined>
+  stat(path: string, signal: AbortSignal): Promise<FileStat | undefined>
   /** Files and directories, in any order. None when there is no such directory. */
   entries(path: string, signal: AbortSignal): Promise<readonly DirectoryEntry[]>
   /** Not recursive. Succeeds if the directory exists. */
@@ -46,7 +46,7 @@ export interface WebRequest {
   readonly answerBytesMax: number
 }
 
-export interface WebAnswer {
+export interface WebResponse {
   readonly status: number
   /** By name in lower case. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>
@@ -56,7 +56,7 @@ export interface WebAnswer {
 /** Uses keep-alive connections and does not follow redirects. */
 export interface WebClient {
   /** Rejects if the response is missing or incomplete. */
-  send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>
+  send(request: WebRequest, signal: AbortSignal): Promise<WebResponse>
   close(): void
 }
 
@@ -95,12 +95,12 @@ export interface RedisConnection extends DatabaseConnection {
 /** A database connection lasts until `lifetime` is aborted. Drivers load on first use; a missing one rejects with platformUnsupported. */
 export interface Backends {
   /** PostgreSQL, MySQL or MariaDB, by the scheme of the URL. */
-  sql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
-  redis(address: DatabaseAddress, life: AbortSignal): Promise<RedisConnection>
+  sql(address: DatabaseAddress, lifetime: AbortSignal): Promise<SqlConnection>
+  redis(address: DatabaseAddress, lifetime: AbortSignal): Promise<RedisConnection>
   /** `authority` is a CA certificate in PEM; undefined uses the Node.js defaults. */
   web(authority: string | undefined): WebClient
   /** Hashes input of any size without blocking the event loop. */
   digest(algorithm: 'md5' | 'sha256', parts: readonly Buffer[]): Promise<Buffer>
   /** Performs no I/O. */
-  directory(root: string): OutsideDirectory
+  directory(root: string): ExternalDirectory
 }

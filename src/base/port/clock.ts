@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The only source of time, so that all higher layers run unchanged in the simulator's virtual time.
-import type { LoneInput } from '../pace/lone-input.ts'
+import type { IdleFastPath } from '../pace/lone-input.ts'
 
 export interface Timer {
   /** Does nothing if the timer has fired. */
@@ -19,5 +19,5 @@ export interface Clock {
   /** Fires at the end of the event-loop turn, after all ready input. Batches are closed here. */
   endOfTurn(fire: () => void): void
   /** Lets input on an idle loop bypass `endOfJob` and `endOfTurn`. */
-  readonly lone?: LoneInput | undefined
+  readonly fastPath?: IdleFastPath | undefined
 }

@@ -18,7 +18,7 @@ export interface AdminRequest extends Pick<HttpRequest, 'method' | 'url' | 'head
   readonly onEvents?: ((text: string) => void) | undefined
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly kind: 'answered'
   readonly status: number
   readonly contentType: string
@@ -28,7 +28,7 @@ export interface HttpAnswer {
 }
 
 export type HttpOutcome =
-  | HttpAnswer
+  | HttpResponse
   /** `reason` is the code of the system or of the parser: ECONNREFUSED, ETIMEDOUT, HPE_INVALID_CONSTANT. */
   | { readonly kind: 'failed'; readonly reason: string }
 

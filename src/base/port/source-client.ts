@@ -21,11 +21,11 @@ export interface SqlPool {
   close(): void
 }
 
-export type DirectoryAnswer = 'right' | 'wrong' | 'unknown'
+export type LdapResult = 'right' | 'wrong' | 'unknown'
 
 /** An LDAP server, which checks passwords itself. */
-export interface DirectoryClient {
-  check(userName: string, password: Buffer): Promise<DirectoryAnswer>
+export interface LdapClient {
+  check(userName: string, password: Buffer): Promise<LdapResult>
   close(): void
 }
 
@@ -39,7 +39,7 @@ export interface SourceLimits {
   readonly connectionsMax: number
 }
 
-export interface DirectorySettings {
+export interface LdapSettings {
   readonly url: string
   /** Undefined for an anonymous search. */
   readonly bindDn: string | undefined
@@ -90,7 +90,7 @@ export interface SourceClients {
   sqlWriter(address: DatabaseAddress, limits: SourceLimits): SqlPool
   /** Each value is the key of a hash. */
   redis(url: string, limits: SourceLimits): RecordClient
-  ldap(settings: DirectorySettings, limits: SourceLimits): DirectoryClient
+  ldap(settings: LdapSettings, limits: SourceLimits): LdapClient
   http(limits: SourceLimits & { readonly answerBytesMax: number }): ServiceClient
   /** Connects immediately. The handler is never called before this returns. */
   socket(address: SocketAddress, handler: SocketHandler): OutgoingSocket

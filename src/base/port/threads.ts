@@ -6,7 +6,7 @@ export interface Thread {
    * Runs one job at a time. The buffers in `moved` are transferred, not copied. Rejects if the thread ends, with tooLarge if it ran
    * out of memory.
    */
-  ask(job: unknown, moved: readonly ArrayBuffer[]): Promise<unknown>
+  run(job: unknown, moved: readonly ArrayBuffer[]): Promise<unknown>
   /** Terminates the thread, even during a job. */
   end(): Promise<void>
 }

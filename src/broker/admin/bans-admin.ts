@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { parseIpNetwork } from '#base/ip-network'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, FIRST_QUERY, firstOf, listOf, RequestProblem, route, TIME, TIME_GIVEN } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route, TIME, TIME_PARAM } from '#contract/http/route'
 import { BAN_KINDS, type Ban } from '../security/ban-list.ts'
 import type { ManagedSecurity } from '../security/managed-security.ts'
 
@@ -27,7 +27,7 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
   const common = { tag: 'Bans' } as const
   return [
     route(
-      { ...common, method: 'get', path: '/bans', summary: 'List bans', role: 'viewer', query: z.object(FIRST_QUERY), reply: listOf(BAN) },
+      { ...common, method: 'get', path: '/bans', summary: 'List bans', role: 'viewer', query: z.object(LIMIT_QUERY), reply: listOf(BAN) },
       async ({ query: { limit } }) => {
         const inForce = [...managed.bans.entries.values()].filter((ban) => ban.untilMs === 0 || ban.untilMs > clock.realtime())
         return firstOf(inForce, limit, shownOf)
@@ -44,7 +44,7 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
           kind: KIND,
           value: VALUE.describe('Client id, user name, address, or network in CIDR notation.'),
           reason: z.string().max(1024).default(''),
-          until: TIME_GIVEN.optional().describe('Omit for a permanent ban.'),
+          until: TIME_PARAM.optional().describe('Omit for a permanent ban.'),
         }),
         reply: BAN,
       },
@@ -55,7 +55,7 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
           ])
         const ban: Ban = { kind, value, reason, by: caller.name, createdMs: Math.floor(clock.realtime()), untilMs: until ?? 0 }
         await managed.bans.put(nameOf(kind, value), ban)
-        await managed.inForce()
+        await managed.applyNow()
         return shownOf(ban)
       },
     ),
@@ -71,7 +71,7 @@ export function banRoutes(managed: ManagedSecurity, clock: Clock): readonly ApiR
       },
       async ({ params: { kind, value } }) => {
         if (!(await managed.bans.remove(nameOf(kind, value)))) throw new PlatformError(ERROR_CODES.notFound, 'there is no such ban')
-        await managed.inForce()
+        await managed.applyNow()
       },
     ),
   ]

@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import { type ApiRoute, eventRoute, NODE_QUERY, TIME } from '#contract/http/route'
 import { type BrokerEvent, type BrokerEvents, EVENT_NAMES, type EventName } from '../system/events.ts'
 
@@ -46,7 +46,7 @@ interface Watched {
 
 type Events = Pick<BrokerEvents, 'watch' | 'unwatch' | 'watcherCount'>
 
-export function eventsRoute(nodes: EveryNode, events: Events, clock: Clock): ApiRoute {
+export function eventsRoute(nodes: ClusterQueries, events: Events, clock: Clock): ApiRoute {
   const now = (): string => formatRfc3339(clock.realtime())
   const lost = (count: number): Shown => ({ time: now(), kind: 'lost', details: { count } })
   const follow = nodes.shareFeed('events', {

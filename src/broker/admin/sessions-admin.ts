@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
-import { type ApiRoute, FLAG_GIVEN, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 
 const SESSION = z
@@ -49,7 +49,7 @@ export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
         query: z.object({
           ...PAGE_QUERY,
           clientId: z.string().optional().describe('Part of the client id.'),
-          connected: FLAG_GIVEN.optional().describe('"true" lists connected sessions, and "false" offline ones.'),
+          connected: FLAG_PARAM.optional().describe('"true" lists connected sessions, and "false" offline ones.'),
         }),
         reply: pageOf(SESSION),
       },

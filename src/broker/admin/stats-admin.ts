@@ -2,7 +2,7 @@
 // The admin route for cluster-wide broker counters. Callers derive rates from two readings.
 import { z } from 'zod'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
-import { type DelayCounts, percentilesOf, samplesIn } from '../metric/recent-latency.ts'
+import { type LatencyCounts, percentilesOf, samplesIn } from '../metric/recent-latency.ts'
 import type { Latencies } from '../system/system-values.ts'
 
 export interface Counts {
@@ -48,7 +48,7 @@ const STATS = z
   })
   .meta({ id: 'Stats' })
 
-const shownOf = (counts: DelayCounts) => ({ samples: samplesIn(counts), ...percentilesOf(counts) })
+const shownOf = (counts: LatencyCounts) => ({ samples: samplesIn(counts), ...percentilesOf(counts) })
 
 export const statsRoutes = (figures: { counts(node: number | undefined): Promise<CountsOfNodes> }): readonly ApiRoute[] => [
   route(

@@ -2,7 +2,7 @@
 // The admin route that lists the subscriptions of connected and offline sessions.
 import { z } from 'zod'
 import { hasWildcard } from '#base/topic-filter'
-import type { ClientSubscription, SubscriptionDirectory, SubscriptionPlace } from '#contract/client/directory/subscription-directory'
+import type { ClientSubscription, SubscriptionDirectory, SubscriptionPageCursor } from '#contract/client/directory/subscription-directory'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route } from '#contract/http/route'
 import { parseShared } from '#messaging'
 
@@ -22,10 +22,10 @@ const SUBSCRIPTION = z
   .meta({ id: 'Subscription' })
 
 /** cursor := ('c' | 'a') client-id-length ':' client-id ['=' filter], where 'c' is connected and 'a' offline */
-const PLACE = z
+const CURSOR = z
   .string()
   .max(8192)
-  .transform((text, check): SubscriptionPlace => {
+  .transform((text, check): SubscriptionPageCursor => {
     const [head = '', side, length] = /^([ca])(\d{1,5}):/.exec(text) ?? []
     const end = head.length + Number(length)
     const rest = text.slice(end)
@@ -34,7 +34,7 @@ const PLACE = z
     return { isAway: side === 'a', clientId, filter: rest === '' ? undefined : rest.slice(1) }
   })
 
-const textOf = ({ isAway, clientId, filter }: SubscriptionPlace): string =>
+const textOf = ({ isAway, clientId, filter }: SubscriptionPageCursor): string =>
   `${isAway ? 'a' : 'c'}${clientId.length}:${clientId}${filter === undefined ? '' : `=${filter}`}`
 
 export const subscriptionRoute = (subscriptions: SubscriptionDirectory): ApiRoute =>
@@ -47,7 +47,7 @@ export const subscriptionRoute = (subscriptions: SubscriptionDirectory): ApiRout
       role: 'viewer',
       query: z.object({
         ...PAGE_QUERY,
-        after: PLACE.optional().describe(PAGE_QUERY.after.description ?? ''),
+        after: CURSOR.optional().describe(PAGE_QUERY.after.description ?? ''),
         clientId: z.string().optional().describe('Of this client.'),
         filter: z
           .string()

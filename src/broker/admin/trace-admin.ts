@@ -7,7 +7,7 @@ import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import { type ApiRoute, eventRoute, NODE_QUERY, RequestProblem, TIME } from '#contract/http/route'
 import type { PacketTraces, Trace, TracedConnection, TracedPacket, TraceTarget } from '../trace/packet-traces.ts'
 import { PAYLOAD, payloadIn } from './message/payload-admin.ts'
@@ -56,7 +56,7 @@ interface Wanted extends TraceTarget {
 
 type Connections = () => readonly TracedConnection[]
 
-export function traceRoute(nodes: EveryNode, traces: PacketTraces, connections: Connections, clock: Clock): ApiRoute {
+export function traceRoute(nodes: ClusterQueries, traces: PacketTraces, connections: Connections, clock: Clock): ApiRoute {
   const now = (): string => formatRfc3339(clock.realtime())
   const lost = (count: number): Shown => ({ time: now(), lost: count })
   const follow = nodes.shareFeed('trace', {

@@ -10,7 +10,7 @@ import { formatStoredPassword, HASH_EXPECTED, hashWithScrypt, parseStoredPasswor
 import type { Ports } from '#base/port/ports'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { userNameOf } from '#base/text/saslprep'
-import { type ApiRoute, FIRST_QUERY, firstOf, listOf, RequestProblem, route } from '#contract/http/route'
+import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, RequestProblem, route } from '#contract/http/route'
 import type { ManagedSecurity, StoredRule, StoredTable } from '../security/managed-security.ts'
 
 /** Users and ACL rules from the configuration file, which are read-only here. */
@@ -55,7 +55,7 @@ export function userRoutes(
         path: '/users',
         summary: 'List users of MQTT',
         role: 'viewer',
-        query: z.object({ ...FIRST_QUERY, username: z.string().optional().describe('Part of the user name.') }),
+        query: z.object({ ...LIMIT_QUERY, username: z.string().optional().describe('Part of the user name.') }),
         reply: listOf(USER),
       },
       async ({ query: { limit, username = '' } }) => {
@@ -88,12 +88,12 @@ export function userRoutes(
       async ({ body: { username, password, passwordHash, superuser, allowAnonymous } }) => {
         const userName = userNameOf(username)
         requireNew(file(), userName)
-        if (allowAnonymous !== undefined) await managed.decideOnAnonymous(allowAnonymous)
+        if (allowAnonymous !== undefined) await managed.setAllowAnonymous(allowAnonymous)
         else if (managed.users.entries.size === 0 && file().users.length === 0) throw firstUser(await anonymousCount())
         const user = { userName, passwordHash: await hashOf(ports, password, passwordHash), superuser }
         if (!(await managed.users.add(userName, user)))
           throw new PlatformError(ERROR_CODES.conflict, `there is a user '${userName}' already`)
-        await managed.inForce()
+        await managed.applyNow()
         return shownUser(user, 'cluster')
       },
     ),
@@ -129,7 +129,7 @@ function changeRoutes(managed: ManagedSecurity, ports: PasswordPorts): readonly 
           ...(superuser !== undefined && { superuser }),
         }
         await managed.users.put(before.userName, user)
-        await managed.inForce()
+        await managed.applyNow()
         return shownUser(user, 'cluster')
       },
     ),
@@ -142,7 +142,7 @@ function changeRoutes(managed: ManagedSecurity, ports: PasswordPorts): readonly 
       },
       async ({ params: { username } }) => {
         if (!(await managed.users.remove(userNameOf(username)))) throw noUser(username)
-        await managed.inForce()
+        await managed.applyNow()
       },
     ),
   ]
@@ -158,7 +158,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
         tag: 'Rules',
         summary: 'List ACL rules in evaluation order',
         role: 'viewer',
-        query: z.object(FIRST_QUERY),
+        query: z.object(LIMIT_QUERY),
         reply: listOf(RULE),
       },
       async ({ query: { limit } }) => {
@@ -183,7 +183,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
         if (reading.kind === 'refused')
           throw new RequestProblem(reading.problems.map(({ key, text }) => ({ field: key === '' ? 'body' : `body.${key}`, message: text })))
         await managed.rules.put(name, rule)
-        await managed.inForce()
+        await managed.applyNow()
       },
     ),
     route(
@@ -191,7 +191,7 @@ export function ruleRoutes(managed: ManagedSecurity, file: () => FileSecurity): 
       async ({ params: { name } }) => {
         if (!(await managed.rules.remove(name)))
           throw new PlatformError(ERROR_CODES.notFound, `there is no rule '${name}' that can be deleted here`)
-        await managed.inForce()
+        await managed.applyNow()
       },
     ),
   ]

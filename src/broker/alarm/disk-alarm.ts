@@ -8,23 +8,23 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Disk, DiskSpace } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import { FullDisk } from './full-disk.ts'
-import { type Held, PublisherHold } from './publisher-hold.ts'
+import { type PausedPublisher, PublisherHold } from './publisher-hold.ts'
 
 const MIB = 1024 * 1024
 const CHECK_MS = 1_000
 /** Polls faster during an alarm, so that publishers resume promptly. */
 const RAISED_CHECK_MS = 100
 /** Hysteresis: the alarm clears once this multiple of the minimum is free. */
-const RELIEF = 1.1
+const CLEAR_FACTOR = 1.1
 
 export class DiskAlarm {
   readonly full: FullDisk
   readonly #clock: Clock
   readonly #disk: Pick<Disk, 'space'>
   readonly #logger: Logger
-  readonly #alarms: Pick<Alarms, 'tell'>
+  readonly #alarms: Pick<Alarms, 'report'>
   readonly #hold = new PublisherHold()
-  readonly #hasCopies: boolean
+  readonly #hasReplicas: boolean
   readonly #tableBytes: () => number
   #freeMinBytes: number
   /** As of the last check. */
@@ -40,13 +40,13 @@ export class DiskAlarm {
     clock: Clock,
     disk: Pick<Disk, 'space'>,
     logger: Logger,
-    alarms: Pick<Alarms, 'tell'>,
+    alarms: Pick<Alarms, 'report'>,
     freeMinBytes: number,
-    hasCopies = false,
+    hasReplicas = false,
     tableBytes = (): number => 0,
   ) {
     this.#tableBytes = tableBytes
-    this.#hasCopies = hasCopies
+    this.#hasReplicas = hasReplicas
     this.full = new FullDisk(clock, logger)
     this.#clock = clock
     this.#disk = disk
@@ -59,7 +59,7 @@ export class DiskAlarm {
     return this.#hold.raised
   }
 
-  get #problem(): string | undefined {
+  get #alarmMessage(): string | undefined {
     const advice = 'free space, or enlarge the disk'
     const full = this.full.isFull ? 'the disk is full: clients cannot connect until space is freed' : undefined
     if (!this.raised) return full && `${full}; ${advice}`
@@ -84,11 +84,11 @@ export class DiskAlarm {
   }
 
   /** Registers a paused publisher, which resumes when the alarm clears. */
-  wait(publisher: Held): void {
+  wait(publisher: PausedPublisher): void {
     this.#hold.wait(publisher)
   }
 
-  forget(publisher: Held): void {
+  forget(publisher: PausedPublisher): void {
     this.#hold.forget(publisher)
   }
 
@@ -96,7 +96,7 @@ export class DiskAlarm {
     try {
       // Read first, because the store may close during the await.
       const tableBytes = this.#tableBytes()
-      this.#judge(await this.#disk.space(), tableBytes)
+      this.#update(await this.#disk.space(), tableBytes)
     } catch (error) {
       // Not fatal: failing writes report their own errors.
       if (!isPlatformError(error)) throw error
@@ -106,21 +106,21 @@ export class DiskAlarm {
       this.#timer = this.#clock.after(this.raised || this.full.isFull ? RAISED_CHECK_MS : CHECK_MS, () => void this.#check())
   }
 
-  #judge({ freeBytes, sizeBytes }: DiskSpace, tableBytes: number): void {
-    const { publishersWaitBelow, copiesWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+  #update({ freeBytes, sizeBytes }: DiskSpace, tableBytes: number): void {
+    const { publishersWaitBelow, replicationWaitsBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
     const minimum = Math.max(publishersWaitBelow, compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes))
     this.#freeBytes = freeBytes
-    this.full.judge(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasCopies ? copiesWaitBelow : 0))
+    this.full.update(freeBytes >= Math.max(metadataWaitsBelow(sizeBytes), this.#hasReplicas ? replicationWaitsBelow : 0))
     if (!this.raised && freeBytes < minimum) {
       this.#hold.raise()
       this.#logger.log('error', 'the disk is nearly full: publishers are paused', {
         free: freeBytes,
         minimum,
       })
-    } else if (this.raised && freeBytes >= minimum * RELIEF) {
+    } else if (this.raised && freeBytes >= minimum * CLEAR_FACTOR) {
       this.#logger.log('info', 'disk alarm cleared: publishers resume', { free: freeBytes })
-      this.#hold.lift()
+      this.#hold.clear()
     }
-    this.#alarms.tell('disk', this.#problem)
+    this.#alarms.report('disk', this.#alarmMessage)
   }
 }

@@ -4,23 +4,23 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 
 /** The shortage may be transient, or the node may still free space itself. */
-const PATIENCE_MS = 1_000
-const LINE_MS = 60_000
+const GRACE_MS = 1_000
+const LOG_INTERVAL_MS = 60_000
 
 /** A client whose session is being opened. */
-export interface Newcomer {
-  turnAway(): void
+export interface ConnectingClient {
+  reject(): void
 }
 
 export class FullDisk {
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #newcomers = new Set<Newcomer>()
+  readonly #connecting = new Set<ConnectingClient>()
   /** When the disk ran out of space; undefined while it has space. */
   #sinceMs: number | undefined
   #isFull = false
   #refused = 0
-  #lineMs = Number.NEGATIVE_INFINITY
+  #loggedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock
@@ -32,8 +32,8 @@ export class FullDisk {
   }
 
   /** Records the result of a free-space check. */
-  judge(hasRoom: boolean): void {
-    if (hasRoom) {
+  update(hasSpace: boolean): void {
+    if (hasSpace) {
       if (this.#isFull) this.#logger.log('info', 'disk space is available again: clients can connect', { refused: this.#refused })
       this.#sinceMs = undefined
       this.#isFull = false
@@ -42,14 +42,14 @@ export class FullDisk {
     }
     const nowMs = this.#clock.monotonic()
     this.#sinceMs ??= nowMs
-    if (nowMs - this.#sinceMs < PATIENCE_MS) return
+    if (nowMs - this.#sinceMs < GRACE_MS) return
     this.#isFull = true
-    const waiting = [...this.#newcomers]
-    this.#newcomers.clear()
+    const waiting = [...this.#connecting]
+    this.#connecting.clear()
     this.#refused += waiting.length
-    for (const newcomer of waiting) newcomer.turnAway()
-    if (nowMs - this.#lineMs < LINE_MS) return
-    this.#lineMs = nowMs
+    for (const client of waiting) client.reject()
+    if (nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return
+    this.#loggedAtMs = nowMs
     this.#logger.log('error', 'the disk is full: new clients are refused until space is freed', { refused: this.#refused })
   }
 
@@ -60,12 +60,12 @@ export class FullDisk {
   }
 
   /** Rejects the client if the disk fills up before `opening` settles. */
-  async during(newcomer: Newcomer, opening: Promise<void>): Promise<void> {
-    this.#newcomers.add(newcomer)
+  async during(client: ConnectingClient, opening: Promise<void>): Promise<void> {
+    this.#connecting.add(client)
     try {
       await opening
     } finally {
-      this.#newcomers.delete(newcomer)
+      this.#connecting.delete(client)
     }
   }
 }

@@ -11,10 +11,10 @@ const SHARE_MAX = 0.7
 /** The most that is admitted between two heap measurements. */
 const CREDIT_BYTES_MAX = 4 * 1024 * 1024
 /** The fraction of time that forced garbage collection may take. */
-const COLLECTING_SHARE_MAX = 0.05
-const COLLECTED_AGE_MS_MIN = 2_000
+const GC_TIME_SHARE_MAX = 0.05
+const GC_INTERVAL_MS_MIN = 2_000
 
-export class HeapRoom {
+export class HeapBudget {
   readonly #clock: Clock
   readonly #memory: Memory
   #creditBytes = 0
@@ -41,11 +41,11 @@ export class HeapRoom {
 
   /** Forces a garbage collection unless one ran recently. Returns whether it did. */
   collect(): boolean {
-    const beginMs = this.#clock.monotonic()
-    if (beginMs < this.#collectAgainMs) return false
+    const startMs = this.#clock.monotonic()
+    if (startMs < this.#collectAgainMs) return false
     this.#memory.collect()
     const endMs = this.#clock.monotonic()
-    this.#collectAgainMs = endMs + Math.max(COLLECTED_AGE_MS_MIN, (endMs - beginMs) / COLLECTING_SHARE_MAX)
+    this.#collectAgainMs = endMs + Math.max(GC_INTERVAL_MS_MIN, (endMs - startMs) / GC_TIME_SHARE_MAX)
     return true
   }
 

@@ -4,17 +4,17 @@ import type { Memory } from '#base/port/memory'
 
 /** RSS must exceed its peak by this factor to count as growth. */
 const GROWTH = 1.02
-const BELIEF = 0.9
+const DECAY_FACTOR = 0.9
 
-export class HeldMemory {
+export class MemoryEstimator {
   readonly #memory: Memory
   #peakBytes = 0
   /**
    * Memory outside objects and buffers: libraries, stacks and fragmentation. Measured when RSS grows, because nothing resident is free
    * then.
    */
-  #otherBytes = 0
-  #leastOtherBytes = Number.POSITIVE_INFINITY
+  #overheadBytes = 0
+  #overheadBytesMin = Number.POSITIVE_INFINITY
 
   constructor(memory: Memory) {
     this.#memory = memory
@@ -24,20 +24,20 @@ export class HeldMemory {
   bytes(): number {
     const residentBytes = this.#memory.residentBytes()
     const usedBytes = this.#memory.usedBytes()
-    const otherBytes = Math.max(0, residentBytes - usedBytes)
-    this.#leastOtherBytes = Math.min(this.#leastOtherBytes, otherBytes)
+    const overheadBytes = Math.max(0, residentBytes - usedBytes)
+    this.#overheadBytesMin = Math.min(this.#overheadBytesMin, overheadBytes)
     if (residentBytes > this.#peakBytes * GROWTH) {
       this.#peakBytes = residentBytes
-      this.#otherBytes = otherBytes
-    } else this.#otherBytes = Math.min(this.#otherBytes, otherBytes)
-    return Math.min(residentBytes, usedBytes + this.#otherBytes)
+      this.#overheadBytes = overheadBytes
+    } else this.#overheadBytes = Math.min(this.#overheadBytes, overheadBytes)
+    return Math.min(residentBytes, usedBytes + this.#overheadBytes)
   }
 
   /**
    * Lowers the overhead estimate, which is too high if it was measured just after a garbage collection. The next RSS growth
    * recalibrates it.
    */
-  doubt(): void {
-    this.#otherBytes = Math.max(this.#otherBytes * BELIEF, Math.min(this.#otherBytes, this.#leastOtherBytes))
+  decay(): void {
+    this.#overheadBytes = Math.max(this.#overheadBytes * DECAY_FACTOR, Math.min(this.#overheadBytes, this.#overheadBytesMin))
   }
 }

@@ -6,14 +6,14 @@ import { formatSize } from '#base/config/text/size'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Memory } from '#base/port/memory'
-import type { HeapRoom } from './heap-room.ts'
-import { HeldMemory } from './held-memory.ts'
-import { type Held, PublisherHold } from './publisher-hold.ts'
+import type { HeapBudget } from './heap-room.ts'
+import { MemoryEstimator } from './held-memory.ts'
+import { type PausedPublisher, PublisherHold } from './publisher-hold.ts'
 
 const MIB = 1024 * 1024
 const CHECK_MS = 1_000
 /** Hysteresis: the alarm clears below this fraction of the watermark. */
-const RELIEF = 0.95
+const CLEAR_FACTOR = 0.95
 /** The default watermark, as a fraction of the machine's memory. */
 const MACHINE_SHARE = 0.8
 
@@ -25,10 +25,10 @@ const HEAP_BYTES_QUICK = 128 * 1024 * 1024
 export class MemoryAlarm {
   readonly #clock: Clock
   readonly #memory: Memory
-  readonly #heap: HeapRoom
+  readonly #heap: HeapBudget
   readonly #logger: Logger
-  readonly #alarms: Pick<Alarms, 'tell'>
-  readonly #held: HeldMemory
+  readonly #alarms: Pick<Alarms, 'report'>
+  readonly #estimator: MemoryEstimator
   readonly #hold = new PublisherHold()
   readonly #queuedBytes: () => number
   #queuedPeakBytes = 0
@@ -42,16 +42,16 @@ export class MemoryAlarm {
   constructor(
     clock: Clock,
     memory: Memory,
-    heap: HeapRoom,
+    heap: HeapBudget,
     logger: Logger,
-    alarms: Pick<Alarms, 'tell'>,
+    alarms: Pick<Alarms, 'report'>,
     highBytes: number,
     queuedBytes: () => number,
   ) {
     this.#clock = clock
     this.#memory = memory
     this.#heap = heap
-    this.#held = new HeldMemory(memory)
+    this.#estimator = new MemoryEstimator(memory)
     this.#logger = logger
     this.#alarms = alarms
     this.#highBytes = highBytes
@@ -86,48 +86,48 @@ export class MemoryAlarm {
     this.#timer?.cancel()
   }
 
-  wait(publisher: Held): void {
+  wait(publisher: PausedPublisher): void {
     this.#hold.wait(publisher)
   }
 
-  forget(publisher: Held): void {
+  forget(publisher: PausedPublisher): void {
     this.#hold.forget(publisher)
   }
 
   readonly #check = (): void => {
-    const bytesMax = this.watermarkBytes * (this.raised ? RELIEF : 1)
+    const bytesMax = this.watermarkBytes * (this.raised ? CLEAR_FACTOR : 1)
     // Checked again after a collection, so that garbage alone does not raise the alarm.
-    const isFull = (): boolean => this.#held.bytes() > bytesMax || (this.#highBytes !== 0 && this.#heap.full)
-    this.#judge(isFull() && !(this.#heap.collect() && !isFull()))
-    this.#alarms.tell('memory', this.raised ? this.#problem : undefined)
-    if (this.raised) this.#held.doubt()
-    this.#giveBack()
+    const isFull = (): boolean => this.#estimator.bytes() > bytesMax || (this.#highBytes !== 0 && this.#heap.full)
+    this.#update(isFull() && !(this.#heap.collect() && !isFull()))
+    this.#alarms.report('memory', this.raised ? this.#alarmMessage : undefined)
+    if (this.raised) this.#estimator.decay()
+    this.#reclaimBuffers()
     this.#timer = this.#clock.after(CHECK_MS, this.#check)
   }
 
-  get #problem(): string {
-    const held = formatSize(Math.floor(this.#held.bytes() / MIB) * MIB)
+  get #alarmMessage(): string {
+    const held = formatSize(Math.floor(this.#estimator.bytes() / MIB) * MIB)
     return `memory is nearly used up (${held} held): publishers are paused; add memory, or check for slow subscribers`
   }
 
   /** Frees socket buffers after slow clients have disconnected or caught up. */
-  #giveBack(): void {
+  #reclaimBuffers(): void {
     const queuedBytes = this.#queuedBytes()
     this.#queuedPeakBytes = Math.max(this.#queuedPeakBytes, queuedBytes)
     if (this.#queuedPeakBytes - queuedBytes < DROPPED_BYTES_MIN || this.#memory.heapBytes() > HEAP_BYTES_QUICK) return
     if (this.#heap.collect()) this.#queuedPeakBytes = queuedBytes
   }
 
-  #judge(isFull: boolean): void {
+  #update(isFull: boolean): void {
     if (isFull === this.raised) return
-    const figures = { held: this.#held.bytes(), heap: this.#memory.heapBytes(), resident: this.#memory.residentBytes() }
+    const stats = { held: this.#estimator.bytes(), heap: this.#memory.heapBytes(), resident: this.#memory.residentBytes() }
     if (isFull) {
       this.#hold.raise()
       const watermark = this.watermarkBytes
-      this.#logger.log('error', 'memory is nearly used up: publishers are paused', { ...figures, watermark })
+      this.#logger.log('error', 'memory is nearly used up: publishers are paused', { ...stats, watermark })
     } else {
-      this.#logger.log('info', 'memory alarm cleared: publishers resume', figures)
-      this.#hold.lift()
+      this.#logger.log('info', 'memory alarm cleared: publishers resume', stats)
+      this.#hold.clear()
     }
   }
 }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The publishers that are paused until an alarm clears.
 
-export interface Held {
+export interface PausedPublisher {
   resumeReading(): void
 }
 
 export class PublisherHold {
-  readonly #held = new Set<Held>()
+  readonly #paused = new Set<PausedPublisher>()
   #raised = false
 
   get raised(): boolean {
@@ -18,19 +18,19 @@ export class PublisherHold {
   }
 
   /** Clears the alarm and resumes all publishers. */
-  lift(): void {
+  clear(): void {
     this.#raised = false
-    const held = [...this.#held]
-    this.#held.clear()
-    for (const publisher of held) publisher.resumeReading()
+    const paused = [...this.#paused]
+    this.#paused.clear()
+    for (const publisher of paused) publisher.resumeReading()
   }
 
   /** Registers a publisher that has already stopped reading. */
-  wait(publisher: Held): void {
-    this.#held.add(publisher)
+  wait(publisher: PausedPublisher): void {
+    this.#paused.add(publisher)
   }
 
-  forget(publisher: Held): void {
-    this.#held.delete(publisher)
+  forget(publisher: PausedPublisher): void {
+    this.#paused.delete(publisher)
   }
 }

@@ -5,7 +5,7 @@ import { hostOf } from '#base/address'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { EveryNode, NodePart, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient, QueryServiceName } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 import { mergePages, type NodePage, type PageOrder } from '../service/merged-page.ts'
 import type { ClientConnection, ConnectionRegistry, Registration } from './connection-registry.ts'
@@ -60,7 +60,7 @@ const CLIENT_ID_LENGTH_MAX = 260
 const nodeOf = (id: string): number => Number.parseInt(id, 10)
 const numberOf = (id: string): number => Number(id.slice(id.indexOf('-') + 1))
 const ORDER: PageOrder<Row, string> = {
-  placeOf: ({ id }) => id,
+  cursorOf: ({ id }) => id,
   compare: (a, b) => nodeOf(a) - nodeOf(b) || numberOf(a) - numberOf(b),
   newer: (row) => row,
 }
@@ -68,11 +68,11 @@ const ORDER: PageOrder<Row, string> = {
 /** The connections of the given protocols across the cluster. */
 export class ConnectionDirectory {
   readonly #node: number
-  readonly #nodes: PartOfNodes<Requests>
+  readonly #nodes: ClusterQueryClient<Requests>
   readonly #registry: ConnectionRegistry
   readonly #protocols: readonly string[]
 
-  constructor(nodes: EveryNode, part: NodePart, registry: ConnectionRegistry, protocols: readonly string[]) {
+  constructor(nodes: ClusterQueries, part: QueryServiceName, registry: ConnectionRegistry, protocols: readonly string[]) {
     this.#node = nodes.self
     this.#registry = registry
     this.#protocols = protocols
@@ -132,7 +132,7 @@ export class ConnectionDirectory {
   }
 }
 
-export function connectionRoutes(nodes: EveryNode, registry: ConnectionRegistry, protocols: readonly string[]): readonly ApiRoute[] {
+export function connectionRoutes(nodes: ClusterQueries, registry: ConnectionRegistry, protocols: readonly string[]): readonly ApiRoute[] {
   const directory = new ConnectionDirectory(nodes, 'connections', registry, protocols)
   const read = { method: 'get', tag: 'Clients', role: 'viewer' } as const
   const query = FILTER.extend({ ...CONNECTION_QUERY, protocol: z.enum(protocols).optional() })

@@ -4,19 +4,19 @@ import { hostOf } from '#base/address'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { ClientDirectory } from '#contract/client/directory/client-directory'
 import type { SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
 import { parseShared, type ShardStore } from '#messaging'
-import type { ClientPast, PastEnd, PastRefusal } from '../metric/client-past.ts'
+import type { ClientHistory, DisconnectEntry, RefusalEntry } from '../metric/client-past.ts'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import type { Principal } from '../security/access-rule.ts'
 import type { ManagedSecurity } from '../security/managed-security.ts'
 import type { Security } from '../security/security.ts'
-import type { DeliveryFacts, NearName, NodeClues, PublishedFacts, SubscribeRight, TopicClaims } from './delivery-facts.ts'
+import type { DeliveryFacts, NearName, NodeFacts, PublishedFacts, SubscribePermission, TopicSubscriptions } from './delivery-facts.ts'
 import { type Finding, findingsOf } from './findings.ts'
 import { differenceOf } from './topic-difference.ts'
 
@@ -26,10 +26,10 @@ export interface Diagnosis {
   readonly missing: readonly number[]
 }
 
-export interface DiagnosedParts {
+export interface DiagnosisDeps {
   readonly clock: Clock
   readonly clients: ConnectedClients
-  readonly past: ClientPast
+  readonly past: ClientHistory
   readonly allClients: Pick<ClientDirectory, 'find'>
   readonly sessions: Pick<SessionDirectory, 'find'>
   readonly topics: Pick<TopicDirectory, 'topicPage'>
@@ -55,20 +55,20 @@ const COMPARED_MAX = 20_000
 const TOPICS_PAGE = 5_000
 
 export class DeliveryCheck {
-  readonly #parts: DiagnosedParts
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #deps: DiagnosisDeps
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
 
-  constructor(nodes: EveryNode, parts: DiagnosedParts) {
-    this.#parts = parts
-    this.#nodes = nodes.share('deliveryClues', questionsOf(parts))
+  constructor(nodes: ClusterQueries, deps: DiagnosisDeps) {
+    this.#deps = deps
+    this.#nodes = nodes.share('deliveryClues', queriesOf(deps))
   }
 
   /** Samples traffic on the topic, and on similarly named ones, for `listenMs`. */
   async explain(clientId: string, topic: string, listenMs: number): Promise<Diagnosis> {
-    const { allClients, sessions } = this.#parts
+    const { allClients, sessions } = this.#deps
     const [{ answers, missing }, client, detail, published] = await Promise.all([
       this.#nodes.all('clues', [clientId, topic]),
-      allClients.find(clientId).catch(unlessBroken),
+      allClients.find(clientId).catch(ignoreUnavailable),
       sessions.find(clientId),
       this.#published(topic, listenMs),
     ])
@@ -97,17 +97,17 @@ export class DeliveryCheck {
     return { findings: findingsOf(facts), missing }
   }
 
-  #refusedOf(principal: Principal, refusals: readonly PastRefusal[], topic: string): DeliveryFacts['refused'] {
+  #refusedOf(principal: Principal, refusals: readonly RefusalEntry[], topic: string): DeliveryFacts['refused'] {
     for (const { clientId, filter, timeMs } of refusals)
       if (clientId === principal.clientId && filter !== undefined && concerns(filter, topic))
         return { filter, timeMs, right: this.#rightOf(principal, filter) }
     return undefined
   }
 
-  #rightOf(principal: Principal, filter: string): SubscribeRight {
-    const { allows, place } = this.#parts.security.decideSubscribe(principal, parseShared(filter)?.filter ?? filter)
+  #rightOf(principal: Principal, filter: string): SubscribePermission {
+    const { allows, place } = this.#deps.security.decideSubscribe(principal, parseShared(filter)?.filter ?? filter)
     if (place === undefined) return { allows, by: 'security.acl_default' }
-    const name = this.#parts.managed.ruleNameAt(place)
+    const name = this.#deps.managed.ruleNameAt(place)
     return { allows, by: name === undefined ? 'a rule of the configuration file' : `rule '${name}'` }
   }
 
@@ -122,16 +122,16 @@ export class DeliveryCheck {
   /** Measures all topics, since the intended one may be misspelled. Undefined if too many measurements are running. */
   async #listen(listenMs: number) {
     if (listenMs === 0) return undefined
-    const measured = await this.#parts.traffic.measure('#', listenMs, undefined).catch(unlessBroken)
+    const measured = await this.#deps.traffic.measure('#', listenMs, undefined).catch(ignoreUnavailable)
     return measured?.topics
   }
 
   async #lastStored(topic: string): Promise<PublishedFacts['last']> {
-    const { topics } = await this.#parts.topics.topicPage(undefined, 1, topic)
+    const { topics } = await this.#deps.topics.topicPage(undefined, 1, topic)
     const [found] = topics
     if (found === undefined) return undefined
     const { lastOffset: from, log } = found
-    const { batches } = await this.#parts.store.read({ log: log.id, from, filters: [topic], bytesMax: 1, recordsMax: 1 })
+    const { batches } = await this.#deps.store.read({ log: log.id, from, filters: [topic], bytesMax: 1, recordsMax: 1 })
     const [batch] = batches
     if (batch === undefined) return undefined
     const cursor = new RecordCursor()
@@ -142,7 +142,7 @@ export class DeliveryCheck {
   async #storedNear(topic: string): Promise<readonly NearName[]> {
     let after: string | undefined
     for (let comparedCount = 0; comparedCount < COMPARED_MAX; comparedCount += TOPICS_PAGE) {
-      const { topics, next } = await this.#parts.topics.topicPage(after, TOPICS_PAGE, '#')
+      const { topics, next } = await this.#deps.topics.topicPage(after, TOPICS_PAGE, '#')
       const near = nearNames(
         topic,
         topics.map((stored) => stored.topic),
@@ -154,8 +154,8 @@ export class DeliveryCheck {
   }
 }
 
-const questionsOf = ({ clients, past }: Pick<DiagnosedParts, 'clients' | 'past'>) => ({
-  clues: async (clientId: string, topic: string): Promise<NodeClues> => {
+const queriesOf = ({ clients, past }: Pick<DiagnosisDeps, 'clients' | 'past'>) => ({
+  clues: async (clientId: string, topic: string): Promise<NodeFacts> => {
     const window = clients.windowOf(clientId)
     return {
       connection: window && { window, claims: claimsOn(topic, clients.subscriberOf(clientId) ?? []) },
@@ -167,7 +167,7 @@ const questionsOf = ({ clients, past }: Pick<DiagnosedParts, 'clients' | 'past'>
 
 const innerOf = (filter: string): string => parseShared(filter)?.filter ?? filter
 
-function claimsOn(topic: string, subscriptions: readonly Subscription[]): TopicClaims {
+function claimsOn(topic: string, subscriptions: readonly Subscription[]): TopicSubscriptions {
   const matching = subscriptions.filter(({ filter }) => matches(innerOf(filter), topic)).slice(0, MATCHING_MAX)
   const near =
     matching.length > 0
@@ -198,11 +198,11 @@ const waitingOf = (detail: SessionDetail | undefined): DeliveryFacts['waiting'] 
 })
 
 /** The latest event. If a session expired on disconnect, the expiry wins. */
-const lastOf = (ends: readonly PastEnd[]): PastEnd | undefined =>
+const lastOf = (ends: readonly DisconnectEntry[]): DisconnectEntry | undefined =>
   ends.toSorted((a, b) => b.timeMs - a.timeMs || Number(b.isOfSession) - Number(a.isOfSession))[0]
 
 /** An unavailable source is skipped, but a bug is rethrown. */
-function unlessBroken(error: unknown): undefined {
+function ignoreUnavailable(error: unknown): undefined {
   if (!isPlatformError(error)) throw error
   return undefined
 }

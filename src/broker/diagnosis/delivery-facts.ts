@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The facts from which a delivery diagnosis is derived.
 import type { Session, Subscription } from '#contract/record/session'
-import type { PastEnd, PastRefusal } from '../metric/client-past.ts'
+import type { DisconnectEntry, RefusalEntry } from '../metric/client-past.ts'
 import type { ClientWindow } from '../network/connected-clients.ts'
 
 /** A client's subscriptions in relation to the topic. */
-export interface TopicClaims {
+export interface TopicSubscriptions {
   /** The client's total number of subscriptions. */
   readonly count: number
   /** The first few that match the topic. */
@@ -21,11 +21,11 @@ export interface NearName {
 }
 
 /** The facts that one node contributes. */
-export interface NodeClues {
+export interface NodeFacts {
   /** Undefined where the client is not connected. */
-  readonly connection: { readonly window: ClientWindow; readonly claims: TopicClaims } | undefined
-  readonly end: PastEnd | undefined
-  readonly refusals: readonly PastRefusal[]
+  readonly connection: { readonly window: ClientWindow; readonly claims: TopicSubscriptions } | undefined
+  readonly end: DisconnectEntry | undefined
+  readonly refusals: readonly RefusalEntry[]
 }
 
 export interface DeliveryFacts {
@@ -35,22 +35,22 @@ export interface DeliveryFacts {
   readonly session: Session | undefined
   /** The session's backlog. */
   readonly waiting: { readonly messages: number; readonly isMore: boolean }
-  readonly claims: TopicClaims
+  readonly claims: TopicSubscriptions
   /** Undefined if the client is offline or its node does not respond. */
   readonly window: ClientWindow | undefined
   /** The node that serves the client does not answer. */
   readonly isSilent: boolean
-  readonly end: PastEnd | undefined
+  readonly end: DisconnectEntry | undefined
   /** The newest first. */
-  readonly refusals: readonly PastRefusal[]
+  readonly refusals: readonly RefusalEntry[]
   /** Whether the client may subscribe to the topic. */
-  readonly right: SubscribeRight
+  readonly right: SubscribePermission
   /** A recently refused subscription that would match the topic, and the current ACL's verdict on it. */
-  readonly refused: { readonly filter: string; readonly timeMs: number; readonly right: SubscribeRight } | undefined
+  readonly refused: { readonly filter: string; readonly timeMs: number; readonly right: SubscribePermission } | undefined
   readonly published: PublishedFacts
 }
 
-export interface SubscribeRight {
+export interface SubscribePermission {
   readonly allows: boolean
   /** The source of the decision, such as "rule 'plant'". */
   readonly by: string

@@ -3,7 +3,7 @@
 
 import { EXPIRY_NEVER, type Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
-import type { PastRefusal } from '../metric/client-past.ts'
+import type { RefusalEntry } from '../metric/client-past.ts'
 import type { DeliveryFacts, NearName } from './delivery-facts.ts'
 
 export const FINDING_KINDS = ['cause', 'hint', 'good'] as const
@@ -22,12 +22,12 @@ export interface Finding {
 
 /** The causes first. */
 export function findingsOf(facts: DeliveryFacts): readonly Finding[] {
-  const found = [...ofClient(facts), ...ofSubscriptions(facts), ...ofTopic(facts)]
+  const found = [...clientFindings(facts), ...subscriptionFindings(facts), ...topicFindings(facts)]
   return found.sort((a, b) => FINDING_KINDS.indexOf(a.kind) - FINDING_KINDS.indexOf(b.kind))
 }
 
 /** Checks that the client is connected, reading and acknowledging. */
-function ofClient(facts: DeliveryFacts): readonly Finding[] {
+function clientFindings(facts: DeliveryFacts): readonly Finding[] {
   const { session, window, waiting, end, clientId } = facts
   if (session === undefined) return [...noSession(facts), ...refusedConnections(facts)]
   const count = `${waiting.isMore ? 'more than ' : ''}${waiting.messages}`
@@ -126,7 +126,7 @@ const refusedConnections = ({ refusals, clientId, end, session }: DeliveryFacts)
 const SAME_MOMENT_MS = 5_000
 
 /** Checks that the client has a matching, permitted subscription. */
-function ofSubscriptions(facts: DeliveryFacts): readonly Finding[] {
+function subscriptionFindings(facts: DeliveryFacts): readonly Finding[] {
   const { claims, session, topic, right, refused } = facts
   if (claims.matching.length > 0) return claims.matching.slice(0, SHOWN_MAX).map(ofSubscription)
   if (session === undefined) return []
@@ -182,7 +182,7 @@ function ofSubscription({ filter, qos, noLocal }: Subscription): Finding {
 }
 
 /** Checks that messages are published to the topic. */
-function ofTopic({ topic, published: { rate, last, near }, refusals }: DeliveryFacts): readonly Finding[] {
+function topicFindings({ topic, published: { rate, last, near }, refusals }: DeliveryFacts): readonly Finding[] {
   if (rate !== undefined && rate > 0)
     return [
       {
@@ -220,7 +220,7 @@ function publishedElsewhere(topic: string, [first, ...others]: readonly NearName
   return { kind: 'cause', code: 'topic-differs', text, advice: 'Correct the topic in the publisher, or the filter in the client.' }
 }
 
-const sentence = ({ what, filter, topic, count }: PastRefusal): string => {
+const sentence = ({ what, filter, topic, count }: RefusalEntry): string => {
   const name = filter ?? topic
   const times = count === 1 ? '' : `, ${count} times`
   return `${what.charAt(0).toUpperCase()}${what.slice(1)}${name === undefined ? '' : ` ('${name}')`}${times}.`

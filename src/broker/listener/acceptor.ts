@@ -17,19 +17,19 @@ export interface AcceptLimits {
 
 /** Why a connection was rejected. */
 export interface Refusal {
-  readonly sentence: string
+  readonly message: string
   /** The metric label; undefined for the node and listener limits. */
   readonly limit: Limit | undefined
 }
 
 const REFUSALS = Object.freeze({
-  node: { sentence: 'a connection was closed: the node is at its connection limit (mqtt.connections_max, ulimit -n)', limit: undefined },
-  listener: { sentence: 'a connection was closed: its listener is at its connection limit (connections_max)', limit: undefined },
+  node: { message: 'a connection was closed: the node is at its connection limit (mqtt.connections_max, ulimit -n)', limit: undefined },
+  listener: { message: 'a connection was closed: its listener is at its connection limit (connections_max)', limit: undefined },
   address: {
-    sentence: 'a connection was closed: its address is at its connection limit (mqtt.connections_per_ip_max)',
+    message: 'a connection was closed: its address is at its connection limit (mqtt.connections_per_ip_max)',
     limit: 'connections_per_ip',
   },
-  rate: { sentence: 'a connection was closed: the connect rate limit was exceeded (mqtt.max_connect_rate)', limit: 'connect_rate' },
+  rate: { message: 'a connection was closed: the connect rate limit was exceeded (mqtt.max_connect_rate)', limit: 'connect_rate' },
 } as const)
 
 /** A connection that would be delayed longer is rejected, because its client is likely to time out. */
@@ -49,7 +49,7 @@ export class Acceptor<L extends ListenerSettings> {
   readonly #rate: RateLimit
   readonly #counts = new Map<ListenerSettings, number>()
   /** Connections by address. */
-  readonly #sources = new Map<string, number>()
+  readonly #countsByAddress = new Map<string, number>()
   #connections = 0
   /** The newest batch of delayed connections. */
   #group: Channel[] = []
@@ -78,7 +78,7 @@ export class Acceptor<L extends ListenerSettings> {
   }
 
   start(): Promise<void> {
-    return this.#listeners.start((channel, listener) => this.#take(channel, listener))
+    return this.#listeners.start((channel, listener) => this.#admit(channel, listener))
   }
 
   stop(): Promise<void> {
@@ -87,21 +87,21 @@ export class Acceptor<L extends ListenerSettings> {
 
   released(channel: Channel, listener: ListenerSettings): void {
     const source = hostOf(channel.remote)
-    const left = (this.#sources.get(source) ?? 0) - 1
-    if (left > 0) this.#sources.set(source, left)
-    else this.#sources.delete(source)
+    const left = (this.#countsByAddress.get(source) ?? 0) - 1
+    if (left > 0) this.#countsByAddress.set(source, left)
+    else this.#countsByAddress.delete(source)
     this.#connections--
     this.#counts.set(listener, this.#countOf(listener) - 1)
   }
 
-  #take(channel: Channel, listener: L): ChannelHandler {
+  #admit(channel: Channel, listener: L): ChannelHandler {
     const count = this.#countOf(listener)
     // Rejection is cheap: nothing is read or allocated for the client.
     if (this.#connections >= this.#connectionsMax) return this.#refuse(channel, REFUSALS.node, listener)
     if (count >= listener.connectionsMax) return this.#refuse(channel, REFUSALS.listener, listener)
     const { maxConnectRate, connectionsPerIpMax } = this.#limits()
     const source = hostOf(channel.remote)
-    const fromSource = this.#sources.get(source) ?? 0
+    const fromSource = this.#countsByAddress.get(source) ?? 0
     if (connectionsPerIpMax > 0 && fromSource >= connectionsPerIpMax) return this.#refuse(channel, REFUSALS.address, listener)
     const waitMs = this.#rate.take(1, maxConnectRate)
     if (waitMs > WAIT_MS_MAX) {
@@ -110,15 +110,15 @@ export class Acceptor<L extends ListenerSettings> {
     }
     const nowMs = this.#clock.monotonic()
     if (waitMs > 0) this.#stormEndMs = nowMs + waitMs + STORM_MS
-    if (nowMs < this.#stormEndMs) this.#hold(channel, waitMs)
-    this.#sources.set(source, fromSource + 1)
+    if (nowMs < this.#stormEndMs) this.#delay(channel, waitMs)
+    this.#countsByAddress.set(source, fromSource + 1)
     this.#connections++
     this.#counts.set(listener, count + 1)
     return this.#accept(channel, listener)
   }
 
   /** Pauses the channel for at least `waitMs`. */
-  #hold(channel: Channel, waitMs: number): void {
+  #delay(channel: Channel, waitMs: number): void {
     channel.pause()
     const dueMs = this.#clock.monotonic() + waitMs
     if (dueMs > this.#groupDueMs) {

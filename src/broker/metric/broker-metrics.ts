@@ -14,7 +14,7 @@ export interface BrokerMetrics extends OperationMetrics {
   readonly messagesReceived: MessageTally
   readonly messagesSent: MessageTally
   /** From the arrival of a QoS 1 or 2 message to the end of the event-loop turn that acknowledges it. */
-  readonly answered: DelayMeter
+  readonly answered: LatencyMeter
   /** All bytes from clients, including malformed input but excluding transport overhead. */
   readonly bytesReceived: Tally
   readonly bytesSent: Tally
@@ -31,7 +31,7 @@ export interface BrokerMetrics extends OperationMetrics {
 }
 
 /** Records that `count` messages had the given latency. */
-export interface DelayMeter {
+export interface LatencyMeter {
   readonly recent: RecentLatency
   observe(delayMs: number, count: number): void
 }
@@ -68,7 +68,7 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
     sessionsExpired: tally('robustmq_sessions_expired_total', 'Offline sessions that expired.'),
     messagesReceived: new MessageTally(metrics, 'received', 'PUBLISH packets accepted from clients.'),
     messagesSent: new MessageTally(metrics, 'sent', 'PUBLISH packets sent to clients.'),
-    answered: answerMeter(clock, metrics),
+    answered: ackLatencyMeter(clock, metrics),
     bytesReceived: tally('robustmq_bytes_received_total', 'Bytes received from clients.'),
     bytesSent: tally('robustmq_bytes_sent_total', 'Bytes sent to clients.'),
     droppedQueueFull: dropped('queue_full'),
@@ -88,7 +88,7 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
 
 const BUCKETS_SECONDS = Object.freeze([0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10])
 
-function answerMeter(clock: Clock, metrics: Metrics): DelayMeter {
+function ackLatencyMeter(clock: Clock, metrics: Metrics): LatencyMeter {
   const histogram = metrics.histogram(
     'robustmq_acknowledgement_seconds',
     'Time from the arrival of a message of QoS 1 or 2 until it is stored and can be acknowledged to its publisher.',

@@ -2,7 +2,7 @@
 // A bounded in-memory history of recent refusals and disconnects per client, for diagnosing delivery problems.
 
 /** Aggregates the refusals with the same client, reason and topic or filter. */
-export interface PastRefusal {
+export interface RefusalEntry {
   readonly clientId: string
   /** The log message. */
   readonly what: string
@@ -15,7 +15,7 @@ export interface PastRefusal {
   readonly count: number
 }
 
-export interface PastEnd {
+export interface DisconnectEntry {
   readonly timeMs: number
   /** True if the session expired, false if the connection closed. */
   readonly isOfSession: boolean
@@ -27,12 +27,12 @@ const REFUSALS_MAX = 4_000
 const CLIENTS_MAX = 10_000
 /** Clients choose their ids and topics, so longer entries are dropped to bound memory. */
 const NAMES_LENGTH_MAX = 1_000
-const TOLD_MAX = 20
+const RESULTS_MAX = 20
 
-export class ClientPast {
+export class ClientHistory {
   /** The oldest first. */
-  readonly #refusals = new Map<string, PastRefusal>()
-  readonly #ends = new Map<string, PastEnd>()
+  readonly #refusals = new Map<string, RefusalEntry>()
+  readonly #ends = new Map<string, DisconnectEntry>()
 
   refused(timeMs: number, clientId: string, what: string, names: { readonly filter?: unknown; readonly topic?: unknown }): void {
     const filter = typeof names.filter === 'string' ? names.filter : undefined
@@ -49,15 +49,15 @@ export class ClientPast {
   }
 
   /** The client's latest disconnect or session expiry. */
-  endOf(clientId: string): PastEnd | undefined {
+  endOf(clientId: string): DisconnectEntry | undefined {
     return this.#ends.get(clientId)
   }
 
   /** The client's refusals and anyone's refused publishes to the topic, newest first. Scans all entries. */
-  refusalsAbout(clientId: string, topic: string): readonly PastRefusal[] {
-    const found: PastRefusal[] = []
+  refusalsAbout(clientId: string, topic: string): readonly RefusalEntry[] {
+    const found: RefusalEntry[] = []
     for (const refusal of this.#refusals.values()) if (refusal.clientId === clientId || refusal.topic === topic) found.push(refusal)
-    return found.slice(-TOLD_MAX).reverse()
+    return found.slice(-RESULTS_MAX).reverse()
   }
 }
 

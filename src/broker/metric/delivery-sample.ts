@@ -3,7 +3,7 @@
 // any message rate.
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
-export interface DelayObserver {
+export interface LatencyObserver {
   /** `publishedMs` is Unix time. */
   observe(clientId: string, topic: string, qos: number, publishedMs: number): void
 }
@@ -19,7 +19,7 @@ const QOS0_EVERY = 64
 const NONE = 0
 
 export class DeliverySample {
-  readonly #observer: DelayObserver
+  readonly #observer: LatencyObserver
   readonly #clientId: string
   /** Backlog latency counts from the reconnect, so that time offline does not make a client look slow. */
   readonly #connectedMs: number
@@ -27,9 +27,9 @@ export class DeliverySample {
   #qos = 0
   #topic = ''
   #publishedMs = 0
-  #handed = 0
+  #qos0Count = 0
 
-  constructor(observer: DelayObserver, clientId: string, connectedMs: number) {
+  constructor(observer: LatencyObserver, clientId: string, connectedMs: number) {
     this.#observer = observer
     this.#clientId = clientId
     this.#connectedMs = connectedMs
@@ -50,9 +50,9 @@ export class DeliverySample {
   }
 
   /** A message of QoS 0 was written. */
-  handed(batch: RecordBatch, cursor: RecordCursor): void {
-    this.#handed = (this.#handed + 1) % QOS0_EVERY
-    if (this.#handed !== 0) return
+  sentQos0(batch: RecordBatch, cursor: RecordCursor): void {
+    this.#qos0Count = (this.#qos0Count + 1) % QOS0_EVERY
+    if (this.#qos0Count !== 0) return
     this.#observer.observe(this.#clientId, batch.topics[cursor.topic] as string, 0, Math.max(batch.appendTimeMs, this.#connectedMs))
   }
 

@@ -4,7 +4,7 @@
 import type { Clock } from '#base/port/clock'
 
 /** Counts by bucket: bucket `at` ends at LEAST_MS * 2 ** (at / PER_DOUBLING) ms. */
-export type DelayCounts = readonly number[]
+export type LatencyCounts = readonly number[]
 
 export interface Percentiles {
   readonly p50Ms: number
@@ -38,7 +38,7 @@ export class RecentLatency {
     slice.counts[at] = (slice.counts[at] as number) + count
   }
 
-  counts(): DelayCounts {
+  counts(): LatencyCounts {
     const now = this.#now()
     return sumOf(this.#slices.filter(({ number }) => number > now - SLICES).map(({ counts }) => [...counts]))
   }
@@ -48,13 +48,13 @@ export class RecentLatency {
   }
 }
 
-export const sumOf = (all: readonly DelayCounts[]): DelayCounts =>
+export const sumOf = (all: readonly LatencyCounts[]): LatencyCounts =>
   Array.from({ length: BUCKETS }, (_, at) => all.reduce((sum, counts) => sum + (counts[at] ?? 0), 0))
 
-export const samplesIn = (counts: DelayCounts): number => counts.reduce((sum, count) => sum + count, 0)
+export const samplesIn = (counts: LatencyCounts): number => counts.reduce((sum, count) => sum + count, 0)
 
 /** Overestimates by at most 20%. Undefined without samples. */
-export function percentilesOf(counts: DelayCounts): Percentiles | undefined {
+export function percentilesOf(counts: LatencyCounts): Percentiles | undefined {
   const samples = samplesIn(counts)
   if (samples === 0) return undefined
   const below = (share: number): number => {

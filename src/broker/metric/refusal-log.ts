@@ -26,7 +26,7 @@ export class RefusalLog {
   /** Refusals in this period, by client and reason. Only the first of each is logged. */
   readonly #counts = new Map<string, number>()
   #periodStartMs = Number.NEGATIVE_INFINITY
-  #unwritten = 0
+  #suppressed = 0
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock
@@ -37,30 +37,30 @@ export class RefusalLog {
    * `what` is a constant message naming the refusal and its reason; variable details go in `fields`. Lines are deduplicated per
    * `subject`, which is the client unless the cause lies elsewhere.
    */
-  refused({ clientId, address }: RefusedClient, what: string, fields: LogFields = {}, concerned = clientId ?? address): void {
+  refused({ clientId, address }: RefusedClient, what: string, fields: LogFields = {}, subject = clientId ?? address): void {
     this.listener?.refused({ clientId, address }, what, fields)
     const nowMs = this.#clock.monotonic()
-    if (nowMs - this.#periodStartMs >= PERIOD_MS) this.#beginPeriod(nowMs)
-    const key = `${what}\n${concerned}`
+    if (nowMs - this.#periodStartMs >= PERIOD_MS) this.#startPeriod(nowMs)
+    const key = `${what}\n${subject}`
     const count = this.#counts.get(key)
     if (count !== undefined) {
       this.#counts.set(key, count + 1)
       return
     }
     if (this.#counts.size >= LINES_MAX) {
-      this.#unwritten++
+      this.#suppressed++
       return
     }
     this.#counts.set(key, 1)
     this.#logger.log('warn', what, { client: clientId, address, ...fields })
   }
 
-  #beginPeriod(nowMs: number): void {
-    let repeated = this.#unwritten
+  #startPeriod(nowMs: number): void {
+    let repeated = this.#suppressed
     for (const count of this.#counts.values()) repeated += count - 1
     this.#periodStartMs = nowMs
     this.#counts.clear()
-    this.#unwritten = 0
+    this.#suppressed = 0
     if (repeated > 0) this.#logger.log('warn', 'suppressed further refusals in the last minute', { count: repeated })
   }
 }

@@ -64,18 +64,18 @@ export class SlowSubscriptions {
     // No client id has a NUL in it.
     this.#slowest.set(`${clientId}\0${topic}`, { clientId, topic, delayMs, timeMs })
     if (this.#slowest.size <= this.#settings.countMax) return
-    this.#forgetOld(timeMs)
+    this.#expire(timeMs)
     this.#trim()
   }
 
   /** The slowest first. */
   list(): readonly SlowSubscription[] {
-    this.#forgetOld(this.#clock.realtime())
+    this.#expire(this.#clock.realtime())
     this.#trim()
     return [...this.#slowest.values()].sort((a, b) => b.delayMs - a.delayMs)
   }
 
-  #forgetOld(nowMs: number): void {
+  #expire(nowMs: number): void {
     for (const [key, { timeMs }] of this.#slowest) if (nowMs - timeMs >= this.#settings.expiry) this.#slowest.delete(key)
   }
 

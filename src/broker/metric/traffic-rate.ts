@@ -2,18 +2,18 @@
 // The current traffic rate of one connection, computed on demand from periodic snapshots of its totals. Adds no work per message.
 import type { ClientTraffic, ConnectedClient } from '#contract/client/directory/client-directory'
 
-const NOTHING: ClientTraffic = Object.freeze({ messages: 0, bytes: 0 })
+const NO_TRAFFIC: ClientTraffic = Object.freeze({ messages: 0, bytes: 0 })
 /** Keeps a new connection's first packets from showing as a huge rate. */
 const WINDOW_MS_MIN = 1_000
 
 export class TrafficRate {
   /** The last two snapshots. Rates are measured from the older one, so that the window is never short. */
   #beforeMs: number
-  #sentBefore = NOTHING
-  #receivedBefore = NOTHING
+  #sentBefore = NO_TRAFFIC
+  #receivedBefore = NO_TRAFFIC
   #lastMs: number
-  #sentLast = NOTHING
-  #receivedLast = NOTHING
+  #sentLast = NO_TRAFFIC
+  #receivedLast = NO_TRAFFIC
 
   /** `nowMs`: monotonic, whole milliseconds. Nothing has been sent or received yet. */
   constructor(nowMs: number) {
@@ -21,7 +21,7 @@ export class TrafficRate {
     this.#lastMs = nowMs
   }
 
-  note(nowMs: number, sent: ClientTraffic, received: ClientTraffic): void {
+  snapshot(nowMs: number, sent: ClientTraffic, received: ClientTraffic): void {
     this.#beforeMs = this.#lastMs
     this.#sentBefore = this.#sentLast
     this.#receivedBefore = this.#receivedLast
@@ -31,7 +31,7 @@ export class TrafficRate {
     if (received.bytes !== this.#receivedLast.bytes) this.#receivedLast = received
   }
 
-  until(nowMs: number, sent: ClientTraffic, received: ClientTraffic): ConnectedClient['rates'] {
+  ratesAt(nowMs: number, sent: ClientTraffic, received: ClientTraffic): ConnectedClient['rates'] {
     const seconds = Math.max(nowMs - this.#beforeMs, WINDOW_MS_MIN) / 1000
     return { sent: perSecond(this.#sentBefore, sent, seconds), received: perSecond(this.#receivedBefore, received, seconds) }
   }

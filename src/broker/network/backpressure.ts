@@ -4,7 +4,7 @@
 //
 // Only the publishers that feed a congested subscriber wait for it, and only briefly, so a slow subscriber cannot block them.
 
-import { RESTING_BYTES } from '#base/pace/write-budget'
+import { BACKPRESSURE_BYTES } from '#base/pace/write-budget'
 import type { Clock } from '#base/port/clock'
 
 export interface Pausable {
@@ -23,9 +23,9 @@ export interface Congestible {
 }
 
 /** Deliveries that span several event-loop turns. */
-export interface LateDeliveries {
+export interface FanOutBacklog {
   /** Whether this publisher's backlog is over the limit. */
-  holds(publisher: number): boolean
+  isPaused(publisher: number): boolean
 }
 
 interface Congestion {
@@ -35,25 +35,25 @@ interface Congestion {
 
 const CHECK_MS = 5
 /** How long publishers wait for a congested subscriber. */
-const PATIENCE_MS = 500
+const GRACE_MS = 500
 
 export class Backpressure {
   readonly #clock: Clock
   readonly #pendingBytes: () => number
-  readonly #late: LateDeliveries
+  readonly #backlog: FanOutBacklog
   #paused: Pausable[] = []
   readonly #congested = new Map<Congestible, Congestion>()
   #checking = false
 
-  constructor(clock: Clock, pendingBytes: () => number, late: LateDeliveries) {
+  constructor(clock: Clock, pendingBytes: () => number, backlog: FanOutBacklog) {
     this.#clock = clock
     this.#pendingBytes = pendingBytes
-    this.#late = late
+    this.#backlog = backlog
   }
 
   /** Whether a publisher must wait before more is read from it. */
   holds(publisher: number): boolean {
-    return this.#owesRest(publisher) || this.#pendingBytes() > RESTING_BYTES
+    return this.#isBlockedBySubscribers(publisher) || this.#pendingBytes() > BACKPRESSURE_BYTES
   }
 
   /** Registers a paused connection, which resumes when both it and the node have capacity. */
@@ -77,8 +77,8 @@ export class Backpressure {
     this.#congested.delete(subscriber)
   }
 
-  #owesRest(publisher: number): boolean {
-    return (this.#congested.size > 0 && this.#feedsCongested(publisher)) || this.#late.holds(publisher)
+  #isBlockedBySubscribers(publisher: number): boolean {
+    return (this.#congested.size > 0 && this.#feedsCongested(publisher)) || this.#backlog.isPaused(publisher)
   }
 
   #feedsCongested(publisher: number): boolean {
@@ -95,11 +95,11 @@ export class Backpressure {
   readonly #check = (): void => {
     this.#checking = false
     this.#reviewCongested()
-    const nodeRelieved = this.#pendingBytes() < RESTING_BYTES / 2
+    const nodeRelieved = this.#pendingBytes() < BACKPRESSURE_BYTES / 2
     const waiting = this.#paused
     this.#paused = []
     for (const connection of waiting) {
-      if (nodeRelieved && connection.relieved && !this.#owesRest(connection.publisher)) connection.resumeReading()
+      if (nodeRelieved && connection.relieved && !this.#isBlockedBySubscribers(connection.publisher)) connection.resumeReading()
       else this.#paused.push(connection)
     }
     if (this.#paused.length > 0 || this.#congested.size > 0) this.#arm()
@@ -108,7 +108,7 @@ export class Backpressure {
   #reviewCongested(): void {
     const nowMs = this.#clock.monotonic()
     for (const [subscriber, { sinceMs }] of this.#congested) {
-      if (subscriber.congested && nowMs - sinceMs <= PATIENCE_MS) continue
+      if (subscriber.congested && nowMs - sinceMs <= GRACE_MS) continue
       this.#congested.delete(subscriber)
       if (subscriber.congested) subscriber.markSlow()
     }

@@ -31,18 +31,18 @@ export interface SessionClient {
 }
 
 /** Bounds the scan for one page when a filter excludes most clients. */
-const LOOKED_AT_MAX = 5_000
+const SCANNED_MAX = 5_000
 
 /** A round of traffic sampling is split into steps, so that it does not stall the event loop. */
-const NOTE_STEPS = 10
-const NOTE_MS = 1_000
+const SAMPLE_STEPS = 10
+const SAMPLE_STEP_MS = 1_000
 
 export class ConnectedClients implements ClientDirectory {
   readonly #connections = new Map<string, SessionClient>()
   readonly #ids = new SortedKeys()
   readonly #clock: Clock
   /** The clients still to be sampled in this round. */
-  #unnoted: Iterator<SessionClient> = [].values()
+  #unsampled: Iterator<SessionClient> = [].values()
   #step = 0
   /** Runs while there are clients. */
   #timer: Timer | undefined
@@ -55,7 +55,7 @@ export class ConnectedClients implements ClientDirectory {
     const { clientId } = connection
     this.#connections.set(clientId, connection)
     this.#ids.add(clientId)
-    this.#timer ??= this.#clock.after(NOTE_MS, this.#note)
+    this.#timer ??= this.#clock.after(SAMPLE_STEP_MS, this.#sample)
   }
 
   /** Does nothing if another connection has taken over the client id. */
@@ -95,15 +95,15 @@ export class ConnectedClients implements ClientDirectory {
 
   async page(after: string | undefined, limit: number, filter: ClientFilter): Promise<ClientPage> {
     const clients: ConnectedClient[] = []
-    let lookedAt = 0
+    let scanned = 0
     let last: string | undefined
     for (const clientId of this.#ids.after(after)) {
-      if (clients.length === limit || lookedAt === LOOKED_AT_MAX) return { clients, next: last }
-      lookedAt++
+      if (clients.length === limit || scanned === SCANNED_MAX) return { clients, next: last }
+      scanned++
       last = clientId
       if (filter.clientId !== undefined && !clientId.includes(filter.clientId)) continue
       const client = this.#connections.get(clientId)?.describe()
-      if (client !== undefined && fits(client, filter)) clients.push(client)
+      if (client !== undefined && matchesFilter(client, filter)) clients.push(client)
     }
     return { clients, next: undefined }
   }
@@ -123,19 +123,19 @@ export class ConnectedClients implements ClientDirectory {
     return true
   }
 
-  readonly #note = (): void => {
-    if (this.#step === 0) this.#unnoted = this.#connections.values()
-    this.#step = (this.#step + 1) % NOTE_STEPS
-    for (let left = Math.ceil(this.#connections.size / NOTE_STEPS); left > 0; left--) {
-      const { value, done } = this.#unnoted.next()
+  readonly #sample = (): void => {
+    if (this.#step === 0) this.#unsampled = this.#connections.values()
+    this.#step = (this.#step + 1) % SAMPLE_STEPS
+    for (let left = Math.ceil(this.#connections.size / SAMPLE_STEPS); left > 0; left--) {
+      const { value, done } = this.#unsampled.next()
       if (done === true) break
       value.noteTraffic()
     }
-    this.#timer = this.#clock.after(NOTE_MS, this.#note)
+    this.#timer = this.#clock.after(SAMPLE_STEP_MS, this.#sample)
   }
 }
 
-const fits = (client: ConnectedClient, { userName, address, listener }: ClientFilter): boolean =>
+const matchesFilter = (client: ConnectedClient, { userName, address, listener }: ClientFilter): boolean =>
   (userName === undefined || client.userName === userName) &&
   (address === undefined || client.remote === address || hostOf(client.remote) === address) &&
   (listener === undefined || client.listener === listener)

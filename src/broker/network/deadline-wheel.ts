@@ -74,13 +74,13 @@ export class DeadlineWheel {
     this.#tick = Math.max(this.#tick, now - SLOTS)
     while (this.#tick < now) {
       this.#tick++
-      this.#turn(this.#tick % SLOTS)
+      this.#expireSlot(this.#tick % SLOTS)
     }
     if (this.#placed.size > 0) this.#arm()
     else this.#timer = undefined
   }
 
-  #turn(slot: number): void {
+  #expireSlot(slot: number): void {
     const items = this.#slots[slot] as Set<Expiring>
     if (items.size === 0) return
     this.#slots[slot] = new Set()

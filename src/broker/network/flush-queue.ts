@@ -10,13 +10,13 @@ export interface Flushable {
 /** The time budget per turn, for new and deferred connections together. */
 const TURN_MS = 5
 /** The number of connections flushed between clock reads. */
-const UNTIMED = 64
+const CLOCK_CHECK_EVERY = 64
 
 export class FlushQueue {
   readonly #clock: Clock
   #waiting: Flushable[] = []
   /** Left over by earlier turns. */
-  #late: readonly Flushable[] = []
+  #deferred: readonly Flushable[] = []
   #scheduled = false
 
   constructor(clock: Clock) {
@@ -40,27 +40,27 @@ export class FlushQueue {
     this.#waiting = []
     const written = this.#write(waiting, untilMs)
     if (written === waiting.length) return
-    this.#late = [...this.#late, ...waiting.slice(written)]
+    this.#deferred = [...this.#deferred, ...waiting.slice(written)]
     this.#schedule()
   }
 
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    if (this.#late.length > 0) this.#clock.endOfTurn(this.#writeAll)
-    else if (this.#clock.lone?.takes(this.#writeAll) !== true) this.#clock.endOfJob(this.#writeAll)
+    if (this.#deferred.length > 0) this.#clock.endOfTurn(this.#writeAll)
+    else if (this.#clock.fastPath?.tryDefer(this.#writeAll) !== true) this.#clock.endOfJob(this.#writeAll)
   }
 
   readonly #writeAll = (): void => {
     this.#scheduled = false
-    const late = this.#late
-    this.#late = []
+    const deferred = this.#deferred
+    this.#deferred = []
     const untilMs = this.#clock.monotonic() + TURN_MS
     this.#writeWaiting(untilMs)
-    if (late.length === 0) return
-    const written = this.#write(late, untilMs)
-    if (written === late.length) return
-    this.#late = [...late.slice(written), ...this.#late]
+    if (deferred.length === 0) return
+    const written = this.#write(deferred, untilMs)
+    if (written === deferred.length) return
+    this.#deferred = [...deferred.slice(written), ...this.#deferred]
     this.#schedule()
   }
 
@@ -68,7 +68,7 @@ export class FlushQueue {
   #write(connections: readonly Flushable[], untilMs: number): number {
     const { length } = connections
     for (let at = 0; at < length; at++) {
-      if (at > 0 && at % UNTIMED === 0 && this.#clock.monotonic() >= untilMs) return at
+      if (at > 0 && at % CLOCK_CHECK_EVERY === 0 && this.#clock.monotonic() >= untilMs) return at
       ;(connections[at] as Flushable).flush()
     }
     return length

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the routes of the registry share: Confluent's error codes and names, and how a request finds a version.
-import { type RegistryAnswer, type RegistryRefusal, type RegistryRequest, refusal } from '#contract/http/registry-route'
+import { type RegistryRefusal, type RegistryRequest, type RegistryResponse, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { SchemaVersion } from '../schema/schema-versions.ts'
 
@@ -27,7 +27,7 @@ export const CODES = Object.freeze({
 
 export const NUMBER_MAX = 2 ** 31 - 1
 
-export const json = (value: unknown): RegistryAnswer => ({ kind: 'json', value })
+export const json = (value: unknown): RegistryResponse => ({ kind: 'json', value })
 
 /** Converts 'full-transitive' to Confluent's 'FULL_TRANSITIVE'. */
 export const confluentName = (name: string): string => name.toUpperCase().replaceAll('-', '_')
@@ -39,7 +39,7 @@ export const subjectOf = ({ params }: RegistryRequest): string => params['subjec
 export const subjectNotFound = (subject: string): RegistryRefusal => refusal(CODES.subjectNotFound, `Subject '${subject}' not found.`)
 
 /** The part of a list that `offset` and `limit` ask for. */
-export function pageOf(items: readonly unknown[], { query }: RegistryRequest): RegistryAnswer {
+export function pageOf(items: readonly unknown[], { query }: RegistryRequest): RegistryResponse {
   const [offset, limit] = [Math.max(0, Number(query['offset']) || 0), Number(query['limit'] ?? -1)]
   return json(items.slice(offset, limit >= 0 ? offset + limit : undefined))
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes of the registry that list and show subjects, versions and schemas.
-import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { SCHEMA_TYPES } from '../schema/schema-languages.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { SchemaVersion } from '../schema/schema-versions.ts'
@@ -20,14 +20,14 @@ import {
   visibleOf,
 } from './answers.ts'
 
-const get = (path: string, answer: (request: RegistryRequest) => RegistryAnswer | Promise<RegistryAnswer>): RegistryRoute => ({
+const get = (path: string, answer: (request: RegistryRequest) => RegistryResponse | Promise<RegistryResponse>): RegistryRoute => ({
   method: 'get',
   path,
   action: 'read',
-  answer: async (request) => answer(request),
+  handle: async (request) => answer(request),
 })
 
-const textOf = ({ schema }: SchemaVersion): RegistryAnswer => ({ kind: 'text', text: schema })
+const textOf = ({ schema }: SchemaVersion): RegistryResponse => ({ kind: 'text', text: schema })
 
 export const lookupRoutes = (registry: SchemaRegistry): readonly RegistryRoute[] => [
   get('/', () => json({})),
@@ -38,7 +38,7 @@ export const lookupRoutes = (registry: SchemaRegistry): readonly RegistryRoute[]
 ]
 
 function subjectRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
-  const ofVersion = (path: string, answer: (version: SchemaVersion, request: RegistryRequest) => RegistryAnswer): RegistryRoute =>
+  const ofVersion = (path: string, answer: (version: SchemaVersion, request: RegistryRequest) => RegistryResponse): RegistryRoute =>
     get(`/subjects/:subject/versions/:version${path}`, async (request) => {
       const found = versionIn(versionsOf(registry, request), request)
       return 'kind' in found ? found : answer(await formatted(registry, found, request), request)
@@ -77,7 +77,7 @@ function subjectRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
 function idRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
   const ofId = (
     path: string,
-    answer: (first: SchemaVersion, visible: readonly SchemaVersion[], request: RegistryRequest) => RegistryAnswer,
+    answer: (first: SchemaVersion, visible: readonly SchemaVersion[], request: RegistryRequest) => RegistryResponse,
   ) =>
     get(`/schemas/ids/:id${path}`, async (request) => {
       const { id = '' } = request.params

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registry routes for the global and per-subject compatibility level and mode.
-import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { ALL_SUBJECTS, COMPATIBILITIES, MODES, type SchemaSetting } from '../schema/schema-setting.ts'
 import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './answers.ts'
@@ -44,13 +44,13 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
 
 function routesOf<Value extends string>(setting: SchemaSetting<Value>, form: SettingForm<Value>): readonly RegistryRoute[] {
   const { values, sentAs, shownAs } = form
-  const show = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+  const show = async (request: RegistryRequest): Promise<RegistryResponse> => {
     const subject = subjectOf(request)
     const value = subject === ALL_SUBJECTS || isSet(request, 'defaultToGlobal') ? setting.of(subject) : setting.own(subject)
     if (value === undefined) return refusal(form.notSetCode, `Subject '${subject}' has no ${sentAs} of its own`)
     return json({ [shownAs]: confluentName(value) })
   }
-  const set = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+  const set = async (request: RegistryRequest): Promise<RegistryResponse> => {
     const sent = (request.body as Readonly<Record<string, unknown>> | null | undefined)?.[sentAs]
     const value = values.find((one) => typeof sent === 'string' && confluentName(one) === sent.toUpperCase())
     if (value === undefined) return refusal(form.invalidCode, `Invalid ${sentAs}: expected one of ${values.map(confluentName).join(', ')}`)
@@ -59,7 +59,7 @@ function routesOf<Value extends string>(setting: SchemaSetting<Value>, form: Set
     await setting.set(subjectOf(request), value)
     return json({ [sentAs]: confluentName(value) })
   }
-  const remove = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+  const remove = async (request: RegistryRequest): Promise<RegistryResponse> => {
     const subject = subjectOf(request)
     if (subject !== ALL_SUBJECTS && setting.own(subject) === undefined) return subjectNotFound(subject)
     const obstacle = form.obstacleOf(request)
@@ -69,8 +69,8 @@ function routesOf<Value extends string>(setting: SchemaSetting<Value>, form: Set
     return json({ [shownAs]: confluentName(before) })
   }
   return [form.path, `${form.path}/:subject`].flatMap((path): readonly RegistryRoute[] => [
-    { method: 'get', path, action: 'read', answer: show },
-    { method: 'put', path, action: path === form.path ? 'administer' : form.action, answer: set },
-    { method: 'delete', path, action: 'administer', answer: remove },
+    { method: 'get', path, action: 'read', handle: show },
+    { method: 'put', path, action: path === form.path ? 'administer' : form.action, handle: set },
+    { method: 'delete', path, action: 'administer', handle: remove },
   ])
 }

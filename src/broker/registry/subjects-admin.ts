@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registry routes that take a schema in the request body or delete versions.
 import { z } from 'zod'
-import { type RegistryAnswer, type RegistryRequest, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { REFERENCES_MAX } from '../schema/compiled-schemas.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
 import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
@@ -44,14 +44,14 @@ const BODY = z.object({
   ruleSet: z.record(z.string(), z.array(z.never('rules of data contracts are not supported')).nullish()).nullish(),
 })
 
-type SchemaAnswer = (source: SchemaSource, request: RegistryRequest, given: GivenNumbers) => Promise<RegistryAnswer>
+type SchemaAnswer = (source: SchemaSource, request: RegistryRequest, given: GivenNumbers) => Promise<RegistryResponse>
 
 export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
   const post = (path: string, action: RegistryRoute['action'], answer: SchemaAnswer): RegistryRoute => ({
     method: 'post',
     path,
     action,
-    answer: async (request) => {
+    handle: async (request) => {
       const { data, error } = BODY.safeParse(request.body)
       if (data === undefined)
         return refusal(CODES.invalidSchema, `Invalid schema: ${error.issues[0]?.path.join('.')}: ${error.issues[0]?.message}`)
@@ -63,7 +63,7 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
       return await answer({ type: data.schemaType, schema: data.schema, references }, request, { id: data.id, version: data.version })
     },
   })
-  const verdict = async (source: SchemaSource, request: RegistryRequest, before?: SchemaVersion): Promise<RegistryAnswer> => {
+  const verdict = async (source: SchemaSource, request: RegistryRequest, before?: SchemaVersion): Promise<RegistryResponse> => {
     const obstacle = await registry.obstacleFor(subjectOf(request), source, before)
     const messages = obstacle === undefined ? [] : [obstacle]
     return json({ is_compatible: obstacle === undefined, ...(isSet(request, 'verbose') && { messages }) })
@@ -92,13 +92,13 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
 
 export function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly RegistryRoute[] {
   const allOf = (request: RegistryRequest): readonly SchemaVersion[] => registry.versions.bySubject.get(subjectOf(request)) ?? []
-  const remove = async (request: RegistryRequest, versions: readonly SchemaVersion[], answer: unknown): Promise<RegistryAnswer> => {
+  const remove = async (request: RegistryRequest, versions: readonly SchemaVersion[], answer: unknown): Promise<RegistryResponse> => {
     const name = subjectOf(request)
     if (registry.subjects.get(name)?.versions.every((one) => versions.includes(one))) guards.demandUnused(name)
     await registry.remove(name, versions, isSet(request, 'permanent') ? 'erase' : 'delete')
     return json(answer)
   }
-  const deleteSubject = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+  const deleteSubject = async (request: RegistryRequest): Promise<RegistryResponse> => {
     const [name, all] = [subjectOf(request), allOf(request)]
     const living = registry.subjects.get(name)?.versions
     if (all.length === 0) return subjectNotFound(name)
@@ -109,7 +109,7 @@ export function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): re
     const versions = living ?? all
     return await remove(request, versions, versions.map(({ version }) => version).reverse())
   }
-  const deleteVersion = async (request: RegistryRequest): Promise<RegistryAnswer> => {
+  const deleteVersion = async (request: RegistryRequest): Promise<RegistryResponse> => {
     const isPermanent = isSet(request, 'permanent')
     const found = versionIn(isLatest(request) && !isPermanent ? versionsOf(registry, request) : allOf(request), request)
     if ('kind' in found) return found
@@ -120,7 +120,7 @@ export function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): re
     return await remove(request, [found], found.version)
   }
   return [
-    { method: 'delete', path: '/subjects/:subject', action: 'administer', answer: deleteSubject },
-    { method: 'delete', path: '/subjects/:subject/versions/:version', action: 'administer', answer: deleteVersion },
+    { method: 'delete', path: '/subjects/:subject', action: 'administer', handle: deleteSubject },
+    { method: 'delete', path: '/subjects/:subject/versions/:version', action: 'administer', handle: deleteVersion },
   ]
 }

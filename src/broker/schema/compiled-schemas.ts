@@ -3,7 +3,7 @@
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LoopShare } from '#base/pace/loop-share'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import { demandReadable, type SchemaSource } from './schema-identity.ts'
 import type { Compilation, CompiledSchema, SchemaCompiler, UsedSchema } from './schema-language.ts'
 import { SCHEMA_LANGUAGES, type SchemaType } from './schema-languages.ts'
@@ -63,7 +63,7 @@ export class CompiledSchemas {
   /** Ids of the schemas that a payload needed before they were compiled. */
   readonly #overdue = new Set<number>()
   /** One background job at a time bounds the memory of unfinished ones. */
-  readonly #slots = new Slots(1)
+  readonly #slots = new Semaphore(1)
 
   /** `isInUse`: whether payloads are checked against a subject. Its schemas are evicted last. */
   constructor(versions: SchemaVersions, share: LoopShare, isInUse: (subject: string) => boolean) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The base of the binary payload validators: the read position, varints, and the first error.
-import { type Misfit, misfit, type Payload } from './payload.ts'
+import { type Payload, type PayloadError, payloadError } from './payload.ts'
 import { DEPTH_MAX } from './schema-language.ts'
 import type { WorkBudget } from './work-budget.ts'
 
@@ -12,7 +12,7 @@ export class PayloadReader {
   /** The field path of the error, outermost first. */
   readonly place: string[] = []
   #problem = ''
-  #isTooMuch = false
+  #exceedsLimit = false
 
   constructor({ bytes, start, end, budget }: Payload) {
     this.end = end
@@ -21,9 +21,9 @@ export class PayloadReader {
     this.at = start
   }
 
-  get misfit(): Misfit {
+  get misfit(): PayloadError {
     const place = this.place.length === 0 ? '' : `${this.place.join('.')}: `
-    return misfit(this.#isTooMuch ? 'limit' : 'mismatch', place + this.#problem)
+    return payloadError(this.#exceedsLimit ? 'limit' : 'mismatch', place + this.#problem)
   }
 
   fail(problem: string): false {
@@ -33,7 +33,7 @@ export class PayloadReader {
 
   /** Reports an exceeded limit; the payload itself may be valid. */
   failTooDeep(): false {
-    this.#isTooMuch = true
+    this.#exceedsLimit = true
     return this.fail(`it is nested deeper than ${DEPTH_MAX} levels`)
   }
 

@@ -5,15 +5,15 @@ import type { Value } from '#base/value/value'
 import { LimitExceeded, STEPS_MAX, WorkBudget } from './work-budget.ts'
 
 /** 'malformed': the payload does not parse. 'mismatch': it violates the schema. 'limit': validation would take too long. */
-export type MisfitReason = 'malformed' | 'mismatch' | 'limit'
+export type PayloadErrorReason = 'malformed' | 'mismatch' | 'limit'
 
-export interface Misfit {
-  readonly reason: MisfitReason
+export interface PayloadError {
+  readonly reason: PayloadErrorReason
   /** A message for the publisher's developer. */
   readonly problem: string
 }
 
-export const misfit = (reason: MisfitReason, problem: string): Misfit => ({ reason, problem })
+export const payloadError = (reason: PayloadErrorReason, problem: string): PayloadError => ({ reason, problem })
 
 /** The budget grows with the payload, so that a burst of small messages cannot each claim the maximum. */
 const STEPS_MIN = 50_000
@@ -24,7 +24,7 @@ export class Payload {
   readonly start: number
   readonly end: number
   readonly budget: WorkBudget
-  #json: { readonly value: Value } | Misfit | undefined
+  #json: { readonly value: Value } | PayloadError | undefined
 
   constructor(bytes: Buffer, start: number, end: number, budget?: WorkBudget) {
     this.bytes = bytes
@@ -39,16 +39,16 @@ export class Payload {
   }
 
   /** Undefined if the payload is valid. */
-  checkAgainst(schema: { check(payload: Payload): Misfit | undefined }): Misfit | undefined {
+  checkAgainst(schema: { check(payload: Payload): PayloadError | undefined }): PayloadError | undefined {
     try {
       return schema.check(this)
     } catch (error) {
-      if (error instanceof LimitExceeded) return misfit('limit', error.message)
+      if (error instanceof LimitExceeded) return payloadError('limit', error.message)
       throw error
     }
   }
 
-  json(): { readonly value: Value } | Misfit {
+  json(): { readonly value: Value } | PayloadError {
     if (this.#json === undefined) {
       this.budget.spend((this.end - this.start) >> 1)
       this.#json = parseStrictly(this.bytes.subarray(this.start, this.end))
@@ -58,10 +58,10 @@ export class Payload {
 }
 
 /** Subscribers get the bytes unchanged and rely on the schema, so the padding that `parseValue` tolerates is refused. */
-function parseStrictly(bytes: Buffer): { readonly value: Value } | Misfit {
-  if (bytes[0] === 0xef && bytes[1] === 0xbb) return misfit('malformed', 'it is no JSON: it begins with a byte order mark')
-  if (bytes.includes(0)) return misfit('malformed', 'it is no JSON: it contains a NUL byte')
+function parseStrictly(bytes: Buffer): { readonly value: Value } | PayloadError {
+  if (bytes[0] === 0xef && bytes[1] === 0xbb) return payloadError('malformed', 'it is no JSON: it begins with a byte order mark')
+  if (bytes.includes(0)) return payloadError('malformed', 'it is no JSON: it contains a NUL byte')
   const parsed = parseValue(bytes)
   if ('value' in parsed) return parsed
-  return parsed.isLimit ? misfit('limit', parsed.error) : misfit('malformed', `it is no JSON: ${parsed.error}`)
+  return parsed.isLimit ? payloadError('limit', parsed.error) : payloadError('malformed', `it is no JSON: ${parsed.error}`)
 }

@@ -6,7 +6,7 @@ import type { Counter, Metrics } from '#base/port/metrics'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type Shard, type TopicPolicy } from '#messaging'
 import type { RefusalLog } from '../metric/refusal-log.ts'
-import type { MisfitReason } from './payload.ts'
+import type { PayloadErrorReason } from './payload.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
 
 export interface GuardServices {
@@ -21,14 +21,14 @@ const PROBLEM_CHARACTERS_MAX = 300
 export class SchemaGuards {
   readonly #registry: SchemaRegistry
   readonly #services: GuardServices
-  readonly #counters: Readonly<Record<MisfitReason, Counter>>
+  readonly #counters: Readonly<Record<PayloadErrorReason, Counter>>
   readonly #guards = new Map<string, PayloadGuard>()
   #topics: readonly TopicPolicy[] = []
 
   constructor(registry: SchemaRegistry, services: GuardServices) {
     this.#registry = registry
     this.#services = services
-    const counter = (reason: MisfitReason): Counter =>
+    const counter = (reason: PayloadErrorReason): Counter =>
       services.metrics.counter('robustmq_messages_invalid_total', 'Messages that do not fit the schema of their topic, by reason.', {
         reason,
       })
@@ -75,14 +75,14 @@ class SchemaGuard implements PayloadGuard {
   readonly onInvalid: OnInvalid
   readonly #registry: SchemaRegistry
   readonly #services: GuardServices
-  readonly #counters: Readonly<Record<MisfitReason, Counter>>
+  readonly #counters: Readonly<Record<PayloadErrorReason, Counter>>
 
   constructor(
     schema: string,
     onInvalid: OnInvalid,
     registry: SchemaRegistry,
     services: GuardServices,
-    counters: Readonly<Record<MisfitReason, Counter>>,
+    counters: Readonly<Record<PayloadErrorReason, Counter>>,
   ) {
     this.#schema = schema
     this.onInvalid = onInvalid
@@ -91,7 +91,7 @@ class SchemaGuard implements PayloadGuard {
     this.#counters = counters
   }
 
-  judge(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined {
+  validate(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined {
     // An empty retained payload deletes the retained message.
     if (retain && start === end) return undefined
     const found = this.#registry.check(this.#schema, bytes, start, end)
@@ -99,7 +99,7 @@ class SchemaGuard implements PayloadGuard {
     this.#counters[found.reason].add(1)
     const problem = found.problem.slice(0, PROBLEM_CHARACTERS_MAX)
     const { userName: user } = author
-    this.#services.refusals.refused(author, SENTENCES[this.onInvalid], { user, topic, schema: this.#schema, problem })
+    this.#services.refusals.refused(author, LOG_MESSAGES[this.onInvalid], { user, topic, schema: this.#schema, problem })
     return this.onInvalid === 'count' ? undefined : `the payload does not fit the schema '${this.#schema}': ${problem}`
   }
 
@@ -114,7 +114,7 @@ class SchemaGuard implements PayloadGuard {
   }
 }
 
-const SENTENCES: Readonly<Record<OnInvalid, string>> = {
+const LOG_MESSAGES: Readonly<Record<OnInvalid, string>> = {
   reject: 'a message is refused: it does not fit the schema of its topic',
   drop: 'a message is dropped: it does not fit the schema of its topic',
   disconnect: 'a client is disconnected for a message: it does not fit the schema of its topic',

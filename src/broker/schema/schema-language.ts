@@ -2,13 +2,13 @@
 // The interface of schema languages: JSON Schema, Avro and Protobuf. Each has its own folder and an entry in `schema-languages.ts`.
 import { parseValue } from '#base/value/json'
 import type { Value } from '#base/value/value'
-import type { Misfit, Payload } from './payload.ts'
+import type { Payload, PayloadError } from './payload.ts'
 import type { WorkBudget } from './work-budget.ts'
 
 /** A schema that is ready to be used. */
 export interface CompiledSchema {
   /** Returns undefined if the payload is valid. Throws LimitExceeded. */
-  check(payload: Payload): Misfit | undefined
+  check(payload: Payload): PayloadError | undefined
   /** Checks what follows the id in a payload that begins with one, where that is more than the value. */
   readonly framed?: Pick<CompiledSchema, 'check'>
   /** Why `later` can't read all that was written by this schema; undefined when it can. `later` is of the same language. Throws LimitExceeded. */

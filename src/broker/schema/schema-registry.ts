@@ -5,11 +5,11 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
-import { SharedCall } from '#base/pace/shared-call'
+import { CoalescedCall } from '#base/pace/shared-call'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import { CompiledSchemas, INLINE_WEIGHT_MAX } from './compiled-schemas.ts'
-import { type Misfit, misfit, Payload } from './payload.ts'
+import { Payload, type PayloadError, payloadError } from './payload.ts'
 import { identityOf, type SchemaSource } from './schema-identity.ts'
 import { type CompiledSchema, PAYLOAD_BYTES_MAX } from './schema-language.ts'
 import { ALL_SUBJECTS, COMPATIBILITIES, type Compatibility, MODES, type Mode, SchemaSetting } from './schema-setting.ts'
@@ -41,7 +41,7 @@ export class SchemaRegistry {
   readonly #subjects = new Map<string, Subject>()
   #inUse: ReadonlySet<string> = new Set()
   /** Compiles the subjects in use before their payloads arrive. */
-  readonly #warmUp = new SharedCall(async () => {
+  readonly #warmUp = new CoalescedCall(async () => {
     for (const subject of this.#inUse) await this.prepare(subject)
   })
   #isStarted = false
@@ -100,10 +100,10 @@ export class SchemaRegistry {
   }
 
   /** Returns an error if the payload matches no version; undefined if it matches one or none is usable. */
-  check(subject: string, bytes: Buffer, start: number, end: number): Misfit | undefined {
-    let first: Misfit | undefined
+  check(subject: string, bytes: Buffer, start: number, end: number): PayloadError | undefined {
+    let first: PayloadError | undefined
     const versions = this.#subjects.get(subject)?.versions ?? []
-    if (versions.length > 0 && end - start > PAYLOAD_BYTES_MAX) return misfit('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
+    if (versions.length > 0 && end - start > PAYLOAD_BYTES_MAX) return payloadError('limit', `it has more than ${PAYLOAD_BYTES_MAX} bytes`)
     const named = end - start >= FRAME_BYTES && bytes[start] === 0 ? withId(versions, bytes.readUInt32BE(start + 1)) : undefined
     const payload = new Payload(bytes, start, end)
     const allowance = { weight: INLINE_WEIGHT_MAX }

@@ -45,7 +45,7 @@ export class SchemaSetting<Value extends string> {
   }
 
   follow(changed: (subjects: readonly string[]) => void): Promise<void> {
-    return this.#table.follow(changed)
+    return this.#table.watch(changed)
   }
 
   /** What is set for the subject itself. */

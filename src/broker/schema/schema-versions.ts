@@ -70,7 +70,7 @@ export class SchemaVersions {
   }
 
   follow(changed: (subjects: ReadonlySet<string>) => void): Promise<void> {
-    return this.#table.follow((keys) => changed(this.#arrange(keys)))
+    return this.#table.watch((keys) => changed(this.#arrange(keys)))
   }
 
   /** The languages that have occurred. */

@@ -6,8 +6,8 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LoopShare } from '#base/pace/loop-share'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { decodePayload, GIVEN_PAYLOAD } from '#contract/http/given-payload'
-import { type ApiRoute, COUNT_GIVEN, FIRST_QUERY, firstOf, listOf, route, TIME, withField } from '#contract/http/route'
+import { decodePayload, PAYLOAD_INPUT } from '#contract/http/given-payload'
+import { type ApiRoute, COUNT_PARAM, firstOf, LIMIT_QUERY, listOf, route, TIME, withField } from '#contract/http/route'
 import type { SchemaGuards } from './schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'
 import { SCHEMA_TYPES } from './schema-languages.ts'
@@ -63,7 +63,7 @@ function readRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly Ap
   const common = { method: 'get', tag: 'Schemas', role: 'viewer' } as const
   return [
     route(
-      { ...common, path: '/schemas', summary: 'List schemas of payloads', query: z.object(FIRST_QUERY), reply: listOf(SUMMARY) },
+      { ...common, path: '/schemas', summary: 'List schemas of payloads', query: z.object(LIMIT_QUERY), reply: listOf(SUMMARY) },
       async ({ query: { limit } }) =>
         firstOf(
           [...registry.subjects.values()].sort((a, b) => (a.name < b.name ? -1 : 1)),
@@ -161,7 +161,7 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         method: 'delete',
         path: '/schemas/{name}/versions/{version}',
         summary: 'Delete a version of a schema: payloads do not have to fit it any more, and may not',
-        params: z.object({ name: NAME, version: COUNT_GIVEN }),
+        params: z.object({ name: NAME, version: COUNT_PARAM }),
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
       async ({ params: { name, version } }) => {
@@ -183,7 +183,7 @@ const checkRoute = (registry: SchemaRegistry, share: LoopShare): ApiRoute =>
       summary: 'Say whether a payload fits a schema, and publish nothing',
       role: 'viewer',
       params: z.object({ name: NAME }),
-      body: z.strictObject(GIVEN_PAYLOAD).meta({ examples: [{ payload: '21.5' }] }),
+      body: z.strictObject(PAYLOAD_INPUT).meta({ examples: [{ payload: '21.5' }] }),
       verbatimMember: 'payload',
       reply: z.object({ fits: z.boolean(), problem: z.string().optional() }),
       failures: [ERROR_CODES.notFound],

@@ -5,7 +5,7 @@ import { filterLevels } from '#base/filter-relation'
 import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
-import { ClientRights, decidesSubscribe } from './client-rights.ts'
+import { ClientPermissions, decidesSubscribe } from './client-rights.ts'
 import { RuleIndex } from './rule-index.ts'
 
 /** Whether a client may subscribe to a filter, and which rule decided. */
@@ -48,19 +48,19 @@ export class RuleSet {
   }
 
   /** Undefined for an unrestricted client. The client's `own` rules are evaluated last. */
-  rightsOf(principal: Principal, own: readonly AccessRule[]): ClientRights | undefined {
+  permissionsOf(principal: Principal, own: readonly AccessRule[]): ClientPermissions | undefined {
     const common = this.#rulesFor(principal)
     const rules = own.length === 0 ? common : [...common, ...own.flatMap((rule) => rule.forClient(principal) ?? [])]
     if (rules.length === 0 && this.#fallback) return undefined
-    if (rules !== this.#common) return new ClientRights(rules, this.#fallback)
+    if (rules !== this.#common) return new ClientPermissions(rules, this.#fallback)
     this.#commonIndex ??= new RuleIndex(rules)
-    return new ClientRights(rules, this.#fallback, this.#commonIndex)
+    return new ClientPermissions(rules, this.#fallback, this.#commonIndex)
   }
 
   /** For diagnostics: the decision that `ClientPermissions` makes, with the deciding rule. */
   decideSubscribe(principal: Principal, filter: string, qos: number): SubscribeDecision {
     const levels = filterLevels(filter)
-    for (const place of this.#placesFor(principal)) {
+    for (const place of this.#ruleIndexesFor(principal)) {
       const rule = this.#rules[place]?.forClient(principal)
       if (rule !== undefined && decidesSubscribe(rule, levels, levels, qos)) return { allows: rule.allows, place }
     }
@@ -71,12 +71,12 @@ export class RuleSet {
     const rule = new AccessRule(settings)
     const place = this.#rules.length
     this.#rules.push(rule)
-    if (rule.users !== undefined) enter(this.#byUser, rule.users, place)
-    else if (rule.clientIds !== undefined) enter(this.#byClientId, rule.clientIds, place)
+    if (rule.users !== undefined) addToIndex(this.#byUser, rule.users, place)
+    else if (rule.clientIds !== undefined) addToIndex(this.#byClientId, rule.clientIds, place)
     else {
       this.#general.push(place)
-      if (rule.ofEverybody === undefined) this.#common = undefined
-      else this.#common?.push(rule.ofEverybody)
+      if (rule.forAllClients === undefined) this.#common = undefined
+      else this.#common?.push(rule.forAllClients)
     }
   }
 
@@ -85,17 +85,17 @@ export class RuleSet {
     const ofUser = userName === undefined ? undefined : this.#byUser.get(userName)
     const ofClient = this.#byClientId.get(clientId)
     if (ofUser === undefined && ofClient === undefined && this.#common !== undefined) return this.#common
-    return this.#placesFor(principal).flatMap((place) => this.#rules[place]?.forClient(principal) ?? [])
+    return this.#ruleIndexesFor(principal).flatMap((place) => this.#rules[place]?.forClient(principal) ?? [])
   }
 
   /** Indexes of the rules that may apply to the client, in evaluation order. */
-  #placesFor({ userName, clientId }: Principal): readonly number[] {
+  #ruleIndexesFor({ userName, clientId }: Principal): readonly number[] {
     const ofUser = userName === undefined ? undefined : this.#byUser.get(userName)
     return [...this.#general, ...(ofUser ?? []), ...(this.#byClientId.get(clientId) ?? [])].sort((a, b) => a - b)
   }
 }
 
-function enter(index: Map<string, number[]>, names: ReadonlySet<string>, place: number): void {
+function addToIndex(index: Map<string, number[]>, names: ReadonlySet<string>, place: number): void {
   for (const name of names) {
     const places = index.get(name)
     if (places === undefined) index.set(name, [place])
@@ -124,8 +124,8 @@ export class AccessList {
   }
 
   /** See `RuleSet.permissionsOf`. */
-  rightsOf(principal: Principal, own: readonly AccessRule[] = NONE): ClientRights | undefined {
-    return this.#rules.rightsOf(principal, own)
+  permissionsOf(principal: Principal, own: readonly AccessRule[] = NONE): ClientPermissions | undefined {
+    return this.#rules.permissionsOf(principal, own)
   }
 
   decideSubscribe(principal: Principal, filter: string, qos: number): SubscribeDecision {

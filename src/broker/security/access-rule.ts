@@ -20,7 +20,7 @@ export interface TopicPattern {
   readonly filter: string
   readonly levels: FilterLevels
   /** The pattern starts with '$share/', '$exclusive/' or '$delayed/', so it is matched against the name including that prefix. */
-  readonly isOfWay: boolean
+  readonly hasModePrefix: boolean
 }
 
 /** A rule resolved for one client, with client conditions evaluated and placeholders substituted. */
@@ -41,7 +41,7 @@ export type RuleSettings = Config['security']['acl'][number]
 
 const ALL_QOS = 0b111
 const PLACEHOLDER = /%[cu]/g
-const OF_WAY = /^\$(share|exclusive|delayed)(\/|$)/
+const MODE_PREFIX = /^\$(share|exclusive|delayed)(\/|$)/
 
 export class AccessRule {
   /** Undefined matches all users. */
@@ -62,21 +62,21 @@ export class AccessRule {
   }
 
   /** The resolved rule, if it applies identically to every client. */
-  get ofEverybody(): ClientRule | undefined {
+  get forAllClients(): ClientRule | undefined {
     return this.users === undefined && this.clientIds === undefined && this.#networks === undefined ? this.#common : undefined
   }
 
   /** Undefined when the rule does not apply to the client. */
   forClient(given: Principal): ClientRule | undefined {
     const principal = given.isIdLabel === true && this.#settings.permission === 'allow' ? { ...given, clientId: '' } : given
-    if (!this.#concerns(principal)) return undefined
+    if (!this.#appliesTo(principal)) return undefined
     if (this.#common !== undefined) return this.#common
     const fillIn = this.#settings.permission === 'allow' ? fillInAllowed : fillInDenied
     const patterns = this.#settings.topics?.flatMap((topic) => fillIn(topic, principal) ?? []).map(patternOf)
     return patterns?.length === 0 ? undefined : this.#rule(patterns)
   }
 
-  #concerns({ clientId, userName, address }: Principal): boolean {
+  #appliesTo({ clientId, userName, address }: Principal): boolean {
     if (this.users !== undefined && (userName === undefined || !this.users.has(userName))) return false
     if (this.clientIds !== undefined && !this.clientIds.has(clientId)) return false
     if (this.#networks === undefined) return true
@@ -88,12 +88,12 @@ export class AccessRule {
     const { permission, action, qos, retain } = this.#settings
     const allows = permission === 'allow'
     // In MQTT '#' excludes topics that start with '$', but denying '#' is meant to deny everything.
-    const isAboutAll = !allows && patterns?.some(({ filter }) => filter === '#') === true
+    const deniesAll = !allows && patterns?.some(({ filter }) => filter === '#') === true
     return {
       allows,
       publish: action !== 'subscribe',
       subscribe: action !== 'publish',
-      patterns: isAboutAll ? undefined : patterns,
+      patterns: deniesAll ? undefined : patterns,
       named: patterns,
       qosMask: qos === undefined ? ALL_QOS : qos.reduce((mask, level) => mask | (1 << level), 0),
       retain,
@@ -101,7 +101,7 @@ export class AccessRule {
   }
 }
 
-const patternOf = (filter: string): TopicPattern => ({ filter, levels: filterLevels(filter), isOfWay: OF_WAY.test(filter) })
+const patternOf = (filter: string): TopicPattern => ({ filter, levels: filterLevels(filter), hasModePrefix: MODE_PREFIX.test(filter) })
 
 /**
  * Substitutes the placeholders of an allow rule. Returns undefined if a value would change the filter's structure or give it a leading

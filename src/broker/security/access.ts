@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The permissions of one connected client. Cached decisions are discarded when the ACL changes.
-import { ADMISSION_OF_NODE, type ListenerAdmission } from '#base/config/listener'
+import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
-import { type ClientRights, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit } from './client-rights.ts'
+import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit } from './client-rights.ts'
 import type { Account } from './user-table.ts'
 
 const SHARE_PREFIX = '$share/'
@@ -17,14 +17,14 @@ export class Access {
   readonly admission: ListenerAdmission
   readonly #list: AccessList
   #account: Account | undefined
-  #rights: ClientRights | undefined
+  #permissions: ClientPermissions | undefined
   #version = -1
   /** Caches the last decision, because clients usually publish to the same topic repeatedly. */
   #topic = ''
   #mask: PublishMask = PUBLISH_NONE
 
   /** `account` is undefined for an anonymous client. */
-  constructor(list: AccessList, principal: Principal, account: Account | undefined, admission = ADMISSION_OF_NODE) {
+  constructor(list: AccessList, principal: Principal, account: Account | undefined, admission = DEFAULT_ADMISSION) {
     this.admission = admission
     this.principal = principal
     this.#list = list
@@ -42,8 +42,8 @@ export class Access {
   }
 
   /** `delayedName` is the full name of a delayed publish, such as '$delayed/5/topic'. */
-  mayPublish(topic: string, qos: number, retain: boolean, laterName?: string): boolean {
-    if (laterName !== undefined) return (this.#publishMask(topic, laterName) & publishBit(qos, retain)) !== 0
+  mayPublish(topic: string, qos: number, retain: boolean, delayedName?: string): boolean {
+    if (delayedName !== undefined) return (this.#publishMask(topic, delayedName) & publishBit(qos, retain)) !== 0
     if (topic !== this.#topic || this.#version !== this.#list.version) {
       this.#mask = this.#publishMask(topic)
       this.#topic = topic
@@ -57,11 +57,11 @@ export class Access {
    */
   maySubscribe(filter: string, qos: number, exclusive = false): boolean {
     this.#refresh()
-    if (this.#rights === undefined) return true
+    if (this.#permissions === undefined) return true
     // The common case.
-    if (!exclusive && !filter.startsWith('$')) return this.#rights.maySubscribe(filter, qos)
+    if (!exclusive && !filter.startsWith('$')) return this.#permissions.maySubscribe(filter, qos)
     const name = exclusive ? EXCLUSIVE_PREFIX + filter : filter
-    return this.#rights.maySubscribe(innerFilter(name), qos, name)
+    return this.#permissions.maySubscribe(innerFilter(name), qos, name)
   }
 
   /**
@@ -70,21 +70,21 @@ export class Access {
    */
   mayUse(name: string): boolean {
     this.#refresh()
-    return this.#rights?.mayUse(name) ?? true
+    return this.#permissions?.mayUse(name) ?? true
   }
 
   /** Whether the first rule on subscribing that matches `name` is a deny rule that spells it out. Wildcard denials and the default do not count. */
   deniesByName(name: string, qos: number): boolean {
     this.#refresh()
-    return this.#rights?.deniesByName(name, qos) ?? false
+    return this.#permissions?.deniesByName(name, qos) ?? false
   }
 
-  #publishMask(topic: string, laterName?: string): PublishMask {
+  #publishMask(topic: string, delayedName?: string): PublishMask {
     this.#refresh()
     // Only the broker publishes to $SYS, except for the connection state of bridges.
     if (topic.startsWith('$SYS') && (topic.length === 4 || topic[4] === '/') && !BRIDGE_STATE.test(topic)) return PUBLISH_NONE
-    if (this.#rights === undefined) return PUBLISH_ALL
-    return laterName === undefined ? this.#rights.publishMask(topic) : this.#rights.publishMaskLater(topic, laterName)
+    if (this.#permissions === undefined) return PUBLISH_ALL
+    return delayedName === undefined ? this.#permissions.publishMask(topic) : this.#permissions.delayedPublishMask(topic, delayedName)
   }
 
   #refresh(): void {
@@ -92,7 +92,8 @@ export class Access {
     if (this.#version === version) return
     this.#version = version
     this.#topic = ''
-    this.#rights = this.#account?.superuser === true ? undefined : this.#list.rightsOf(this.principal, this.#account?.outside?.rules)
+    this.#permissions =
+      this.#account?.superuser === true ? undefined : this.#list.permissionsOf(this.principal, this.#account?.outside?.rules)
   }
 }
 

@@ -18,10 +18,10 @@ export type Verdict =
   | { readonly kind: 'accepted'; readonly account: Account }
   | { readonly kind: 'refused' }
   | { readonly kind: 'unknown' }
-  | Distrusted
+  | InvalidToken
 
 /** An expired or invalid token, which does not count as a password guess. */
-export interface Distrusted {
+export interface InvalidToken {
   readonly kind: 'distrusted'
   /** Completes 'its token …'. */
   readonly why: string

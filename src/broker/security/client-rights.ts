@@ -20,7 +20,7 @@ const TOPICS_MAX = 1024
 /** From this many distinct topics, indexing the rules is cheaper than scanning them. */
 const INDEX_FROM = 64
 
-export class ClientRights {
+export class ClientPermissions {
   readonly #rules: readonly ClientRule[]
   readonly #fallback: boolean
   readonly #masks = new LazyMap<string, PublishMask>()
@@ -45,7 +45,7 @@ export class ClientRights {
   }
 
   /** For a delayed publish. `name` includes the '$delayed/SECONDS/' prefix. */
-  publishMaskLater(topic: string, name: string): PublishMask {
+  delayedPublishMask(topic: string, name: string): PublishMask {
     return this.#decidePublish(topic, name)
   }
 
@@ -66,9 +66,9 @@ export class ClientRights {
   /** See `Access.mayUse`. */
   mayUse(name: string): boolean {
     const root = name.slice(0, name.indexOf('/'))
-    const isAbout = ({ subscribe, named }: ClientRule): boolean =>
+    const applies = ({ subscribe, named }: ClientRule): boolean =>
       subscribe && named?.some(({ filter, levels }) => levels[0] === root && matches(filter, name)) === true
-    return this.#rules.find(isAbout)?.allows ?? true
+    return this.#rules.find(applies)?.allows ?? true
   }
 
   /** See `Access.deniesByName`. */
@@ -79,17 +79,17 @@ export class ClientRights {
   }
 
   #decidePublish(topic: string, name = topic): PublishMask {
-    const isAbout = ({ patterns }: ClientRule): boolean =>
-      patterns?.some(({ filter, isOfWay }) => matches(filter, isOfWay ? name : topic)) ?? true
-    return this.#maskOf(this.#rules, isAbout)
+    const applies = ({ patterns }: ClientRule): boolean =>
+      patterns?.some(({ filter, hasModePrefix }) => matches(filter, hasModePrefix ? name : topic)) ?? true
+    return this.#maskOf(this.#rules, applies)
   }
 
   /** `applies` selects the rules that match the topic; by default, all do. */
-  #maskOf(rules: readonly ClientRule[], isAbout?: (rule: ClientRule) => boolean): PublishMask {
+  #maskOf(rules: readonly ClientRule[], applies?: (rule: ClientRule) => boolean): PublishMask {
     let allowed = 0
     let open = PUBLISH_ALL
     for (const rule of rules) {
-      if (!rule.publish || isAbout?.(rule) === false) continue
+      if (!rule.publish || applies?.(rule) === false) continue
       const decided = open & maskOf(rule)
       if (rule.allows) allowed |= decided
       open &= ~decided
@@ -103,7 +103,7 @@ export class ClientRights {
 export function decidesSubscribe(rule: ClientRule, levels: FilterLevels, whole: FilterLevels, qos: number): boolean {
   if (!rule.subscribe || (rule.qosMask & (1 << qos)) === 0) return false
   const relation = rule.allows ? covers : overlaps
-  return rule.patterns?.some((pattern) => relation(pattern.levels, pattern.isOfWay ? whole : levels)) ?? true
+  return rule.patterns?.some((pattern) => relation(pattern.levels, pattern.hasModePrefix ? whole : levels)) ?? true
 }
 
 function maskOf({ qosMask, retain }: ClientRule): PublishMask {

@@ -85,14 +85,14 @@ export class Flapping {
     const before = this.#counts.get(key)
     if (before === undefined || before.windowEndsMs <= nowMs) {
       this.#counts.delete(key)
-      forgetFirst(this.#counts)
+      evictOldestIfFull(this.#counts)
       this.#counts.set(key, { windowEndsMs: nowMs + this.#settings.window, connects: 1 })
       return false
     }
     before.connects++
     if (before.connects <= connectsMax) return false
     this.#counts.delete(key)
-    forgetFirst(this.#bans)
+    evictOldestIfFull(this.#bans)
     this.#bans.set(key, nowMs + this.#settings.banTime)
     return true
   }
@@ -111,7 +111,7 @@ const addressKey = (address: string): string => `a${address}`
 /** There is no line break in a user name. */
 const clientKey = (clientId: string, userName = ''): string => `c${userName}\n${clientId}`
 
-function forgetFirst(table: Map<string, unknown>): void {
+function evictOldestIfFull(table: Map<string, unknown>): void {
   if (table.size < COUNTS_MAX) return
   for (const first of table.keys()) {
     table.delete(first)

@@ -18,14 +18,14 @@ export type AttemptTurn = 'go' | 'blocked' | 'busy'
 /** 'undecided': the password was not checked. 'unanswered': the source failed. */
 export type AttemptOutcome = 'right' | 'wrong' | 'undecided' | 'unanswered'
 
-interface Record {
+interface FailureRecord {
   failures: number
   /** On the monotonic clock. */
   blockedUntilMs: number
 }
 
 /** The attempts in flight for one address and user name. */
-interface Line {
+interface AttemptQueue {
   checking: number
   readonly waiting: ((turn: AttemptTurn) => void)[]
 }
@@ -34,14 +34,14 @@ interface Line {
 const PAIRS_MAX = 10_000
 const BACKOFF_FIRST_MS = 1_000
 /** A pair's failures reset after this many maximum backoffs without another. */
-const FORGIVEN_AFTER = 4
+const RESET_FACTOR = 4
 
 export class LoginThrottle {
   readonly #clock: Clock
   #settings: ThrottleSettings
   /** In the order of the last failure. */
-  readonly #records = new Map<string, Record>()
-  readonly #lines = new Map<string, Line>()
+  readonly #records = new Map<string, FailureRecord>()
+  readonly #queues = new Map<string, AttemptQueue>()
   /** Queued attempts by lane. */
   readonly #waiting = new Map<string, number>()
 
@@ -70,20 +70,20 @@ export class LoginThrottle {
   async begin(address: string, userName: string, lane = '', waitingMax = this.#settings.waitingMax): Promise<AttemptTurn> {
     const key = keyOf(address, userName)
     if (this.#isBlocked(key)) return 'blocked'
-    const place = `${lane} ${key}`
-    let line = this.#lines.get(place)
-    if (line === undefined) {
-      line = { checking: 0, waiting: [] }
-      this.#lines.set(place, line)
+    const queueKey = `${lane} ${key}`
+    let queue = this.#queues.get(queueKey)
+    if (queue === undefined) {
+      queue = { checking: 0, waiting: [] }
+      this.#queues.set(queueKey, queue)
     }
-    if (line.checking < this.#togetherMax(key)) {
-      line.checking++
+    if (queue.checking < this.#concurrencyMax(key)) {
+      queue.checking++
       return 'go'
     }
     const count = this.#waiting.get(lane) ?? 0
     if (count >= waitingMax) return 'busy'
     this.#waiting.set(lane, count + 1)
-    const { waiting } = line
+    const { waiting } = queue
     return new Promise((resolve) => {
       waiting.push(resolve)
     })
@@ -94,27 +94,27 @@ export class LoginThrottle {
     const key = keyOf(address, userName)
     if (outcome === 'right') this.#records.delete(key)
     const waitMs = outcome === 'wrong' ? this.#failed(key) : 0
-    const line = this.#lines.get(`${lane} ${key}`)
-    assert(line !== undefined && line.checking > 0, 'an attempt that ends has begun')
-    line.checking--
+    const queue = this.#queues.get(`${lane} ${key}`)
+    assert(queue !== undefined && queue.checking > 0, 'an attempt that ends has begun')
+    queue.checking--
     // A failed source fails the whole queue; otherwise each attempt would time out in turn.
-    this.#callNext(key, line, lane, outcome === 'unanswered' ? 'busy' : this.#isBlocked(key) ? 'blocked' : 'go')
+    this.#dequeue(key, queue, lane, outcome === 'unanswered' ? 'busy' : this.#isBlocked(key) ? 'blocked' : 'go')
     return waitMs
   }
 
-  #callNext(key: string, line: Line, lane: string, turn: AttemptTurn): void {
-    const count = turn === 'go' ? Math.max(this.#togetherMax(key) - line.checking, 0) : line.waiting.length
-    const called = line.waiting.splice(0, count)
+  #dequeue(key: string, queue: AttemptQueue, lane: string, turn: AttemptTurn): void {
+    const count = turn === 'go' ? Math.max(this.#concurrencyMax(key) - queue.checking, 0) : queue.waiting.length
+    const called = queue.waiting.splice(0, count)
     const left = (this.#waiting.get(lane) ?? 0) - called.length
     if (left > 0) this.#waiting.set(lane, left)
     else this.#waiting.delete(lane)
-    if (turn === 'go') line.checking += called.length
+    if (turn === 'go') queue.checking += called.length
     for (const next of called) next(turn)
-    if (line.checking === 0 && line.waiting.length === 0) this.#lines.delete(`${lane} ${key}`)
+    if (queue.checking === 0 && queue.waiting.length === 0) this.#queues.delete(`${lane} ${key}`)
   }
 
   /** How many attempts can fail without exceeding the limit. */
-  #togetherMax(key: string): number {
+  #concurrencyMax(key: string): number {
     const { attemptsMax } = this.#settings
     return attemptsMax === 0 ? Number.POSITIVE_INFINITY : Math.max(attemptsMax - (this.#records.get(key)?.failures ?? 0), 1)
   }
@@ -129,7 +129,7 @@ export class LoginThrottle {
     if (attemptsMax === 0) return 0
     const nowMs = this.#clock.monotonic()
     const before = this.#records.get(key)
-    const isForgiven = before !== undefined && nowMs > before.blockedUntilMs + FORGIVEN_AFTER * backoffMaxMs
+    const isForgiven = before !== undefined && nowMs > before.blockedUntilMs + RESET_FACTOR * backoffMaxMs
     const failures = before === undefined || isForgiven ? 1 : before.failures + 1
     const over = failures - attemptsMax
     const waitMs = over < 0 ? 0 : backoffMs({ initialMs: BACKOFF_FIRST_MS, maxMs: backoffMaxMs }, over)

@@ -16,14 +16,14 @@ export interface StoredRule {
   readonly table: StoredTable
 }
 
-const GATHER_MS = 50
+const DEBOUNCE_MS = 50
 
 export class ManagedSecurity {
   readonly users: ClusterTable<UserRow>
   readonly rules: ClusterTable<StoredRule>
   readonly bans: ClusterTable<Ban>
   /** Whether anonymous clients are allowed while managed users exist. */
-  readonly #choices: ClusterTable<boolean>
+  readonly #anonymousSetting: ClusterTable<boolean>
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   #timer: Timer | undefined
@@ -34,14 +34,14 @@ export class ManagedSecurity {
     this.users = tables.table('mqtt-users', (value) => rowOf(readUser(value as StoredTable)))
     this.rules = tables.table('mqtt-rules', readStoredRule)
     this.bans = tables.table('mqtt-bans', readBan)
-    this.#choices = tables.table('mqtt-anonymous', (value) => (typeof value === 'boolean' ? value : undefined))
+    this.#anonymousSetting = tables.table('mqtt-anonymous', (value) => (typeof value === 'boolean' ? value : undefined))
     this.#clock = clock
     this.#changed = changed
   }
 
   /** Resolves when the tables have loaded. */
   async start(): Promise<void> {
-    await Promise.all([this.users, this.rules, this.bans, this.#choices].map((table) => table.follow(this.#gather)))
+    await Promise.all([this.users, this.rules, this.bans, this.#anonymousSetting].map((table) => table.watch(this.#scheduleApply)))
   }
 
   stop(): void {
@@ -50,15 +50,15 @@ export class ManagedSecurity {
 
   /** Undefined until an operator sets it. */
   get allowsAnonymous(): boolean | undefined {
-    return this.#choices.entries.get(CHOICE)
+    return this.#anonymousSetting.entries.get(ANONYMOUS_KEY)
   }
 
-  decideOnAnonymous(allowed: boolean): Promise<void> {
-    return this.#choices.put(CHOICE, allowed)
+  setAllowAnonymous(allowed: boolean): Promise<void> {
+    return this.#anonymousSetting.put(ANONYMOUS_KEY, allowed)
   }
 
   /** Resolves when all changes so far have been applied on this node. */
-  async inForce(): Promise<void> {
+  async applyNow(): Promise<void> {
     this.#timer?.cancel()
     this.#apply()
     await this.#applying
@@ -80,8 +80,8 @@ export class ManagedSecurity {
   }
 
   /** The name of the rule at an index of the effective ACL; undefined for a rule from the file. */
-  ruleNameAt(place: number): string | undefined {
-    return this.#ownRules()[place]?.name
+  ruleNameAt(index: number): string | undefined {
+    return this.#ownRules()[index]?.name
   }
 
   /** The managed rules in evaluation order. */
@@ -94,9 +94,9 @@ export class ManagedSecurity {
       })
   }
 
-  readonly #gather = (): void => {
+  readonly #scheduleApply = (): void => {
     this.#timer?.cancel()
-    this.#timer = this.#clock.after(GATHER_MS, () => this.#apply())
+    this.#timer = this.#clock.after(DEBOUNCE_MS, () => this.#apply())
   }
 
   #apply(): void {
@@ -104,7 +104,7 @@ export class ManagedSecurity {
   }
 }
 
-const CHOICE = 'allowed'
+const ANONYMOUS_KEY = 'allowed'
 
 const rowOf = <Row>(reading: { readonly kind: 'read'; readonly row: Row } | { readonly kind: 'refused' }): Row | undefined =>
   reading.kind === 'read' ? reading.row : undefined

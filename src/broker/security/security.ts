@@ -2,7 +2,7 @@
 // Authenticates clients against the active users, sources and bans, and revalidates connected clients when these or the ACL change.
 
 import { orderOf } from '#base/config/authentication'
-import { ADMISSION_OF_NODE, admissionOf, type ListenerAdmission } from '#base/config/listener'
+import { admissionOf, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isSame } from '#base/config/reload'
 import type { Config } from '#base/config/schema'
 import { BUILT_IN_USERS } from '#base/config/section/authentication-schema'
@@ -24,13 +24,13 @@ import type { Credentials, Exchange, ExchangeStep } from './authenticator.ts'
 import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
 import { FailureLog } from './failure-log.ts'
-import { idleRules } from './idle-rules.ts'
+import { unmatchableRules } from './idle-rules.ts'
 import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './login-throttle.ts'
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
-import { beginScram } from './scram/scram-exchange.ts'
+import { startScram } from './scram/scram-exchange.ts'
 import { SourceSet } from './source/source-set.ts'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from './source/token.ts'
-import { type Account, type OutsideAccount, UserTable } from './user-table.ts'
+import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
 
 export type SecuritySettings = Config['security'] & {
   /** Which name of a verified client certificate is the user name of its client. */
@@ -52,7 +52,7 @@ export type LoginVerdict = ChainVerdict | { readonly kind: 'throttled' }
 export type LoginStep = ExchangeStep | { readonly kind: 'throttled' | 'busy' }
 
 /** A will message or delayed message. */
-export interface LaterPublish {
+export interface DeferredPublish {
   readonly clientId: string
   readonly topic: string
   readonly qos: number
@@ -61,14 +61,14 @@ export interface LaterPublish {
 }
 
 /** The status of a logged-in client's account. 'expired': the client must reauthenticate. */
-export type Standing = 'good' | 'removed' | 'changed' | 'expired' | 'banned'
+export type AccountStatus = 'good' | 'removed' | 'changed' | 'expired' | 'banned'
 
 export type SecurityPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources'>
 
 const SECRET_BYTES = 32
-const NOBODY: WillAuthor = Object.freeze({ userName: undefined, source: 'users', address: '' })
+const ANONYMOUS_AUTHOR: WillAuthor = Object.freeze({ userName: undefined, source: 'users', address: '' })
 /** The external source authorized a deferred message when it was accepted, so only the node's rules are checked again. */
-const ALLOWED_BEFORE: OutsideAccount = Object.freeze({
+const PREAUTHORIZED: ExternalAccount = Object.freeze({
   origin: '',
   rules: Object.freeze([new AccessRule({ permission: 'allow', action: 'publish' })]),
   expiresAtMs: Number.POSITIVE_INFINITY,
@@ -114,7 +114,7 @@ export class Security {
     const { clock } = this.#ports
     if (await isEqual(clock, settings, this.#settings)) return false
     const users = new UserTable(settings.users, false)
-    await inTurns(clock, settings.users.keys(), (place) => users.take(place))
+    await inTurns(clock, settings.users.keys(), (place) => users.load(place))
     const rules = await RuleSet.inTurns(clock, settings)
     this.#users = users
     this.#list.replace(rules)
@@ -194,11 +194,11 @@ export class Security {
     if (turn !== 'go') return this.#count({ kind: turn === 'busy' ? 'busy' : 'throttled' })
     let outcome: AttemptOutcome = 'undecided'
     try {
-      const verdict = this.#upToDate(await this.#chainOf(order).check(credentials), admission)
+      const verdict = this.#revalidate(await this.#chainOf(order).check(credentials), admission)
       outcome = outcomeOf(verdict)
       return this.#count(verdict)
     } finally {
-      this.#ended(userName, address, outcome, lane)
+      this.#endAttempt(userName, address, outcome, lane)
     }
   }
 
@@ -206,8 +206,8 @@ export class Security {
   begin(method: string, admission: ListenerAdmission): Exchange | undefined {
     if (!this.#orderOf(admission).includes(BUILT_IN_USERS)) return undefined
     const { random, hashing } = this.#ports
-    const ground = { random, hashing, users: this.#users, iterations: this.#settings.scramIterations, secret: this.#secret }
-    return beginScram(method, ground)
+    const deps = { random, hashing, users: this.#users, iterations: this.#settings.scramIterations, secret: this.#secret }
+    return startScram(method, deps)
   }
 
   /** One step of an exchange, under the same limits as passwords. */
@@ -230,20 +230,20 @@ export class Security {
     if (turn !== 'go') return this.#count({ kind: turn === 'busy' ? 'busy' : 'throttled' })
     let outcome: AttemptOutcome = 'undecided'
     try {
-      const step = this.#upToDate(await exchange.respond(data))
+      const step = this.#revalidate(await exchange.respond(data))
       outcome = outcomeOf(step)
       return this.#count(step)
     } finally {
-      this.#ended(userName, address, outcome)
+      this.#endAttempt(userName, address, outcome)
     }
   }
 
   /** Users may change during authentication. Returns the current account, or a refusal if its password has changed. */
-  #upToDate<V extends ChainVerdict | ExchangeStep>(verdict: V, admission = ADMISSION_OF_NODE): V | { readonly kind: 'refused' } {
+  #revalidate<V extends ChainVerdict | ExchangeStep>(verdict: V, admission = DEFAULT_ADMISSION): V | { readonly kind: 'refused' } {
     if (verdict.kind !== 'accepted') return verdict
     const { userName, source, revision, outside } = verdict.account
-    if (outside !== undefined) return this.#standingOf(verdict.account, outside, admission) === 'good' ? verdict : { kind: 'refused' }
-    const account = this.#accountNow(userName, source, true)
+    if (outside !== undefined) return this.#statusOf(verdict.account, outside, admission) === 'good' ? verdict : { kind: 'refused' }
+    const account = this.#currentAccount(userName, source, true)
     return account?.revision === revision ? { ...verdict, account } : { kind: 'refused' }
   }
 
@@ -261,7 +261,7 @@ export class Security {
    * of source is configured.
    */
   isUser({ userName, source }: SessionUser): boolean {
-    return this.#accountNow(userName, source, this.#certifiesAnywhere) !== undefined
+    return this.#currentAccount(userName, source, this.#certifiesAnywhere) !== undefined
   }
 
   /** `account`: undefined for an anonymous client. */
@@ -276,13 +276,13 @@ export class Security {
   }
 
   /** Revalidates a client's account, and updates `access` if the account has changed but is still valid. */
-  review(access: Access): Standing {
+  review(access: Access): AccountStatus {
     const { account, admission } = access
     if (this.banOf(access.principal) !== undefined) return 'banned'
     if (account === undefined) return this.allowsAnonymous(admission) ? 'good' : 'removed'
-    if (account.outside !== undefined) return this.#standingOf(account, account.outside, admission)
+    if (account.outside !== undefined) return this.#statusOf(account, account.outside, admission)
     if (account.source === 'users' && !this.#orderOf(admission).includes(BUILT_IN_USERS)) return 'removed'
-    const now = this.#accountNow(account.userName, account.source, this.#identityOf(admission) !== 'none')
+    const now = this.#currentAccount(account.userName, account.source, this.#identityOf(admission) !== 'none')
     if (now === undefined) return 'removed'
     if (now.revision !== account.revision) return 'changed'
     if (now !== account) access.renew(now)
@@ -290,9 +290,9 @@ export class Security {
   }
 
   /** Whether a will message or delayed message may be published now. Its author must still exist and be authorized for the topic. */
-  mayPublishLater(kind: 'will' | 'delayed', { clientId, author, topic, qos, retain }: LaterPublish): boolean {
-    const { userName, source, address } = author ?? NOBODY
-    const account = userName === undefined ? undefined : this.#accountNow(userName, source, this.#certifiesAnywhere)
+  mayPublishLater(kind: 'will' | 'delayed', { clientId, author, topic, qos, retain }: DeferredPublish): boolean {
+    const { userName, source, address } = author ?? ANONYMOUS_AUTHOR
+    const account = userName === undefined ? undefined : this.#currentAccount(userName, source, this.#certifiesAnywhere)
     const isKnown = userName === undefined ? this.#anonymousAnywhere : account !== undefined
     if (isKnown && this.accessOf({ clientId, userName, address }, account).mayPublish(topic, qos, retain)) return true
     this.metrics.denied[kind].add(1)
@@ -301,7 +301,7 @@ export class Security {
     return false
   }
 
-  #standingOf({ revision }: Account, { origin, expiresAtMs }: OutsideAccount, admission: ListenerAdmission): Standing {
+  #statusOf({ revision }: Account, { origin, expiresAtMs }: ExternalAccount, admission: ListenerAdmission): AccountStatus {
     const now = this.#orderOf(admission).includes(origin) ? this.#sources.revisionOf(origin) : undefined
     if (now === undefined) return 'removed'
     if (now !== revision) return 'changed'
@@ -313,8 +313,8 @@ export class Security {
   }
 
   #chainOf(order: readonly string[]): AuthenticatorChain {
-    const asked = order.flatMap((name) => (name === BUILT_IN_USERS ? this.#passwords : (this.#sources.find(name) ?? [])))
-    return new AuthenticatorChain(asked, this.#failures)
+    const authenticators = order.flatMap((name) => (name === BUILT_IN_USERS ? this.#passwords : (this.#sources.find(name) ?? [])))
+    return new AuthenticatorChain(authenticators, this.#failures)
   }
 
   #identityOf({ identity, authenticators }: ListenerAdmission): SecuritySettings['certificateIdentity'] {
@@ -331,10 +331,10 @@ export class Security {
     return certificateIdentity !== 'none' || admissions.some((admission) => this.#identityOf(admission) !== 'none')
   }
 
-  #accountNow(userName: string, source: Account['source'], isCertified: boolean): Account | undefined {
+  #currentAccount(userName: string, source: Account['source'], isCertified: boolean): Account | undefined {
     if (source === 'users') return this.#users.find(userName)
     if (source === 'outside') {
-      const account = { userName, source, superuser: false, revision: '', stored: undefined, outside: ALLOWED_BEFORE }
+      const account = { userName, source, superuser: false, revision: '', stored: undefined, outside: PREAUTHORIZED }
       return this.#sources.size > 0 ? account : undefined
     }
     return isCertified ? this.#certified(userName) : undefined
@@ -345,7 +345,7 @@ export class Security {
     return { userName, source: 'certificate', superuser, revision: '', stored: undefined }
   }
 
-  #ended(userName: string, address: string, outcome: AttemptOutcome, lane?: string): void {
+  #endAttempt(userName: string, address: string, outcome: AttemptOutcome, lane?: string): void {
     const waitMs = this.#throttle.end(address, userName, outcome, lane)
     if (waitMs === 0) return
     this.#logger.log('warn', 'a client gave a wrong user name or password', { user: userName, address, wait_ms: waitMs })
@@ -372,7 +372,7 @@ export class Security {
         source: name,
       })
     }
-    const idle = idleRules(this.#settings.acl)
+    const idle = unmatchableRules(this.#settings.acl)
     if (idle.length > 0) this.#logger.log('warn', 'access rules have topics that nothing can match', { count: idle.length, first: idle[0] })
   }
 }

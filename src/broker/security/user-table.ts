@@ -19,10 +19,10 @@ export interface Account {
   /** Undefined for a plain password. */
   readonly stored: StoredPassword | undefined
   /** Set for users of an external source. */
-  readonly outside?: OutsideAccount
+  readonly outside?: ExternalAccount
 }
 
-export interface OutsideAccount {
+export interface ExternalAccount {
   /** Name of the source. */
   readonly origin: string
   /** The source's rules for this user, evaluated after the node's ACL. */
@@ -36,7 +36,7 @@ export type UserSettings = Config['security']['users']
 export class UserTable {
   readonly #users: UserSettings
   /** Indexes into `#users`, by name. */
-  readonly #places = new Map<string, number>()
+  readonly #indexes = new Map<string, number>()
   readonly #accounts = new Map<number, Account>()
   #plainCount = 0
   #firstPlain = ''
@@ -45,26 +45,26 @@ export class UserTable {
   /** With `isComplete` false, the caller fills the table incrementally through `load`. */
   constructor(users: UserSettings, isComplete = true) {
     this.#users = users
-    if (isComplete) for (const place of users.keys()) this.take(place)
+    if (isComplete) for (const index of users.keys()) this.load(index)
   }
 
   /** Adds the user at this index of the settings. */
-  take(place: number): void {
-    const { userName, passwordHash } = must(this.#users[place], 'the user index is in range')
-    this.#places.set(userNameOf(userName), place)
+  load(index: number): void {
+    const { userName, passwordHash } = must(this.#users[index], 'the user index is in range')
+    this.#indexes.set(userNameOf(userName), index)
     if (passwordHash === undefined) {
       if (this.#plainCount++ === 0) this.#firstPlain = userName
-    } else if (this.#firstStored < 0) this.#firstStored = place
+    } else if (this.#firstStored < 0) this.#firstStored = index
   }
 
   get size(): number {
-    return this.#places.size
+    return this.#indexes.size
   }
 
   /** `userName` in the form of `userNameOf`. */
   find(userName: string): Account | undefined {
-    const place = this.#places.get(userName)
-    return place === undefined ? undefined : this.#account(place)
+    const index = this.#indexes.get(userName)
+    return index === undefined ? undefined : this.#account(index)
   }
 
   /** The first password hash, used as a timing decoy for unknown users. */
@@ -73,7 +73,7 @@ export class UserTable {
   }
 
   /** Picks a user deterministically from a number. Undefined if the table is empty. */
-  some(number: number): Account | undefined {
+  pick(number: number): Account | undefined {
     return this.size === 0 ? undefined : this.#account(number % this.#users.length)
   }
 
@@ -88,11 +88,11 @@ export class UserTable {
   }
 
   /** Cached, so that callers can detect a new table by comparing object identity. */
-  #account(place: number): Account {
-    let account = this.#accounts.get(place)
+  #account(index: number): Account {
+    let account = this.#accounts.get(index)
     if (account === undefined) {
-      account = accountOf(must(this.#users[place], 'the user index is in range'))
-      this.#accounts.set(place, account)
+      account = accountOf(must(this.#users[index], 'the user index is in range'))
+      this.#accounts.set(index, account)
     }
     return account
   }

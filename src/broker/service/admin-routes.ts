@@ -26,7 +26,7 @@ import type { BrokerServices } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
 import { securitySettings } from '../security/security.ts'
 import type { TracedConnection } from '../trace/packet-traces.ts'
-import { AllFigures } from './all-figures.ts'
+import { ClusterStats } from './all-figures.ts'
 import { AllSharedGroups } from './all-shared-groups.ts'
 import { AllSlowDeliveries } from './all-slow-deliveries.ts'
 import { OperatorMessages } from './operator-messages.ts'
@@ -44,7 +44,7 @@ export function brokerRoutes(
   const messages = new OperatorMessages(publisher, router, store, clock, () => config().mqtt.topicLevelsMax)
   const file = () => securitySettings(config())
   return [
-    ...statsRoutes(new AllFigures(nodes, shared.systemValues.figures)),
+    ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats)),
     ...connectionRoutes(nodes, shared.connections, protocols),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store))),
     topicMetricsRoute(shared.allTraffic),
@@ -82,7 +82,7 @@ export function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, de
     store,
     managed,
     security,
-    past: events.past,
+    past: events.history,
   })
   return [
     ...clientRoutes(allClients),

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clients connected to any broker of the cluster. Requests about one client go to the node that owns its session.
 
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { compareKeys, mergePages } from './merged-page.ts'
 
-const questionsOf = (clients: ConnectedClients) => ({
+const queriesOf = (clients: ConnectedClients) => ({
   page: (after: string | undefined, limit: number, filter: ClientFilter) => clients.page(after, limit, filter),
   count: () => clients.count(),
   anonymousCount: async () => clients.anonymousCount,
@@ -18,7 +18,7 @@ const questionsOf = (clients: ConnectedClients) => ({
 /** Includes the time to save the session. */
 const DISCONNECT_MS = 10_000
 const ORDER = {
-  placeOf: ({ clientId }: ConnectedClient) => clientId,
+  cursorOf: ({ clientId }: ConnectedClient) => clientId,
   compare: compareKeys,
   newer: (a: ConnectedClient, b: ConnectedClient) => (a.connectedMs < b.connectedMs ? b : a),
 }
@@ -26,12 +26,12 @@ const ORDER = {
 export class AllClients implements ClientDirectory {
   readonly #tenant: string
   readonly #meta: Pick<MetaClient, 'findSession'>
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
 
-  constructor(tenant: string, nodes: EveryNode, meta: Pick<MetaClient, 'findSession'>, clients: ConnectedClients) {
+  constructor(tenant: string, nodes: ClusterQueries, meta: Pick<MetaClient, 'findSession'>, clients: ConnectedClients) {
     this.#tenant = tenant
     this.#meta = meta
-    this.#nodes = nodes.share('clients', questionsOf(clients))
+    this.#nodes = nodes.share('clients', queriesOf(clients))
   }
 
   async page(after: string | undefined, limit: number, filter: ClientFilter): Promise<ClientPage> {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sums the counters of all brokers.
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { Counts, CountsOfNodes } from '../admin/stats-admin.ts'
-import { type DelayCounts, sumOf } from '../metric/recent-latency.ts'
-import type { Latencies, SystemFigures } from '../system/system-values.ts'
+import { type LatencyCounts, sumOf } from '../metric/recent-latency.ts'
+import type { Latencies, SystemStats } from '../system/system-values.ts'
 
-const questionsOf = (figures: SystemFigures) => ({
+const queriesOf = (figures: SystemStats) => ({
   counts: async (): Promise<Counts> => ({
     clients: figures.connected(),
     away: figures.sessions() - figures.connected(),
@@ -16,14 +16,14 @@ const questionsOf = (figures: SystemFigures) => ({
   }),
 })
 
-const latencyOf = (figures: SystemFigures) => ({ recent: async (): Promise<Latencies> => figures.latencies() })
+const latencyOf = (figures: SystemStats) => ({ recent: async (): Promise<Latencies> => figures.latencies() })
 
-export class AllFigures {
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
-  readonly #latencies: PartOfNodes<ReturnType<typeof latencyOf>>
+export class ClusterStats {
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
+  readonly #latencies: ClusterQueryClient<ReturnType<typeof latencyOf>>
 
-  constructor(nodes: EveryNode, figures: SystemFigures) {
-    this.#nodes = nodes.share('stats', questionsOf(figures))
+  constructor(nodes: ClusterQueries, figures: SystemStats) {
+    this.#nodes = nodes.share('stats', queriesOf(figures))
     this.#latencies = nodes.share('latency', latencyOf(figures))
   }
 
@@ -32,7 +32,7 @@ export class AllFigures {
       this.#nodes.all('counts', [], { node }),
       this.#latencies.all('recent', [], { node }),
     ])
-    const all = (read: (latency: Latencies) => DelayCounts): DelayCounts => sumOf(latencies.answers.map(({ value }) => read(value)))
+    const all = (read: (latency: Latencies) => LatencyCounts): LatencyCounts => sumOf(latencies.answers.map(({ value }) => read(value)))
     const values = answers.map(({ value }) => value)
     const sum = (read: (counts: Counts) => number): number => values.reduce((total, counts) => total + read(counts), 0)
     // Every node knows all offline sessions and retained messages, so those are not summed.

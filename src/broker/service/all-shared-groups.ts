@@ -1,31 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster's shared subscriptions. Each is listed by the broker that dispatches it.
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
 import { compareKeys, mergePages } from './merged-page.ts'
 
-const questionsOf = (groups: SharedGroupDirectory) => ({
+const queriesOf = (groups: SharedGroupDirectory) => ({
   page: (after: string | undefined, limit: number) => groups.page(after, limit),
 })
 
 /** Includes the time to count a page's backlogs in the logs. */
-const ANSWER_MS = 3_000
+const RESPONSE_TIMEOUT_MS = 3_000
 const ORDER = {
-  placeOf: ({ name }: SharedGroup) => name,
+  cursorOf: ({ name }: SharedGroup) => name,
   compare: compareKeys,
   // During a failover, two brokers may briefly list the same group.
   newer: (a: SharedGroup, b: SharedGroup) => (a.connected < b.connected ? b : a),
 }
 
 export class AllSharedGroups implements SharedGroupDirectory {
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
 
-  constructor(nodes: EveryNode, groups: SharedGroupDirectory) {
-    this.#nodes = nodes.share('sharedGroups', questionsOf(groups))
+  constructor(nodes: ClusterQueries, groups: SharedGroupDirectory) {
+    this.#nodes = nodes.share('sharedGroups', queriesOf(groups))
   }
 
   async page(after: string | undefined, limit: number): Promise<SharedGroupPage> {
-    const { answers, missing } = await this.#nodes.all('page', [after, limit], { withinMs: ANSWER_MS })
+    const { answers, missing } = await this.#nodes.all('page', [after, limit], { withinMs: RESPONSE_TIMEOUT_MS })
     const pages = answers.map(({ value: { groups, next } }) => ({ entries: groups, next }))
     const { entries, next } = mergePages(pages, limit, ORDER)
     return { groups: entries, next, total: answers.reduce((sum, { value }) => sum + value.total, 0), missing }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Merges the slowest subscribers of all brokers.
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { SlowDelivery, SlowestDeliveries } from '../admin/slow-subscriptions-admin.ts'
 
 interface LocalDeliveries {
   list(): readonly SlowDelivery[]
 }
 
-const questionsOf = (slow: LocalDeliveries) => ({
+const queriesOf = (slow: LocalDeliveries) => ({
   slowest: async (limit: number) => {
     const all = slow.list()
     return { slowest: all.slice(0, limit), total: all.length }
@@ -15,10 +15,10 @@ const questionsOf = (slow: LocalDeliveries) => ({
 })
 
 export class AllSlowDeliveries {
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
 
-  constructor(nodes: EveryNode, slow: LocalDeliveries) {
-    this.#nodes = nodes.share('slowDeliveries', questionsOf(slow))
+  constructor(nodes: ClusterQueries, slow: LocalDeliveries) {
+    this.#nodes = nodes.share('slowDeliveries', queriesOf(slow))
   }
 
   async slowest(limit: number): Promise<SlowestDeliveries> {

@@ -2,40 +2,43 @@
 // Measures publish rates by topic across the cluster. Each broker counts the messages that it receives from clients.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { TopicCount, TopicTraffic } from '#messaging'
 import type { BusiestTopics, TopicFlow } from '../admin/topic-metrics-admin.ts'
 
 /** Limited, because each measurement inspects every message. */
 const MEASUREMENTS_MAX = 4
 /** Maximum topics in one node's response. */
-const TOLD_MAX = 10_000
+const REPORTED_TOPICS_MAX = 10_000
 /** Added to the duration of the measurement. */
-const ANSWER_MS = 2_000
+const RESPONSE_TIMEOUT_MS = 2_000
 
-const questionsOf = (traffic: TopicTraffic) => ({
+const queriesOf = (traffic: TopicTraffic) => ({
   measure: async (filter: string, durationMs: number) => {
     if (traffic.size >= MEASUREMENTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `${MEASUREMENTS_MAX} measurements are running already`)
     const { topics, seconds, isMore } = await traffic.measure(filter, durationMs)
     return {
-      topics: topics.toSorted(byTraffic).slice(0, TOLD_MAX),
+      topics: topics.toSorted(byTraffic).slice(0, REPORTED_TOPICS_MAX),
       total: topics.length,
       seconds,
-      isMore: isMore || topics.length > TOLD_MAX,
+      isMore: isMore || topics.length > REPORTED_TOPICS_MAX,
     }
   },
 })
 
 export class AllTraffic {
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
 
-  constructor(nodes: EveryNode, traffic: TopicTraffic) {
-    this.#nodes = nodes.share('topicTraffic', questionsOf(traffic))
+  constructor(nodes: ClusterQueries, traffic: TopicTraffic) {
+    this.#nodes = nodes.share('topicTraffic', queriesOf(traffic))
   }
 
   async measure(filter: string, durationMs: number, node: number | undefined): Promise<BusiestTopics> {
-    const { answers, missing } = await this.#nodes.all('measure', [filter, durationMs], { node, withinMs: durationMs + ANSWER_MS })
+    const { answers, missing } = await this.#nodes.all('measure', [filter, durationMs], {
+      node,
+      withinMs: durationMs + RESPONSE_TIMEOUT_MS,
+    })
     const flows = new Map<string, TopicFlow>()
     for (const { value } of answers) {
       for (const { topic, messages, bytes } of value.topics) {

@@ -11,7 +11,7 @@ export interface NodePage<E, P> {
 
 export interface PageOrder<E, P> {
   /** The cursor of a page that ends with this entry. */
-  placeOf(entry: E): P
+  cursorOf(entry: E): P
   compare(a: P, b: P): number
   /** Picks one of two entries with the same cursor, as when a client moves between nodes. */
   newer(a: E, b: E): E
@@ -22,7 +22,7 @@ export function mergePages<E, P>(pages: readonly NodePage<E, P>[], limit: number
   let horizon: P | undefined
   for (const { next } of pages) if (next !== undefined && (horizon === undefined || order.compare(next, horizon) < 0)) horizon = next
   const found: { place: P; entry: E }[] = []
-  for (const { entries } of pages) for (const entry of entries) found.push({ place: order.placeOf(entry), entry })
+  for (const { entries } of pages) for (const entry of entries) found.push({ place: order.cursorOf(entry), entry })
   found.sort((a, b) => order.compare(a.place, b.place))
   const merged: { place: P; entry: E }[] = []
   for (const { place, entry } of found) {

@@ -7,7 +7,7 @@ import type { Memory } from '#base/port/memory'
 import type { Ports } from '#base/port/ports'
 import { type Publisher, type ShardStore, SystemPublisher } from '#messaging'
 import { DiskAlarm } from '../alarm/disk-alarm.ts'
-import { HeapRoom } from '../alarm/heap-room.ts'
+import { HeapBudget } from '../alarm/heap-room.ts'
 import { MemoryAlarm } from '../alarm/memory-alarm.ts'
 import type { BrokerMetrics } from '../metric/broker-metrics.ts'
 import { SlowSubscriptions } from '../metric/slow-subscriptions.ts'
@@ -16,12 +16,12 @@ import { WriteStalls } from '../network/write-stall.ts'
 import { Flapping } from '../security/flapping.ts'
 import { BrokerEvents } from '../system/events.ts'
 import { SystemTopics } from '../system/sys-topics.ts'
-import { type SystemFigures, SystemValues } from '../system/system-values.ts'
+import { type SystemStats, SystemValues } from '../system/system-values.ts'
 import { MessageSpans } from '../telemetry/message-spans.ts'
 import { SpanExporter } from '../telemetry/span-exporter.ts'
 
 /** Statistics that do not come from metrics. */
-export type OtherFigures = Pick<SystemFigures, 'connected' | 'sessions' | 'subscriptions' | 'sharedGroups' | 'retained' | 'retainedBytes'>
+export type ExtraStats = Pick<SystemStats, 'connected' | 'sessions' | 'subscriptions' | 'sharedGroups' | 'retained' | 'retainedBytes'>
 
 export interface OperationParts {
   readonly publisher: Publisher
@@ -41,7 +41,7 @@ export class Operation {
   readonly systemTopics: SystemTopics
   readonly diskAlarm: DiskAlarm
   readonly memoryAlarm: MemoryAlarm
-  readonly heapRoom: HeapRoom
+  readonly heapRoom: HeapBudget
   readonly memoryBudget: MemoryBudget
   readonly slowSubscriptions: SlowSubscriptions
   readonly stalls: WriteStalls
@@ -56,7 +56,7 @@ export class Operation {
     logger: Logger,
     config: Config,
     { publisher, store, metrics, alarms }: OperationParts,
-    figures: OtherFigures,
+    figures: ExtraStats,
     isWatched: () => boolean,
   ) {
     const { clock, disk, memory, metrics: instruments } = ports
@@ -64,13 +64,13 @@ export class Operation {
     this.telemetry = openTelemetry(ports, logger, config)
     const system = new SystemPublisher(publisher, store)
     this.events = new BrokerEvents(clock, system, nodeId, metrics.eventsSuppressed, mqtt.events)
-    alarms.follow((alarm) => tellAlarm(this.events, alarm))
+    alarms.watch((alarm) => tellAlarm(this.events, alarm))
     this.slowSubscriptions = new SlowSubscriptions(clock, instruments, mqtt.slowSubscriptions)
     this.systemValues = new SystemValues(clock, nodeId, figuresOf(metrics, figures, memory, this.slowSubscriptions), alarms)
     this.systemTopics = new SystemTopics(clock, system, isWatched, this.systemValues.list(), mqtt.sysInterval)
     const hasCopies = config.metaAddrs.length > 1 && config.roles.includes('engine')
     this.diskAlarm = new DiskAlarm(clock, disk, logger, alarms, limits.diskFreeMin, hasCopies, () => ports.kv.tableBytes?.() ?? 0)
-    this.heapRoom = new HeapRoom(clock, memory)
+    this.heapRoom = new HeapBudget(clock, memory)
     const queuedBytes = (): number => this.memoryBudget.output.queuedBytes
     this.memoryAlarm = new MemoryAlarm(clock, memory, this.heapRoom, logger, alarms, limits.memoryHigh, queuedBytes)
     this.memoryBudget = new MemoryBudget(clock, () => this.memoryAlarm.budgetBytes, mqtt.writeQueueTotal)
@@ -119,9 +119,9 @@ function openTelemetry(
 }
 
 const tellAlarm = (events: BrokerEvents, { name, severity, message, clearedMs }: Alarm): void =>
-  events.tell(clearedMs === undefined ? 'alarmRaised' : 'alarmCleared', '', { alarm: name, severity, message })
+  events.emit(clearedMs === undefined ? 'alarmRaised' : 'alarmCleared', '', { alarm: name, severity, message })
 
-const figuresOf = (metrics: BrokerMetrics, others: OtherFigures, memory: Memory, slow: SlowSubscriptions): SystemFigures => ({
+const figuresOf = (metrics: BrokerMetrics, others: ExtraStats, memory: Memory, slow: SlowSubscriptions): SystemStats => ({
   ...others,
   slowSubscriptions: () => slow.list(),
   messagesReceived: () => metrics.messagesReceived.count,

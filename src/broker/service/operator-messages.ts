@@ -45,7 +45,7 @@ interface Reading {
 }
 
 /** The next position in each log. An unlisted log is read from its start. */
-type Places = Map<LogId, Position>
+type Positions = Map<LogId, Position>
 
 export class OperatorMessages implements MessageClient {
   readonly #publisher: Pick<Publisher, 'publishMessage'>
@@ -100,18 +100,18 @@ export class OperatorMessages implements MessageClient {
       .filter(({ topic }) => topic === undefined || matches(filter, topic))
       .map(({ id }) => id)
     const found: Entry[] = []
-    const places: Places = new Map()
+    const positions: Positions = new Map()
     for (const log of logs) {
       const from = start.kind === 'newest' ? undefined : await this.#placeOf(log, start)
       const reading = from === undefined ? await this.#readNewest(log, page) : await this.#readFrom(log, from, page)
       found.push(...reading.messages)
-      places.set(log, reading.next)
+      positions.set(log, reading.next)
       found.sort((a, b) => a.storedMs - b.storedMs || a.log - b.log || a.offset - b.offset)
       if (start.kind === 'newest') keepNewest(found, limit)
-      else for (const left of found.splice(fittingCount(found, limit)).reverse()) places.set(left.log, left.offset)
+      else for (const left of found.splice(fittingCount(found, limit)).reverse()) positions.set(left.log, left.offset)
       await this.#share.enter()
     }
-    return { messages: found, next: writePlaces(places) }
+    return { messages: found, next: encodePositions(positions) }
   }
 
   async #placeOf(log: LogId, start: Exclude<ReadStart, { readonly kind: 'newest' }>): Promise<Position> {
@@ -123,7 +123,7 @@ export class OperatorMessages implements MessageClient {
       case 'time':
         return await this.#store.positionAt(log, start.timeMs)
       case 'after':
-        return readPlaces(start.cursor).get(log) ?? 0
+        return decodePositions(start.cursor).get(log) ?? 0
     }
   }
 
@@ -191,10 +191,10 @@ const keepNewest = (entries: Entry[], limit: number): boolean =>
   entries.splice(0, entries.length - fittingCount(entries.toReversed(), limit)).length > 0
 
 /** places := place ('.' place)*        place := log '-' position, both in base 36 */
-const writePlaces = (places: Places): string =>
-  [...places].map(([log, position]) => `${log.toString(36)}-${position.toString(36)}`).join('.')
+const encodePositions = (positions: Positions): string =>
+  [...positions].map(([log, position]) => `${log.toString(36)}-${position.toString(36)}`).join('.')
 
-function readPlaces(text: string): Places {
+function decodePositions(text: string): Positions {
   const pairs = text.split('.').map((place) => place.split('-').map((number) => Number.parseInt(number, 36)))
   if (!/^[\da-z.-]*$/.test(text) || pairs.some(([log, position]) => !Number.isSafeInteger(log) || !Number.isSafeInteger(position)))
     throw new PlatformError(ERROR_CODES.invalid, '`after` is not the `next` of an earlier page')

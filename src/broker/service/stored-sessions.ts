@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, shows and deletes sessions for the admin API, including their backlog.
 import { isPlatformError } from '#base/error'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Session, SessionKey, Subscription } from '#contract/record/session'
-import { beginIn, isShared, type ShardStore } from '#messaging'
+import { isShared, type ShardStore, startPositionIn } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'
 import { countBacklog } from './log-backlog.ts'
 
 /** Maximum sessions scanned for one filtered page. */
-const LOOKED_AT_MAX = 10_000
+const SCANNED_MAX = 10_000
 const SESSIONS_READ = 1_000
 /** Backlog counting stops here per log. */
 const COUNTED_MAX = 10_000
@@ -23,7 +23,7 @@ export interface SessionExpiry {
 type Clients = Pick<ConnectedClients, 'disconnect' | 'subscriberOf'>
 
 /** Queries for the broker that owns a session. */
-const questionsOf = (tenant: string, clients: Clients, away: SessionExpiry) => ({
+const queriesOf = (tenant: string, clients: Clients, away: SessionExpiry) => ({
   subscriptions: async (clientId: string) => clients.subscriberOf(clientId),
   end: async (clientId: string) => {
     const wasConnected = await clients.disconnect(clientId)
@@ -38,12 +38,12 @@ export class StoredSessions implements SessionDirectory {
   readonly #tenant: string
   readonly #meta: Pick<MetaClient, 'sessions' | 'findSession'>
   readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read'>
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #self: number
 
   constructor(
     tenant: string,
-    nodes: EveryNode,
+    nodes: ClusterQueries,
     meta: Pick<MetaClient, 'sessions' | 'findSession'>,
     store: Pick<ShardStore, 'logs' | 'extent' | 'read'>,
     clients: Clients,
@@ -53,13 +53,13 @@ export class StoredSessions implements SessionDirectory {
     this.#self = nodes.self
     this.#meta = meta
     this.#store = store
-    this.#nodes = nodes.share('sessions', questionsOf(tenant, clients, away))
+    this.#nodes = nodes.share('sessions', queriesOf(tenant, clients, away))
   }
 
   async page(after: string | undefined, limit: number, filter: SessionFilter): Promise<SessionPage> {
     const sessions: Session[] = []
     let last = after ?? ''
-    for (let lookedAt = 0; lookedAt < LOOKED_AT_MAX && sessions.length < limit; ) {
+    for (let lookedAt = 0; lookedAt < SCANNED_MAX && sessions.length < limit; ) {
       const count = isOpen(filter) ? limit : SESSIONS_READ
       const found = await this.#meta.sessions({ tenant: this.#tenant, clientId: last }, count)
       const own = found.filter(({ tenant }) => tenant === this.#tenant)
@@ -104,7 +104,7 @@ export class StoredSessions implements SessionDirectory {
     const backlog: LogBacklog[] = []
     for (const { id } of this.#store.logs()) {
       const cursor = cursors.find(({ log }) => log === id)
-      const from = cursor?.next ?? owed.reduce((first, { since }) => Math.min(first, beginIn(since, id)), Number.POSITIVE_INFINITY)
+      const from = cursor?.next ?? owed.reduce((first, { since }) => Math.min(first, startPositionIn(since, id)), Number.POSITIVE_INFINITY)
       const found = await countBacklog(this.#store, id, from, filters, COUNTED_MAX)
       if (found.messages > 0) backlog.push(found)
     }

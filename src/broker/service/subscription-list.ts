@@ -3,13 +3,13 @@
 // service.
 import { lowest } from '#base/collection/lowest'
 import { matches } from '#base/topic-filter'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type {
   ClientSubscription,
   SubscriptionDirectory,
   SubscriptionFilter,
   SubscriptionPage,
-  SubscriptionPlace,
+  SubscriptionPageCursor,
 } from '#contract/client/directory/subscription-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
@@ -18,16 +18,16 @@ import type { ConnectedClients } from '../network/connected-clients.ts'
 import { compareKeys, mergePages } from './merged-page.ts'
 
 /** Maximum live subscriptions and stored sessions scanned for one filtered page. */
-const LOOKED_AT_MAX = 20_000
+const SCANNED_MAX = 20_000
 const SESSIONS_MAX = 1_000
 const SESSIONS_READ = 100
-const PLACE_LENGTH_MAX = 1_000
+const CURSOR_LENGTH_MAX = 1_000
 
 type Clients = Pick<ConnectedClients, 'subscribers' | 'subscriberOf'>
 
 /** Each broker returns the subscriptions of its connected clients after a cursor. */
-const questionsOf = (node: number, clients: Clients) => ({
-  page: async (after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> => {
+const queriesOf = (node: number, clients: Clients) => ({
+  page: async (after: SubscriptionPageCursor | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> => {
     const page = new Page(after, limit, filter)
     if (filter.clientId === undefined) addConnected(page, node, clients, after)
     else page.add(filter.clientId, node, clients.subscriberOf(filter.clientId) ?? [])
@@ -38,19 +38,19 @@ const questionsOf = (node: number, clients: Clients) => ({
 export class SubscriptionList implements SubscriptionDirectory {
   readonly #tenant: string
   readonly #self: number
-  readonly #nodes: PartOfNodes<ReturnType<typeof questionsOf>>
+  readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #meta: Pick<MetaClient, 'findSession' | 'subscribers'>
   readonly #clients: Clients
 
-  constructor(tenant: string, nodes: EveryNode, meta: Pick<MetaClient, 'findSession' | 'subscribers'>, clients: Clients) {
+  constructor(tenant: string, nodes: ClusterQueries, meta: Pick<MetaClient, 'findSession' | 'subscribers'>, clients: Clients) {
     this.#tenant = tenant
     this.#self = nodes.self
-    this.#nodes = nodes.share('subscriptions', questionsOf(nodes.self, clients))
+    this.#nodes = nodes.share('subscriptions', queriesOf(nodes.self, clients))
     this.#meta = meta
     this.#clients = clients
   }
 
-  async page(after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> {
+  async page(after: SubscriptionPageCursor | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> {
     const connected = after?.isAway === true ? NONE : await this.#connected(after, limit, filter)
     if (connected.next !== undefined) return connected
     const page = new Page(after, limit, filter, connected.subscriptions)
@@ -62,14 +62,14 @@ export class SubscriptionList implements SubscriptionDirectory {
     return { ...page.end(), missing: connected.missing ?? [] }
   }
 
-  async #connected(after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> {
+  async #connected(after: SubscriptionPageCursor | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage> {
     const { answers, missing } = await this.#nodes.all('page', [after, limit, filter])
     const pages = answers.map(({ value: { subscriptions, next } }) => ({ entries: subscriptions, next }))
     const { entries, next } = mergePages(pages, limit, ORDER)
-    return { subscriptions: entries, next: next?.filter === undefined ? next : { ...next, filter: placeOf(next.filter) }, missing }
+    return { subscriptions: entries, next: next?.filter === undefined ? next : { ...next, filter: cursorOf(next.filter) }, missing }
   }
 
-  async #addAway(page: Page, after: SubscriptionPlace | undefined): Promise<void> {
+  async #addAway(page: Page, after: SubscriptionPageCursor | undefined): Promise<void> {
     if (after?.isAway === true && after.filter !== undefined) {
       const rest = await this.#meta.findSession({ tenant: this.#tenant, clientId: after.clientId })
       if (rest !== undefined && !this.#addStored(page, rest)) return
@@ -82,7 +82,7 @@ export class SubscriptionList implements SubscriptionDirectory {
       clientId = own.at(-1)?.session.clientId ?? ''
       if (own.length === 0 || own.length < found.length) return
     }
-    page.breakOff()
+    page.truncate()
   }
 
   /** A client that has just disconnected here counts as offline, even while its session is being saved. */
@@ -96,8 +96,8 @@ const NONE: SubscriptionPage = Object.freeze({ subscriptions: [], next: undefine
 
 /** The order of live subscriptions. A cursor without a filter follows all subscriptions of its client. */
 const ORDER = {
-  placeOf: ({ clientId, subscription: { filter } }: ClientSubscription): SubscriptionPlace => ({ isAway: false, clientId, filter }),
-  compare: (a: SubscriptionPlace, b: SubscriptionPlace): number =>
+  cursorOf: ({ clientId, subscription: { filter } }: ClientSubscription): SubscriptionPageCursor => ({ isAway: false, clientId, filter }),
+  compare: (a: SubscriptionPageCursor, b: SubscriptionPageCursor): number =>
     compareKeys(a.clientId, b.clientId) ||
     (a.filter === undefined || b.filter === undefined
       ? Number(a.filter === undefined) - Number(b.filter === undefined)
@@ -106,11 +106,11 @@ const ORDER = {
 }
 
 /** Stops when the page is full or the scan limit is reached. */
-function addConnected(page: Page, node: number, clients: Clients, after: SubscriptionPlace | undefined): void {
+function addConnected(page: Page, node: number, clients: Clients, after: SubscriptionPageCursor | undefined): void {
   let lookedAt = 0
   for (const [clientId, subscriptions] of clients.subscribers(after?.clientId)) {
-    if (lookedAt > LOOKED_AT_MAX) {
-      page.breakOff()
+    if (lookedAt > SCANNED_MAX) {
+      page.truncate()
       return
     }
     if (!page.add(clientId, node, subscriptions)) return
@@ -120,16 +120,21 @@ function addConnected(page: Page, node: number, clients: Clients, after: Subscri
 
 /** Builds one page. */
 class Page {
-  readonly #after: SubscriptionPlace | undefined
+  readonly #after: SubscriptionPageCursor | undefined
   readonly #limit: number
   readonly #filter: SubscriptionFilter
   readonly #found: ClientSubscription[]
   /** The last client scanned. */
-  #last: SubscriptionPlace | undefined
-  #isBrokenOff = false
+  #last: SubscriptionPageCursor | undefined
+  #isTruncated = false
 
   /** `found`: the page's initial entries. */
-  constructor(after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter, found: readonly ClientSubscription[] = []) {
+  constructor(
+    after: SubscriptionPageCursor | undefined,
+    limit: number,
+    filter: SubscriptionFilter,
+    found: readonly ClientSubscription[] = [],
+  ) {
     this.#found = [...found]
     this.#after = after
     this.#limit = limit
@@ -151,27 +156,27 @@ class Page {
   }
 
   /** Ends the page early, at the scan limit. */
-  breakOff(): void {
-    this.#isBrokenOff = true
+  truncate(): void {
+    this.#isTruncated = true
   }
 
   end(): SubscriptionPage {
     const isFull = this.#found.length > this.#limit
     const subscriptions = this.#found.slice(0, this.#limit)
     const shown = subscriptions.at(-1)
-    if (!isFull || shown === undefined) return { subscriptions, next: this.#isBrokenOff ? this.#last : undefined }
+    if (!isFull || shown === undefined) return { subscriptions, next: this.#isTruncated ? this.#last : undefined }
     return {
       subscriptions,
-      next: { isAway: shown.node === undefined, clientId: shown.clientId, filter: placeOf(shown.subscription.filter) },
+      next: { isAway: shown.node === undefined, clientId: shown.clientId, filter: cursorOf(shown.subscription.filter) },
     }
   }
 }
 
 /** A cursor is part of a URL, so a long filter is truncated. Other filters with the same long prefix are skipped. */
-const placeOf = (filter: string): string =>
-  filter.length <= PLACE_LENGTH_MAX ? filter : `${filter.slice(0, PLACE_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')}\uffff`
+const cursorOf = (filter: string): string =>
+  filter.length <= CURSOR_LENGTH_MAX ? filter : `${filter.slice(0, CURSOR_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')}\uffff`
 
-const isBehind = (filter: string, after: SubscriptionPlace): boolean => after.filter !== undefined && filter > after.filter
+const isBehind = (filter: string, after: SubscriptionPageCursor): boolean => after.filter !== undefined && filter > after.filter
 
 const fits = ({ filter }: Subscription, wanted: SubscriptionFilter): boolean =>
   (wanted.filter === undefined || filter === wanted.filter) &&

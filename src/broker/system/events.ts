@@ -5,7 +5,7 @@ import type { Clock } from '#base/port/clock'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { SystemPublisher } from '#messaging'
-import { ClientPast } from '../metric/client-past.ts'
+import { ClientHistory } from '../metric/client-past.ts'
 import type { RefusalListener, RefusedClient } from '../metric/refusal-log.ts'
 
 /** Maps each key of [mqtt.events] to the last level of its topic. */
@@ -64,7 +64,7 @@ export class BrokerEvents implements RefusalListener {
   readonly #windows = new Map<EventKind, Window>()
   readonly #watchers = new Set<EventWatcher>()
   /** Recorded even without watchers. */
-  readonly past = new ClientPast()
+  readonly history = new ClientHistory()
 
   constructor(clock: Clock, publisher: Pick<SystemPublisher, 'publish'>, node: number, suppressed: Counter, settings: EventSettings) {
     this.#clock = clock
@@ -96,20 +96,20 @@ export class BrokerEvents implements RefusalListener {
   }
 
   refused({ clientId = '', address }: RefusedClient, what: string, fields: LogFields): void {
-    if (clientId !== '') this.past.refused(this.#clock.realtime(), clientId, what, fields)
-    if (this.#watchers.size > 0) this.#show('refused', clientId, { reason: what, address, ...fields })
+    if (clientId !== '') this.history.refused(this.#clock.realtime(), clientId, what, fields)
+    if (this.#watchers.size > 0) this.#notifyWatchers('refused', clientId, { reason: what, address, ...fields })
   }
 
-  #show(name: EventName, clientId: string, fields: EventFields): void {
+  #notifyWatchers(name: EventName, clientId: string, fields: EventFields): void {
     const event = { name, node: this.#node, timeMs: this.#clock.realtime(), clientId, fields }
     for (const watcher of this.#watchers) watcher(event)
   }
 
   /** Updates the client history, notifies watchers, and publishes the event if its kind is enabled. */
-  tell(kind: EventKind, clientId: string, fields: EventFields): void {
+  emit(kind: EventKind, clientId: string, fields: EventFields): void {
     if (kind === 'clientDisconnected' || kind === 'sessionExpired')
-      this.past.ended(this.#clock.realtime(), clientId, kind === 'sessionExpired', fields['reason'])
-    if (this.#watchers.size > 0) this.#show(TOPIC[kind], clientId, fields)
+      this.history.ended(this.#clock.realtime(), clientId, kind === 'sessionExpired', fields['reason'])
+    if (this.#watchers.size > 0) this.#notifyWatchers(TOPIC[kind], clientId, fields)
     if (!this.#settings[kind]) return
     const nowMs = this.#clock.realtime()
     const window = this.#windowOf(kind)

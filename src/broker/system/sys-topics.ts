@@ -54,8 +54,8 @@ export class SystemTopics {
   /** The counterpart of `MetaClient.retainedReader`. Only filters that start with $SYS can match [MQTT-4.7.2-1]. */
   async retainedReader(filter: string): Promise<RetainedReader> {
     return async (after, count, nowMs) => {
-      const told = this.#intervalMs === 0 ? [] : this.#values
-      const left = told.filter(({ topic }) => (after === undefined || topic > after) && matches(filter, topic))
+      const available = this.#intervalMs === 0 ? [] : this.#values
+      const left = available.filter(({ topic }) => (after === undefined || topic > after) && matches(filter, topic))
       return { values: left.slice(0, count).map(({ topic, read }) => retainedOf(topic, read(), nowMs)), isLast: left.length <= count }
     }
   }
@@ -73,10 +73,10 @@ export class SystemTopics {
 
 const NO_HEADERS = Buffer.alloc(0)
 /** These values are in no log, so live delivery cannot duplicate them. */
-const NOWHERE = Object.freeze({ log: -1, position: 0 })
+const NO_POSITION = Object.freeze({ log: -1, position: 0 })
 
 const retainedOf = (topic: string, text: string, nowMs: number): RetainedValue => ({
-  ...NOWHERE,
+  ...NO_POSITION,
   topic,
   qos: 0,
   expiryMs: 0,

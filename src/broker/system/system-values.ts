@@ -4,18 +4,18 @@ import type { Alarms } from '#base/alarms'
 import type { Clock, Timer } from '#base/port/clock'
 import { VERSION } from '#base/version'
 import { LOAD_MINUTES, LoadAverage } from '../metric/load-average.ts'
-import type { DelayCounts } from '../metric/recent-latency.ts'
+import type { LatencyCounts } from '../metric/recent-latency.ts'
 import type { SlowSubscription } from '../metric/slow-subscriptions.ts'
 import type { SystemValue } from './sys-topics.ts'
 
 /** From arrival to acknowledgement, and from publication to a subscriber. */
 export interface Latencies {
-  readonly acknowledged: DelayCounts
-  readonly delivered: DelayCounts
+  readonly acknowledged: LatencyCounts
+  readonly delivered: LatencyCounts
 }
 
 /** Counters are cumulative since the process started. */
-export interface SystemFigures {
+export interface SystemStats {
   connected(): number
   /** Includes offline sessions. */
   sessions(): number
@@ -45,7 +45,7 @@ const SAMPLE_MS = 5_000
 
 export class SystemValues {
   readonly #clock: Clock
-  readonly figures: SystemFigures
+  readonly stats: SystemStats
   readonly #node: number
   readonly #alarms: Pick<Alarms, 'raised'>
   readonly #startedMs: number
@@ -57,26 +57,26 @@ export class SystemValues {
   #connectedMax = 0
   #timer: Timer | undefined
 
-  constructor(clock: Clock, node: number, figures: SystemFigures, alarms: Pick<Alarms, 'raised'>) {
+  constructor(clock: Clock, node: number, stats: SystemStats, alarms: Pick<Alarms, 'raised'>) {
     this.#clock = clock
     this.#alarms = alarms
-    this.figures = figures
+    this.stats = stats
     this.#node = node
     this.#startedMs = clock.monotonic()
     this.#sampledMs = this.#startedMs
     this.#loads = new Map([
-      ['messages/received', new LoadAverage(figures.messagesReceived)],
-      ['messages/sent', new LoadAverage(figures.messagesSent)],
-      ['publish/dropped', new LoadAverage(figures.messagesDropped)],
-      ['bytes/received', new LoadAverage(figures.bytesReceived)],
-      ['bytes/sent', new LoadAverage(figures.bytesSent)],
-      ['connections', new LoadAverage(figures.connections)],
+      ['messages/received', new LoadAverage(stats.messagesReceived)],
+      ['messages/sent', new LoadAverage(stats.messagesSent)],
+      ['publish/dropped', new LoadAverage(stats.messagesDropped)],
+      ['bytes/received', new LoadAverage(stats.bytesReceived)],
+      ['bytes/sent', new LoadAverage(stats.bytesSent)],
+      ['connections', new LoadAverage(stats.connections)],
     ])
     this.#mosquittoLoads = new Map([
       ...this.#loads,
-      ['publish/received', new LoadAverage(figures.messagesReceived)],
-      ['publish/sent', new LoadAverage(figures.messagesSent)],
-      ['sockets', new LoadAverage(figures.sockets)],
+      ['publish/received', new LoadAverage(stats.messagesReceived)],
+      ['publish/sent', new LoadAverage(stats.messagesSent)],
+      ['sockets', new LoadAverage(stats.sockets)],
     ])
   }
 
@@ -91,7 +91,7 @@ export class SystemValues {
 
   /** Updates the peak client count. */
   noteConnected(): void {
-    this.#connectedMax = Math.max(this.#connectedMax, this.figures.connected())
+    this.#connectedMax = Math.max(this.#connectedMax, this.stats.connected())
   }
 
   list(): readonly SystemValue[] {
@@ -99,17 +99,17 @@ export class SystemValues {
   }
 
   #own(): readonly SystemValue[] {
-    const figures = this.figures
+    const stats = this.stats
     const named: readonly (readonly [string, () => string | number])[] = [
       ['version', () => VERSION],
       ['uptime', () => this.#uptimeSeconds()],
       ['datetime', () => formatTime(this.#clock.realtime())],
       ...this.#counts(),
-      ['clients/maximum', () => Math.max(this.#connectedMax, figures.connected())],
-      ['messages/dropped', figures.messagesDropped],
-      ['subscriptions/count', figures.subscriptions],
-      ['subscriptions/slow', () => JSON.stringify(figures.slowSubscriptions())],
-      ['retained/count', figures.retained],
+      ['clients/maximum', () => Math.max(this.#connectedMax, stats.connected())],
+      ['messages/dropped', stats.messagesDropped],
+      ['subscriptions/count', stats.subscriptions],
+      ['subscriptions/slow', () => JSON.stringify(stats.slowSubscriptions())],
+      ['retained/count', stats.retained],
       ['alarms', () => JSON.stringify(this.#alarms.raised.map(({ name, severity, message }) => ({ name, severity, message })))],
       ...averagesOf(this.#loads),
     ]
@@ -118,50 +118,50 @@ export class SystemValues {
 
   /** Names and formats of mosquitto(8), section "Broker status". */
   #asMosquitto(): readonly SystemValue[] {
-    const figures = this.figures
+    const stats = this.stats
     const named: readonly (readonly [string, () => string | number])[] = [
       ['version', () => `robustmq version ${VERSION}`],
       ['uptime', () => `${this.#uptimeSeconds()} seconds`],
       ['timestamp', () => formatTime(this.#clock.realtime())],
       ...this.#counts(),
-      ['clients/maximum', () => Math.max(this.#connectedMax, figures.connected())],
-      ['clients/active', figures.connected],
-      ['clients/disconnected', () => figures.sessions() - figures.connected()],
-      ['clients/inactive', () => figures.sessions() - figures.connected()],
-      ['publish/messages/received', figures.messagesReceived],
-      ['publish/messages/sent', figures.messagesSent],
-      ['publish/messages/dropped', figures.messagesDropped],
-      ['subscriptions/count', figures.subscriptions],
-      ['shared_subscriptions/count', figures.sharedGroups],
-      ['retained messages/count', figures.retained],
-      ['clients/expired', figures.sessionsExpired],
-      ['publish/bytes/received', figures.payloadBytesReceived],
-      ['publish/bytes/sent', figures.payloadBytesSent],
+      ['clients/maximum', () => Math.max(this.#connectedMax, stats.connected())],
+      ['clients/active', stats.connected],
+      ['clients/disconnected', () => stats.sessions() - stats.connected()],
+      ['clients/inactive', () => stats.sessions() - stats.connected()],
+      ['publish/messages/received', stats.messagesReceived],
+      ['publish/messages/sent', stats.messagesSent],
+      ['publish/messages/dropped', stats.messagesDropped],
+      ['subscriptions/count', stats.subscriptions],
+      ['shared_subscriptions/count', stats.sharedGroups],
+      ['retained messages/count', stats.retained],
+      ['clients/expired', stats.sessionsExpired],
+      ['publish/bytes/received', stats.payloadBytesReceived],
+      ['publish/bytes/sent', stats.payloadBytesSent],
       // Session backlogs live in the logs and are not counted here.
-      ['messages/stored', figures.retained],
-      ['store/messages/count', figures.retained],
-      ['store/messages/bytes', figures.retainedBytes],
-      ['heap/current', () => this.#noteHeap()],
-      ['heap/maximum', () => Math.max(this.#heapBytesMax, this.#noteHeap())],
+      ['messages/stored', stats.retained],
+      ['store/messages/count', stats.retained],
+      ['store/messages/bytes', stats.retainedBytes],
+      ['heap/current', () => this.#sampleHeap()],
+      ['heap/maximum', () => Math.max(this.#heapBytesMax, this.#sampleHeap())],
       ...averagesOf(this.#mosquittoLoads),
     ]
     return named.map(([name, read]) => ({ topic: `$SYS/broker/${name}`, read: () => String(read()) }))
   }
 
   #counts(): readonly (readonly [string, () => number])[] {
-    const figures = this.figures
+    const stats = this.stats
     return [
-      ['clients/connected', figures.connected],
-      ['clients/total', figures.sessions],
-      ['messages/received', figures.messagesReceived],
-      ['messages/sent', figures.messagesSent],
-      ['bytes/received', figures.bytesReceived],
-      ['bytes/sent', figures.bytesSent],
+      ['clients/connected', stats.connected],
+      ['clients/total', stats.sessions],
+      ['messages/received', stats.messagesReceived],
+      ['messages/sent', stats.messagesSent],
+      ['bytes/received', stats.bytesReceived],
+      ['bytes/sent', stats.bytesSent],
     ]
   }
 
-  #noteHeap(): number {
-    const bytes = this.figures.heapBytes()
+  #sampleHeap(): number {
+    const bytes = this.stats.heapBytes()
     this.#heapBytesMax = Math.max(this.#heapBytesMax, bytes)
     return bytes
   }
@@ -173,7 +173,7 @@ export class SystemValues {
   readonly #sample = (): void => {
     const nowMs = this.#clock.monotonic()
     for (const load of this.#mosquittoLoads.values()) load.sample(nowMs - this.#sampledMs)
-    this.#noteHeap()
+    this.#sampleHeap()
     this.#sampledMs = nowMs
     this.start()
   }

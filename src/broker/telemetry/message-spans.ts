@@ -34,7 +34,7 @@ export interface DeliveredMessage extends TracedMessage {
   readonly publishedMs: number
 }
 
-const DELIVERIES = 10
+const DELIVERY_RATE_FACTOR = 10
 
 export class MessageSpans {
   readonly #clock: Clock
@@ -43,7 +43,7 @@ export class MessageSpans {
   readonly #settings: SpanSettings
   #untilNext: number
   #second = -1
-  #begun = 0
+  #started = 0
   #delivered = 0
 
   constructor(clock: Clock, random: Random, exporter: { add(span: Span): void }, settings: SpanSettings) {
@@ -56,12 +56,12 @@ export class MessageSpans {
 
   /** Starts a span, or returns undefined if the message is not sampled. `traceparent` is the publisher's. */
   arrive(message: TracedMessage, traceparent: string | undefined): ArrivalSpan | undefined {
-    const given = traceparent === undefined ? undefined : parseTraceparent(traceparent)
-    if (!(given === undefined ? this.#isNext() : given.isSampled)) return undefined
-    this.#enterSecond()
-    if (this.#begun >= this.#settings.rateMax) return undefined
-    this.#begun++
-    const context: TraceContext = { traceId: given?.traceId ?? this.#id(16), spanId: this.#id(8), isSampled: true }
+    const parent = traceparent === undefined ? undefined : parseTraceparent(traceparent)
+    if (!(parent === undefined ? this.#shouldSample() : parent.isSampled)) return undefined
+    this.#advanceWindow()
+    if (this.#started >= this.#settings.rateMax) return undefined
+    this.#started++
+    const context: TraceContext = { traceId: parent?.traceId ?? this.#id(16), spanId: this.#id(8), isSampled: true }
     const startMs = this.#clock.realtime()
     const startedMs = this.#clock.monotonic()
     return {
@@ -71,7 +71,7 @@ export class MessageSpans {
         this.#exporter.add({
           traceId: context.traceId,
           spanId: context.spanId,
-          parentSpanId: given?.spanId ?? '',
+          parentSpanId: parent?.spanId ?? '',
           name: `receive ${message.topic}`,
           kind: 'server',
           startMs,
@@ -86,8 +86,8 @@ export class MessageSpans {
   deliver({ traceparent, publishedMs, ...message }: DeliveredMessage): void {
     const context = parseTraceparent(traceparent)
     if (context?.isSampled !== true) return
-    this.#enterSecond()
-    if (this.#delivered >= this.#settings.rateMax * DELIVERIES) return
+    this.#advanceWindow()
+    if (this.#delivered >= this.#settings.rateMax * DELIVERY_RATE_FACTOR) return
     this.#delivered++
     this.#exporter.add({
       traceId: context.traceId,
@@ -102,17 +102,17 @@ export class MessageSpans {
     })
   }
 
-  #isNext(): boolean {
+  #shouldSample(): boolean {
     if (this.#settings.oneIn === 0 || --this.#untilNext > 0) return false
     this.#untilNext = this.#settings.oneIn
     return true
   }
 
-  #enterSecond(): void {
+  #advanceWindow(): void {
     const second = Math.floor(this.#clock.monotonic() / 1000)
     if (second === this.#second) return
     this.#second = second
-    this.#begun = 0
+    this.#started = 0
     this.#delivered = 0
   }
 

@@ -35,8 +35,8 @@ const STATUS_ERROR = 2
 const QUEUE_MAX = 4_096
 const BATCH_MAX = 512
 const FLUSH_MS = 1_000
-const ANSWER_MS_MAX = 3_000
-const LAST_ANSWER_MS_MAX = 1_000
+const TIMEOUT_MS = 3_000
+const SHUTDOWN_TIMEOUT_MS = 1_000
 const ATTEMPTS_MAX = 3
 
 export class SpanExporter {
@@ -46,7 +46,7 @@ export class SpanExporter {
   readonly #dropped: Counter
   readonly #url: string
   readonly #resource: Resource
-  #waiting: Span[] = []
+  #queue: Span[] = []
   #timer: Timer | undefined
   #sending: Promise<void> | undefined
   #isFailing = false
@@ -62,11 +62,11 @@ export class SpanExporter {
   }
 
   add(span: Span): void {
-    if (this.#waiting.length >= QUEUE_MAX) {
+    if (this.#queue.length >= QUEUE_MAX) {
       this.#dropped.add(1)
       return
     }
-    this.#waiting.push(span)
+    this.#queue.push(span)
     if (this.#sending === undefined) this.#timer ??= this.#clock.after(FLUSH_MS, () => this.#flush())
   }
 
@@ -81,20 +81,20 @@ export class SpanExporter {
 
   #flush(): void {
     this.#timer = undefined
-    if (this.#waiting.length === 0) return
+    if (this.#queue.length === 0) return
     this.#sending = this.#sendAll().then(() => {
       this.#sending = undefined
     })
   }
 
   async #sendAll(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const batch = this.#waiting.slice(0, BATCH_MAX)
-      this.#waiting = this.#waiting.slice(BATCH_MAX)
+    while (this.#queue.length > 0) {
+      const batch = this.#queue.slice(0, BATCH_MAX)
+      this.#queue = this.#queue.slice(BATCH_MAX)
       await this.#send(batch)
       if (!this.#isClosed || !this.#isFailing) continue
-      this.#dropped.add(this.#waiting.length)
-      this.#waiting = []
+      this.#dropped.add(this.#queue.length)
+      this.#queue = []
     }
   }
 
@@ -103,15 +103,15 @@ export class SpanExporter {
     const headers = { 'content-type': 'application/json' }
     let problem = ''
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
-      const timeoutMs = this.#isClosed ? LAST_ANSWER_MS_MAX : ANSWER_MS_MAX
+      const timeoutMs = this.#isClosed ? SHUTDOWN_TIMEOUT_MS : TIMEOUT_MS
       const outcome = await this.#http.send({ method: 'POST', url: this.#url, headers, body, timeoutMs })
       if (outcome.kind === 'answered' && outcome.status >= 200 && outcome.status < 300) {
         this.#isFailing = false
         return
       }
       problem = outcome.kind === 'failed' ? outcome.reason : `HTTP status ${outcome.status}`
-      const mayPass = outcome.kind === 'failed' || outcome.status === 429 || outcome.status > 500
-      if (!mayPass || this.#isClosed || attempt === ATTEMPTS_MAX) break
+      const isRetryable = outcome.kind === 'failed' || outcome.status === 429 || outcome.status > 500
+      if (!isRetryable || this.#isClosed || attempt === ATTEMPTS_MAX) break
       await sleep(this.#clock, FLUSH_MS * attempt)
     }
     this.#dropped.add(spans.length)
@@ -131,12 +131,12 @@ const exportRequest = (spans: readonly Span[], { cluster, node }: Resource) => (
           'service.version': VERSION,
         }),
       },
-      scopeSpans: [{ scope: { name: 'robustmq', version: VERSION }, spans: spans.map(written) }],
+      scopeSpans: [{ scope: { name: 'robustmq', version: VERSION }, spans: spans.map(encodeSpan) }],
     },
   ],
 })
 
-const written = ({ kind, startMs, endMs, attributes, problem, parentSpanId, ...span }: Span) => ({
+const encodeSpan = ({ kind, startMs, endMs, attributes, problem, parentSpanId, ...span }: Span) => ({
   ...span,
   ...(parentSpanId !== '' && { parentSpanId }),
   kind: KIND[kind],

@@ -5,7 +5,7 @@ import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 
 /** A decoded packet. Fields that the packet lacks are absent. */
-export interface PacketSight {
+export interface PacketSummary {
   readonly type: string
   /** Size of the whole packet. */
   readonly bytes: number
@@ -38,7 +38,7 @@ export interface TracedConnection {
   readonly clientId: string | undefined
   readonly isTapped: boolean
   /** Decodes tapped bytes with the connection's protocol. */
-  read(packets: Buffer, see: (packet: PacketSight) => void): void
+  read(packets: Buffer, see: (packet: PacketSummary) => void): void
   /** Installs the taps, or removes them if both are undefined. */
   tap(received: Tap | undefined, sent: Tap | undefined): void
   /** Resolves a topic alias in the given direction. */
@@ -48,7 +48,7 @@ export interface TracedConnection {
 /** As the broker sees it. */
 export type Direction = 'in' | 'out'
 
-export interface TracedPacket extends PacketSight {
+export interface TracedPacket extends PacketSummary {
   readonly timeMs: number
   readonly direction: Direction
   readonly remote: string
@@ -84,7 +84,7 @@ export class PacketTraces {
   /** `connections` are those open now. Pass later ones to `tapIfMatching`. */
   open(trace: Trace, connections: Iterable<TracedConnection>): void {
     this.#open.add(trace)
-    for (const connection of connections) this.review(connection)
+    for (const connection of connections) this.tapIfMatching(connection)
   }
 
   /** Taps are removed lazily, on each connection's next packet. */
@@ -92,19 +92,19 @@ export class PacketTraces {
     this.#open.delete(trace)
   }
 
-  review(connection: TracedConnection): void {
-    if (!connection.isTapped && this.mayConcern(connection.remote, connection.clientId)) new ConnectionTap(this, connection)
+  tapIfMatching(connection: TracedConnection): void {
+    if (!connection.isTapped && this.mayMatch(connection.remote, connection.clientId)) new ConnectionTap(this, connection)
   }
 
   /** `clientId`: undefined while it is not known. */
-  mayConcern(remote: string, clientId: string | undefined): boolean {
-    for (const { target } of this.#open) if (isOf(target, remote, clientId ?? target.clientId)) return true
+  mayMatch(remote: string, clientId: string | undefined): boolean {
+    for (const { target } of this.#open) if (matchesClient(target, remote, clientId ?? target.clientId)) return true
     return false
   }
 
-  see(packet: PacketSight, direction: Direction, remote: string, client: string | undefined): void {
+  see(packet: PacketSummary, direction: Direction, remote: string, client: string | undefined): void {
     const seen = { ...packet, timeMs: this.#clock.realtime(), direction, remote, client }
-    for (const { target, see } of this.#open) if (isOf(target, remote, client) && isAbout(target, packet.topic)) see(seen)
+    for (const { target, see } of this.#open) if (matchesClient(target, remote, client) && matchesTopic(target, packet.topic)) see(seen)
   }
 }
 
@@ -126,7 +126,7 @@ class ConnectionTap {
   #read(packets: Buffer, direction: Direction): void {
     const { remote, clientId } = this.#connection
     this.#clientId = clientId ?? this.#clientId
-    if (!this.#traces.mayConcern(remote, this.#clientId)) {
+    if (!this.#traces.mayMatch(remote, this.#clientId)) {
       this.#connection.tap(undefined, undefined)
       return
     }
@@ -138,9 +138,9 @@ class ConnectionTap {
   }
 }
 
-const isOf = (target: TraceTarget, remote: string, clientId: string | undefined): boolean =>
+const matchesClient = (target: TraceTarget, remote: string, clientId: string | undefined): boolean =>
   (target.clientId === undefined || target.clientId === clientId) &&
   (target.address === undefined || target.address === remote || target.address === hostOf(remote))
 
-const isAbout = ({ topic: filter }: TraceTarget, topic: string | undefined): boolean =>
+const matchesTopic = ({ topic: filter }: TraceTarget, topic: string | undefined): boolean =>
   filter === undefined || (topic !== undefined && matches(filter, topic))

@@ -18,7 +18,7 @@ export interface Target {
   readonly advice: string
 }
 
-export type Answer =
+export type ApiResult =
   | { readonly kind: 'done'; readonly reply: unknown }
   /** `isUsage` marks an invalid request, which exits with code 2. */
   | { readonly kind: 'failed'; readonly problem: string; readonly isUsage: boolean; readonly code: string }
@@ -45,9 +45,9 @@ interface Problem {
 }
 
 /** `command` maps the fields of validation errors to their command-line names. */
-export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, command: Command, call: Call): Promise<Answer> {
+export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, command: Command, call: Call): Promise<ApiResult> {
   const query = Object.entries(call.query).map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`)
-  let hasBegun = false
+  let isStreaming = false
   const readEvents = call.onEvent && eventReader(call.onEvent)
   const outcome = await shell.send({
     method: call.method,
@@ -60,12 +60,12 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
     body: call.body === undefined ? undefined : JSON.stringify(call.body),
     ...(readEvents && {
       onEvents: (text) => {
-        hasBegun = true
+        isStreaming = true
         readEvents(text)
       },
     }),
   })
-  if (outcome.kind === 'failed' && hasBegun) return failed(`the connection to ${target.url} is lost (${outcome.reason})`, 'unreachable')
+  if (outcome.kind === 'failed' && isStreaming) return failed(`the connection to ${target.url} is lost (${outcome.reason})`, 'unreachable')
   if (outcome.kind === 'failed') return failed(unreachable(target.url, outcome.reason), 'unreachable')
   if (outcome.contentType.startsWith('text/event-stream')) return { kind: 'done', reply: undefined }
   const reply = jsonOf(outcome)
@@ -86,7 +86,7 @@ function eventReader(onEvent: (event: unknown) => void): (text: string) => void 
   }
 }
 
-function explain(target: Target, command: Command, status: number, { code = '', detail = '', errors = [] }: Problem): Answer {
+function explain(target: Target, command: Command, status: number, { code = '', detail = '', errors = [] }: Problem): ApiResult {
   const isLogin = command.words === 'login'
   if (status === 401 && !isLogin) return failed(target.advice, code)
   if (status === 400 && errors.length > 0) {
@@ -125,4 +125,4 @@ function jsonOf({ contentType, body }: Extract<HttpOutcome, { kind: 'answered' }
   return /\bjson\b/.test(contentType) ? valueOrUndefined(body, Number.POSITIVE_INFINITY) : undefined
 }
 
-const failed = (problem: string, code: string): Answer => ({ kind: 'failed', problem, isUsage: false, code })
+const failed = (problem: string, code: string): ApiResult => ({ kind: 'failed', problem, isUsage: false, code })

@@ -10,20 +10,20 @@ import { toPathSegment } from '#base/text/path-segment'
 import type { Aggregate } from '#contract/client/search-client'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import { recordText } from '../text/value-text.ts'
-import { type Answer, type Call, callAdmin, type Target } from './admin-client.ts'
+import { type ApiResult, type Call, callAdmin, type Target } from './admin-client.ts'
 import type { Command, Secret } from './command.ts'
 import { type CommandLine, type CommonOptions, parseCommandLine, type Values } from './command-line.ts'
 import { completionOf } from './completion.ts'
 import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
-import { FIRST_OPERATOR, findTarget, findUrl, forgetLogin, keepLogin, logIn } from './login.ts'
-import { SeriesParts, type SeriesRow } from './series-parts.ts'
+import { deleteLogin, FIRST_OPERATOR, findTarget, findUrl, logIn, saveLogin } from './login.ts'
+import { SeriesMerger, type SeriesRow } from './series-parts.ts'
 import type { Shell } from './shell.ts'
 
 /** 0 success, 1 failure, 2 invalid usage or configuration. */
 export type ExitCode = 0 | 1 | 2
 
-type Order = Extract<CommandLine, { kind: 'command' }>
+type Invocation = Extract<CommandLine, { kind: 'command' }>
 
 const PAGE_MAX = 1000
 const LIMIT_DEFAULT = 100
@@ -51,58 +51,58 @@ async function run(words: readonly string[], shell: Shell): Promise<ExitCode> {
       shell.err(line.about === '' ? helpText('') : `See robustmq ctl ${line.about} --help\n`)
       return 2
     case 'command':
-      return carryOut(line, shell)
+      return execute(line, shell)
   }
 }
 
-async function carryOut(order: Order, shell: Shell): Promise<ExitCode> {
-  const { command, common } = order
+async function execute(invocation: Invocation, shell: Shell): Promise<ExitCode> {
+  const { command, common } = invocation
   if (command.words === 'completion') {
-    shell.out(completionOf(order.values.get('path.shell') === 'zsh' ? 'zsh' : 'bash'))
+    shell.out(completionOf(invocation.values.get('path.shell') === 'zsh' ? 'zsh' : 'bash'))
     return 0
   }
-  if (command.words === 'login') return openLogin(order, shell)
+  if (command.words === 'login') return runLogin(invocation, shell)
   if (command.words === 'logout') {
     const { url } = await findUrl(shell, common)
-    shell.out((await forgetLogin(shell, url)) ? `logged out of ${printable(url)}\n` : `there was no login at ${printable(url)}\n`)
+    shell.out((await deleteLogin(shell, url)) ? `logged out of ${printable(url)}\n` : `there was no login at ${printable(url)}\n`)
     return 0
   }
-  const values = await withSecrets(order, shell)
+  const values = await withSecrets(invocation, shell)
   if (values === undefined) return noPassword(shell)
   for (const { type, key } of command.operands) if (type === 'file') values.set(key, await shell.readText(String(values.get(key))))
   const found = await findTarget(shell, common)
   if (found.kind === 'failed') return fail(shell, found)
-  if (common.watchSeconds === undefined) return once(shell, found.target, command, values, common)
+  if (common.watchSeconds === undefined) return executeOnce(shell, found.target, command, values, common)
   for (;;) {
     if (shell.columns !== undefined) shell.out(CLEAR)
-    const code = await once(shell, found.target, command, values, common)
+    const code = await executeOnce(shell, found.target, command, values, common)
     if (code !== 0) return code
     await pause(shell.clock, common.watchSeconds * 1000)
   }
 }
 
-async function once(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+async function executeOnce(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
   if (command.shows === 'pages') return showPages(shell, target, command, values, common)
   if (command.shows === 'series') return showSeries(shell, target, command, values, common)
   const isStream = command.shows === 'events'
   const onEvent = (event: unknown): void => shell.out(`${common.isJson ? printableJson(event) : eventText(command, event, shell)}\n`)
   const saving = { send: (request: AdminRequest) => shell.saveBackup(request, String(values.get('local.file'))) }
   const sender = command.shows === 'backup' ? saving : shell
-  const answer = await callAdmin(sender, target, command, { ...callOf(command, values), ...(isStream && { onEvent }) })
-  if (answer.kind === 'failed') return fail(shell, answer)
-  tellMissing(shell, answer.reply)
+  const result = await callAdmin(sender, target, command, { ...callOf(command, values), ...(isStream && { onEvent }) })
+  if (result.kind === 'failed') return fail(shell, result)
+  warnMissingNodes(shell, result.reply)
   if (isStream) {
     shell.err('the node has ended the stream\n')
     return 0
   }
   if (command.shows === 'lines' && !common.isJson) {
-    for (const line of (answer.reply as { readonly data: readonly unknown[] }).data) shell.out(`${eventText(command, line, shell)}\n`)
+    for (const line of (result.reply as { readonly data: readonly unknown[] }).data) shell.out(`${eventText(command, line, shell)}\n`)
   } else if (command.shows === 'list' || command.shows === 'lines') {
     const output = new ListOutput(shell, command, common.isJson)
-    output.add((answer.reply as { readonly data: readonly unknown[] }).data)
+    output.add((result.reply as { readonly data: readonly unknown[] }).data)
     output.end()
-  } else if (common.isJson) shell.out(`${printableJson(answer.reply ?? { done: true })}\n`)
-  else if (command.shows === 'one' || command.shows === 'backup') shell.out(recordText(answer.reply, shell.clock.realtime()))
+  } else if (common.isJson) shell.out(`${printableJson(result.reply ?? { done: true })}\n`)
+  else if (command.shows === 'one' || command.shows === 'backup') shell.out(recordText(result.reply, shell.clock.realtime()))
   else shell.out(`${doneText(command, values)}\n`)
   return 0
 }
@@ -122,14 +122,14 @@ async function showPages(shell: Shell, target: Target, command: Command, values:
   const missing = new Set<number>()
   do {
     const limit = Math.min(left, PAGE_MAX)
-    const answer = await callAdmin(shell, target, command, {
+    const result = await callAdmin(shell, target, command, {
       method,
       path,
       query: { ...query, limit, ...(after !== undefined && { after }) },
       body: undefined,
     })
-    if (answer.kind === 'failed') return fail(shell, answer)
-    const page = answer.reply as Page
+    if (result.kind === 'failed') return fail(shell, result)
+    const page = result.reply as Page
     output.add(page.data)
     left -= page.data.length
     // An empty page is not the last if the filter rejected everything that the node scanned for it.
@@ -139,8 +139,8 @@ async function showPages(shell: Shell, target: Target, command: Command, values:
     for (const node of page.meta.missingNodes ?? []) missing.add(node)
   } while (after !== undefined && left > 0)
   output.end()
-  tellMissing(shell, { meta: { missingNodes: [...missing] } })
-  tellSkipped(shell, skipped)
+  warnMissingNodes(shell, { meta: { missingNodes: [...missing] } })
+  warnSkipped(shell, skipped)
   if (after !== undefined && !command.isEndless)
     shell.err(`there are more${total === undefined ? '' : `, ${total} in all`}: --limit NUMBER or --all shows them\n`)
   return 0
@@ -154,14 +154,14 @@ interface SeriesPart {
 /** Prints only after the last partial result, because any of them may change any row. */
 async function showSeries(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
   const call = callOf(command, values)
-  const parts = new SeriesParts()
+  const parts = new SeriesMerger()
   let after: string | undefined
   let skipped = 0
   do {
     const query = { ...call.query, partial: true, ...(after !== undefined && { after }) }
-    const answer = await callAdmin(shell, target, command, { ...call, query })
-    if (answer.kind === 'failed') return fail(shell, answer)
-    const { data, meta } = answer.reply as SeriesPart
+    const result = await callAdmin(shell, target, command, { ...call, query })
+    if (result.kind === 'failed') return fail(shell, result)
+    const { data, meta } = result.reply as SeriesPart
     parts.add(data, meta.fn)
     skipped += meta.skipped
     after = meta.next
@@ -170,16 +170,16 @@ async function showSeries(shell: Shell, target: Target, command: Command, values
   const output = new ListOutput(shell, { ...command, columns }, common.isJson)
   output.add(parts.rows)
   output.end()
-  tellSkipped(shell, skipped)
+  warnSkipped(shell, skipped)
   return 0
 }
 
-function tellSkipped(shell: Shell, count: number): void {
+function warnSkipped(shell: Shell, count: number): void {
   if (count > 0) shell.err(`skipped ${count} that the expressions cannot evaluate: not JSON, or a field is missing\n`)
 }
 
 /** Warns that the result is incomplete if a node did not respond. */
-function tellMissing(shell: Shell, reply: unknown): void {
+function warnMissingNodes(shell: Shell, reply: unknown): void {
   const { missingNodes = [] } = (reply as { readonly meta?: Page['meta'] } | undefined)?.meta ?? {}
   for (const node of missingNodes) shell.err(`node ${node} does not answer: the result is incomplete\n`)
 }
@@ -189,8 +189,8 @@ export function callOf({ call }: Command, values: Values): Call {
   const [method = '', path = ''] = call.split(' ')
   const query: Record<string, unknown> = {}
   const body: Record<string, unknown> = {}
-  for (const [place, value] of values) {
-    const [part, ...names] = place.split('.')
+  for (const [key, value] of values) {
+    const [part, ...names] = key.split('.')
     if (part !== 'path') put(part === 'query' ? query : body, names, value)
   }
   return {
@@ -211,27 +211,27 @@ function put(target: Record<string, unknown>, [name = '', ...inner]: readonly st
 }
 
 /** Prompts for the required passwords and adds them to the values. Returns undefined if one is not entered. */
-async function withSecrets({ command, values, secrets }: Order, shell: Shell): Promise<Map<string, unknown> | undefined> {
+async function withSecrets({ command, values, secrets }: Invocation, shell: Shell): Promise<Map<string, unknown> | undefined> {
   const all = new Map(values)
   const wanted: readonly Secret[] = [...command.secrets, ...secrets.map((to) => ({ to, prompt: 'New password', isNew: true }))]
   for (const { to, prompt, isNew, unless } of wanted) {
     if (unless !== undefined && values.has(unless)) continue
-    const secret = await shell.askSecret(prompt, isNew)
+    const secret = await shell.promptSecret(prompt, isNew)
     if (secret === undefined) return undefined
     all.set(to, secret)
   }
   return all
 }
 
-async function openLogin(order: Order, shell: Shell): Promise<ExitCode> {
-  const { url } = await findUrl(shell, order.common)
-  const username = String(order.values.get('body.username') ?? FIRST_OPERATOR)
-  const password = await shell.askSecret(`Password of ${printable(username)} at ${printable(url)}`, false)
+async function runLogin(invocation: Invocation, shell: Shell): Promise<ExitCode> {
+  const { url } = await findUrl(shell, invocation.common)
+  const username = String(invocation.values.get('body.username') ?? FIRST_OPERATOR)
+  const password = await shell.promptSecret(`Password of ${printable(username)} at ${printable(url)}`, false)
   if (password === undefined) return noPassword(shell)
-  const answer = await logIn(shell, url, username, password)
-  if (answer.kind === 'failed') return fail(shell, answer)
-  await keepLogin(shell, url, answer.login)
-  shell.out(`logged in to ${printable(url)} as ${printable(username)}, until ${printable(answer.login.expiresAt)}\n`)
+  const result = await logIn(shell, url, username, password)
+  if (result.kind === 'failed') return fail(shell, result)
+  await saveLogin(shell, url, result.login)
+  shell.out(`logged in to ${printable(url)} as ${printable(username)}, until ${printable(result.login.expiresAt)}\n`)
   return 0
 }
 
@@ -240,7 +240,7 @@ function noPassword(shell: Shell): ExitCode {
   return 2
 }
 
-function fail(shell: Shell, { problem, isUsage }: Extract<Answer, { kind: 'failed' }>): ExitCode {
+function fail(shell: Shell, { problem, isUsage }: Extract<ApiResult, { kind: 'failed' }>): ExitCode {
   for (const line of problem.split('\n')) shell.err(`robustmq: ${line}\n`)
   return isUsage ? 2 : 1
 }

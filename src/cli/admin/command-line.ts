@@ -72,9 +72,9 @@ export const nounOf = (words: readonly string[]): string | undefined => takePosi
 export function parseCommandLine(words: readonly string[]): CommandLine {
   const [noun, rest] = takePositional(words, OPTIONS_BEFORE_NOUN)
   const isHelp = words.some((word, at) => (word === '--help' || word === '-h') && !words.slice(0, at).includes('--'))
-  if (noun === undefined) return isHelp ? { kind: 'help', about: '' } : misused('ctl needs a command', '')
+  if (noun === undefined) return isHelp ? { kind: 'help', about: '' } : invalidUsage('ctl needs a command', '')
   const commands = commandsOf(noun)
-  if (commands.length === 0) return misused(`ctl ${noun} is not a command${hint(noun, [...NOUNS, 'cluster'], 'ctl ')}`, '')
+  if (commands.length === 0) return invalidUsage(`ctl ${noun} is not a command${hint(noun, [...NOUNS, 'cluster'], 'ctl ')}`, '')
   const [word, afterVerb] = takePositional(rest, [...commands.flatMap(optionsOf), ...OPTIONS_BEFORE_NOUN])
   // The verb may be omitted if it is the noun's only one or is implied, as in `ctl messages plant/line1`.
   const isOptional = commands.length === 1 || commands.some(({ isImplied }) => isImplied)
@@ -83,7 +83,7 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
   if (found === undefined) {
     if (isHelp) return { kind: 'help', about: noun }
     const verbs = commands.map((command) => command.words.slice(noun.length + 1))
-    return misused(`ctl ${noun} ${verb} is not a command${hint(verb ?? '', verbs, `ctl ${noun} `)}`, noun)
+    return invalidUsage(`ctl ${noun} ${verb} is not a command${hint(verb ?? '', verbs, `ctl ${noun} `)}`, noun)
   }
   if (isHelp) return { kind: 'help', about: verb === undefined ? noun : found.words }
   return parseCommand(found, verb === undefined || found.words === noun ? rest : afterVerb)
@@ -102,10 +102,10 @@ function parseCommand(command: Command, words: readonly string[]): CommandLine {
     name === '--json' ? ': did you mean --output json?' : suggestOption(name, options),
   )
   const error = args.error ?? addOperands(command, args)
-  if (error !== undefined) return misused(error, command.words)
+  if (error !== undefined) return invalidUsage(error, command.words)
   const seconds = Number(args.texts('watch')[0] ?? WATCH_SECONDS)
-  if (!(seconds > 0 && seconds <= 86_400)) return misused('--watch takes a number of seconds', command.words)
-  if (args.number('limit') === 0) return misused('--limit takes a number from 1', command.words)
+  if (!(seconds > 0 && seconds <= 86_400)) return invalidUsage('--watch takes a number of seconds', command.words)
+  if (args.number('limit') === 0) return invalidUsage('--limit takes a number from 1', command.words)
   const secrets = options.filter(({ type, key }) => type === 'secret' && args.has(key)).map(({ key }) => key)
   return {
     kind: 'command',
@@ -141,7 +141,7 @@ function addOperands({ operands, words }: Command, args: ParsedArgs): string | u
 }
 
 /** Verbs known from other tools, and the commands to suggest for them. */
-const HABITS: ReadonlyMap<string, readonly string[]> = new Map([
+const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map([
   ['kick', ['disconnect']],
   ['ls', ['list']],
   ['get', ['show']],
@@ -154,15 +154,15 @@ const HABITS: ReadonlyMap<string, readonly string[]> = new Map([
 ])
 
 function hint(word: string, known: readonly string[], before: string): string {
-  const meant = HABITS.get(word)?.find((name) => known.includes(name.split(' ')[0] ?? '')) ?? nearest(word, known)
+  const meant = SYNONYMS.get(word)?.find((name) => known.includes(name.split(' ')[0] ?? '')) ?? nearest(word, known)
   return meant === undefined ? '' : `: did you mean ${before}${meant}?`
 }
 
-const misused = (problem: string, about: string): CommandLine => ({ kind: 'misused', problem, about })
+const invalidUsage = (problem: string, about: string): CommandLine => ({ kind: 'misused', problem, about })
 
 export const findCommand = (words: string): Command | undefined => COMMANDS.find((command) => command.words === words)
 
-export interface ArchiveRestoreOrder {
+export interface ArchiveRestoreOptions {
   /** The configuration file. */
   readonly file: string | undefined
   readonly settings: readonly string[]
@@ -173,7 +173,7 @@ export interface ArchiveRestoreOrder {
 }
 
 /** Parses `ctl archive restore`. Returns undefined for other commands, usage errors and --help, which `runAdminCommand` handles. */
-export function archiveRestoreOrder(words: readonly string[]): ArchiveRestoreOrder | undefined {
+export function parseArchiveRestore(words: readonly string[]): ArchiveRestoreOptions | undefined {
   const line = parseCommandLine(words)
   if (line.kind !== 'command' || line.command !== ARCHIVE_RESTORE) return undefined
   const { values, common } = line

@@ -55,11 +55,11 @@ export interface Command {
   readonly isImplied?: boolean
 }
 
-type Parts = Partial<Omit<Command, 'words' | 'call' | 'text'>>
+type CommandDetails = Partial<Omit<Command, 'words' | 'call' | 'text'>>
 
-export function command(words: string, call: string, text: string, parts: Parts = {}): Command {
-  const shows = parts.shows ?? (parts.columns !== undefined ? 'list' : parts.done !== undefined ? 'nothing' : 'one')
-  return { words, call, text, operands: [], options: [], secrets: [], columns: [], done: '', isEndless: false, ...parts, shows }
+export function command(words: string, call: string, text: string, details: CommandDetails = {}): Command {
+  const shows = details.shows ?? (details.columns !== undefined ? 'list' : details.done !== undefined ? 'nothing' : 'one')
+  return { words, call, text, operands: [], options: [], secrets: [], columns: [], done: '', isEndless: false, ...details, shows }
 }
 
 export const operand = (name: string, key: string, help: string, type: ValueType = 'text'): Operand => ({
@@ -79,8 +79,8 @@ export function option(usage: string, key: string, help: string, type?: ValueTyp
 }
 
 /** Each spec is 'HEADING path [form]', such as 'OUT inFlight.out number'. */
-export function columns(...written: readonly string[]): readonly Column[] {
-  return written.map((text) => {
+export function columns(...specs: readonly string[]): readonly Column[] {
+  return specs.map((text) => {
     const [heading = '', path = '', form = 'text'] = text.split(' ')
     return { heading: heading.replaceAll('_', ' '), path, form: form as Column['form'] }
   })

@@ -10,7 +10,7 @@ import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 const CLUSTER = ['status', 'token', 'add', 'promote', 'remove', 'rejoin', 'drain', 'wait', 'transfer']
 
 /** Maps a command prefix to its completions: 'ctl clients' -> list show disconnect. */
-function followers(): ReadonlyMap<string, readonly string[]> {
+function completionsByPrefix(): ReadonlyMap<string, readonly string[]> {
   const after = new Map<string, readonly string[]>([
     ['', ['ctl', 'pub', 'sub', '--config', '--set', '--check', '--print-config', '--hash-password', '--version', '--help']],
     ['ctl', [...NOUNS, 'cluster']],
@@ -36,7 +36,7 @@ function optionChoices(): ReadonlyMap<string, readonly string[]> {
 }
 
 export function completionOf(shell: 'bash' | 'zsh'): string {
-  const cases = [...followers()].map(([path, words]) => `    '${path}') words='${words.join(' ')}' ;;`).join('\n')
+  const cases = [...completionsByPrefix()].map(([path, words]) => `    '${path}') words='${words.join(' ')}' ;;`).join('\n')
   const values = [...optionChoices()].map(([name, words]) => `    ${name}) words='${words.join(' ')}' ;;`).join('\n')
   return shell === 'bash' ? bashScript(cases, values) : zshScript(cases, values)
 }

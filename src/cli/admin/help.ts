@@ -5,7 +5,7 @@ import type { Command } from './command.ts'
 import { findCommand, optionsOf } from './command-line.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'
 
-const FOOT = 'Exit codes: 0 success, 1 failure, 2 invalid usage or configuration.\n'
+const FOOTER = 'Exit codes: 0 success, 1 failure, 2 invalid usage or configuration.\n'
 
 /** `about` is '' for the overview, a noun, or a full command name. */
 export function helpText(about: string): string {
@@ -27,7 +27,7 @@ robustmq ctl NOUN --help lists the verbs of a noun. The default verb is list or 
 
 Authentication: run robustmq ctl login, or set ROBUSTMQ_TOKEN to a token or an API key (name:secret). ROBUSTMQ_URL sets the address.
 On a node's own machine, --config FILE supplies both the address and the credentials.
-${FOOT}`
+${FOOTER}`
 }
 
 function nounHelp(noun: string): string {
@@ -41,7 +41,7 @@ function nounHelp(noun: string): string {
 function commandHelp(command: Command): string {
   const operands = command.operands.map(({ name, help }) => [name, help] as const)
   const options = optionRows(optionsOf(command))
-  return `Usage: robustmq ctl ${usageOf(command)} [OPTION]...\n\n${command.text}.\n\n${helpTable([...operands, ...options])}\n${FOOT}`
+  return `Usage: robustmq ctl ${usageOf(command)} [OPTION]...\n\n${command.text}.\n\n${helpTable([...operands, ...options])}\n${FOOTER}`
 }
 
 /** Returns the command line for a route such as 'GET /clients/{clientId}', if there is one. */

@@ -5,7 +5,7 @@
 // address that issued it.
 import { must } from '#base/assert'
 import { parseRfc3339 } from '#base/text/rfc3339'
-import { type Answer, callAdmin, type Target } from './admin-client.ts'
+import { type ApiResult, callAdmin, type Target } from './admin-client.ts'
 import { type CommonOptions, findCommand } from './command-line.ts'
 import type { ConfiguredNode, Shell } from './shell.ts'
 
@@ -23,7 +23,7 @@ interface Logins {
 const URL_DEFAULT = 'http://127.0.0.1:58080'
 export const FIRST_OPERATOR = 'admin'
 
-export type Found = { readonly kind: 'target'; readonly target: Target } | Extract<Answer, { kind: 'failed' }>
+export type TargetResult = { readonly kind: 'target'; readonly target: Target } | Extract<ApiResult, { kind: 'failed' }>
 
 /** Resolves the API address, without credentials. */
 export async function findUrl(
@@ -33,10 +33,10 @@ export async function findUrl(
   const isConfigured = common.url === undefined && (common.file !== undefined || common.settings.length > 0)
   const node = isConfigured ? await shell.configured(common.file, common.settings) : undefined
   const given = common.url ?? node?.url ?? (shell.environment['ROBUSTMQ_URL'] || undefined)
-  return { url: addressOf(given ?? (await readLogins(shell)).url ?? URL_DEFAULT), node }
+  return { url: normalizeUrl(given ?? (await readLogins(shell)).url ?? URL_DEFAULT), node }
 }
 
-export async function findTarget(shell: Shell, common: CommonOptions): Promise<Found> {
+export async function findTarget(shell: Shell, common: CommonOptions): Promise<TargetResult> {
   const { url, node } = await findUrl(shell, common)
   if (!/^https?:\/\/[^/@\s]+(\/\S*)?$/.test(url))
     return {
@@ -50,15 +50,15 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
   const login = (await readLogins(shell)).logins[url]
   const again = `log in with: robustmq ctl login${url === URL_DEFAULT ? '' : ` --url ${url}`}`
   const isCurrent = login !== undefined && (parseRfc3339(login.expiresAt) ?? 0) > shell.clock.realtime()
-  const kept = isCurrent
+  const saved = isCurrent
     ? { url, token: login.token, advice: `the login of ${login.username} at ${url} is not valid any more: ${again}` }
     : undefined
   if (node?.token !== undefined) {
     // A password reset may have revoked the saved login, and a node without a quorum cannot verify it.
-    for (const target of [kept, { url, token: node.token, advice: `the node at ${url} has restarted: repeat the command` }])
+    for (const target of [saved, { url, token: node.token, advice: `the node at ${url} has restarted: repeat the command` }])
       if (target !== undefined && (await isAccepted(shell, target))) return found(target)
   }
-  if (kept !== undefined) return found(kept)
+  if (saved !== undefined) return found(saved)
   if (node?.password !== undefined) {
     const answer = await logIn(shell, url, FIRST_OPERATOR, node.password)
     if (answer.kind === 'done') return found({ url, token: answer.login.token, advice: again })
@@ -70,7 +70,7 @@ export async function findTarget(shell: Shell, common: CommonOptions): Promise<F
   return found({ url, token: undefined, advice: `${why}: ${again}. ${instead}` })
 }
 
-const found = (target: Target): Found => ({ kind: 'target', target })
+const found = (target: Target): TargetResult => ({ kind: 'target', target })
 
 async function isAccepted(shell: Shell, target: Target): Promise<boolean> {
   const command = must(findCommand('me show'), 'the table of commands has "me show"')
@@ -83,7 +83,7 @@ export async function logIn(
   url: string,
   username: string,
   password: string,
-): Promise<{ readonly kind: 'done'; readonly login: Login } | Extract<Answer, { kind: 'failed' }>> {
+): Promise<{ readonly kind: 'done'; readonly login: Login } | Extract<ApiResult, { kind: 'failed' }>> {
   const command = findCommand('login')
   if (command === undefined) throw new TypeError('the table of commands has a login')
   const answer = await callAdmin(shell, { url, token: undefined, advice: '' }, command, {
@@ -95,13 +95,13 @@ export async function logIn(
   return answer.kind === 'failed' ? answer : { kind: 'done', login: { ...(answer.reply as Omit<Login, 'username'>), username } }
 }
 
-export async function keepLogin(shell: Shell, url: string, { username, token, expiresAt }: Login): Promise<void> {
+export async function saveLogin(shell: Shell, url: string, { username, token, expiresAt }: Login): Promise<void> {
   const { logins } = await readLogins(shell)
   await write(shell, { url, logins: { ...logins, [url]: { username, token, expiresAt } } })
 }
 
 /** Returns whether a login was saved for the address. */
-export async function forgetLogin(shell: Shell, url: string): Promise<boolean> {
+export async function deleteLogin(shell: Shell, url: string): Promise<boolean> {
   const { logins, ...last } = await readLogins(shell)
   const others = Object.fromEntries(Object.entries(logins).filter(([address]) => address !== url))
   await write(shell, { ...last, logins: others })
@@ -122,7 +122,7 @@ async function readLogins(shell: Shell): Promise<Logins> {
 }
 
 /** Normalizes an address, so that 'host:58080' and 'http://host:58080/' share a login. */
-function addressOf(written: string): string {
+function normalizeUrl(written: string): string {
   const url = /^\w+:\/\//.test(written) ? written : `http://${written}`
   return url.replace(/\/+$/, '').replace(/\/api\/v1$/, '')
 }

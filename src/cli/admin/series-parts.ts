@@ -11,7 +11,7 @@ export interface SeriesRow {
   readonly count: number
 }
 
-export class SeriesParts {
+export class SeriesMerger {
   /** Keyed by time and topic. Timestamps have a fixed length, so the keys sort in row order. */
   readonly #rows = new Map<string, SeriesRow>()
 

@@ -23,14 +23,14 @@ export interface Shell {
   err(text: string): void
   send(request: AdminRequest): Promise<HttpOutcome>
   /** Downloads and verifies a backup. The outcome's body is a JSON summary. Rejects if the backup cannot be saved or is incomplete. */
-  saveBackup(request: AdminRequest, place: string): Promise<HttpOutcome>
+  saveBackup(request: AdminRequest, path: string): Promise<HttpOutcome>
   /** Rejects with a user-facing message if the file cannot be read. */
   readText(file: string): Promise<string>
   /** Returns the contents of the user's login file, if it exists. */
   readLogins(): Promise<string | undefined>
   writeLogins(text: string): Promise<void>
   /** Prompts without echo, or reads the next line of piped input. Returns undefined for empty input. */
-  askSecret(prompt: string, isNew: boolean): Promise<string | undefined>
+  promptSecret(prompt: string, isNew: boolean): Promise<string | undefined>
   /** Exits the process if the configuration is invalid. */
   configured(file: string | undefined, settings: readonly string[]): Promise<ConfiguredNode>
 }

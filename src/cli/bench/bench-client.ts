@@ -35,15 +35,15 @@ export class BenchClient implements SocketHandler {
   readonly #login: Login
   readonly #socket: BenchSocket
   readonly #splitter = new PacketSplitter()
-  readonly #begunMs: number
+  readonly #startedMs: number
   /** Free packet ids. Their total is the size of the in-flight window. */
-  readonly #free: number[]
+  readonly #freePacketIds: number[]
   /** Send times, indexed by packet id. */
   readonly #sentMs: Float64Array
   #replies: number[] = []
   #isConnected = false
   #isEnding = false
-  #isBusy = false
+  #isBackpressured = false
   #nowMs = 0
 
   constructor(
@@ -58,8 +58,8 @@ export class BenchClient implements SocketHandler {
     this.#events = events
     this.#clientId = clientId
     this.#login = login
-    this.#begunMs = shell.clock.monotonic()
-    this.#free = Array.from({ length: window }, (_, at) => window - at)
+    this.#startedMs = shell.clock.monotonic()
+    this.#freePacketIds = Array.from({ length: window }, (_, at) => window - at)
     this.#sentMs = new Float64Array(window + 1)
     this.#socket = shell.openSocket(address, this)
   }
@@ -70,7 +70,7 @@ export class BenchClient implements SocketHandler {
 
   /** The number of unacknowledged messages. */
   get pending(): number {
-    return this.#sentMs.length - 1 - this.#free.length
+    return this.#sentMs.length - 1 - this.#freePacketIds.length
   }
 
   subscribe(filter: string, qos: number): void {
@@ -83,8 +83,8 @@ export class BenchClient implements SocketHandler {
 
   /** Sends up to `count` messages in one write, limited by the window. Returns the number sent. */
   publish({ bytes, packetIdAt, timeAt }: PublishTemplate, count: number): number {
-    if (!this.#isConnected || this.#isBusy) return 0
-    const sent = packetIdAt < 0 ? count : Math.min(count, this.#free.length)
+    if (!this.#isConnected || this.#isBackpressured) return 0
+    const sent = packetIdAt < 0 ? count : Math.min(count, this.#freePacketIds.length)
     if (sent === 0) return 0
     const nowMs = this.#clock.monotonic()
     const written = Buffer.allocUnsafe(sent * bytes.length)
@@ -92,11 +92,11 @@ export class BenchClient implements SocketHandler {
       bytes.copy(written, at)
       if (timeAt >= 0) written.writeDoubleBE(nowMs, at + timeAt)
       if (packetIdAt < 0) continue
-      const packetId = this.#free.pop() ?? 0
+      const packetId = this.#freePacketIds.pop() ?? 0
       written.writeUInt16BE(packetId, at + packetIdAt)
       this.#sentMs[packetId] = nowMs
     }
-    this.#isBusy = !this.#socket.write(written)
+    this.#isBackpressured = !this.#socket.write(written)
     return sent
   }
 
@@ -113,7 +113,7 @@ export class BenchClient implements SocketHandler {
   }
 
   drained(): void {
-    this.#isBusy = false
+    this.#isBackpressured = false
   }
 
   closed(reason = 'the broker closed the connection'): void {
@@ -125,15 +125,15 @@ export class BenchClient implements SocketHandler {
 
   received(chunk: Buffer): void {
     this.#nowMs = this.#clock.monotonic()
-    this.#splitter.push(chunk, this.#take)
+    this.#splitter.push(chunk, this.#onPacket)
     if (this.#replies.length === 0) return
     this.#socket.write(Buffer.from(this.#replies))
     this.#replies = []
   }
 
-  readonly #take = (head: number, bytes: Buffer, begin: number, end: number): void => {
+  readonly #onPacket = (head: number, bytes: Buffer, begin: number, end: number): void => {
     const type = head >> 4
-    if (type === TYPE.publish) this.#takeMessage((head >> 1) & 3, bytes, begin)
+    if (type === TYPE.publish) this.#onPublish((head >> 1) & 3, bytes, begin)
     else if (type === TYPE.puback || type === TYPE.pubcomp) this.#finish(bytes, begin, end)
     else if (type === TYPE.pubrec) {
       // A PUBREC with an error ends the QoS 2 flow.
@@ -141,26 +141,26 @@ export class BenchClient implements SocketHandler {
       else this.#replies.push(...replyTo(TYPE.pubrel, bytes, begin))
     } else if (type === TYPE.pubrel) this.#replies.push(...replyTo(TYPE.pubcomp, bytes, begin))
     else if (type === TYPE.suback) this.#events.subscribed((bytes[end - 1] as number) < REFUSED_FROM)
-    else if (type === TYPE.connack) this.#greeted(bytes[begin + 1] as number)
+    else if (type === TYPE.connack) this.#onConnack(bytes[begin + 1] as number)
   }
 
-  #greeted(code: number): void {
+  #onConnack(code: number): void {
     if (code !== 0) {
       this.closed(`the broker refuses the connection (code ${code})`)
       this.#socket.destroy()
       return
     }
     this.#isConnected = true
-    this.#events.connected(this.#nowMs - this.#begunMs)
+    this.#events.connected(this.#nowMs - this.#startedMs)
   }
 
   #finish(bytes: Buffer, begin: number, end: number): void {
     const packetId = bytes.readUInt16BE(begin)
-    this.#free.push(packetId)
+    this.#freePacketIds.push(packetId)
     this.#events.acknowledged(this.#nowMs - (this.#sentMs[packetId] ?? 0), reasonIn(bytes, begin + 2, end) < REFUSED_FROM)
   }
 
-  #takeMessage(qos: number, bytes: Buffer, begin: number): void {
+  #onPublish(qos: number, bytes: Buffer, begin: number): void {
     let at = begin + 2 + bytes.readUInt16BE(begin)
     if (qos > 0) {
       this.#replies.push(...replyTo(qos === 1 ? TYPE.puback : TYPE.pubrec, bytes, at))

@@ -5,7 +5,7 @@ import { addressOf, connectionOf } from '../message/connection.ts'
 import { reportFailure } from '../message/message-command.ts'
 import { parseClientArgs, usageError } from '../message/message-options.ts'
 import { helpTable, optionRows, type ParsedArgs } from '../options.ts'
-import { BENCH_OPTIONS, type Load, loadOf, SCENARIOS } from './bench-options.ts'
+import { BENCH_OPTIONS, SCENARIOS, type Workload, workloadOf } from './bench-options.ts'
 import { progressLine, resultJson, resultText } from './bench-report.ts'
 import { BenchRun } from './bench-run.ts'
 import type { BenchShell } from './bench-shell.ts'
@@ -32,38 +32,38 @@ export async function runBenchCommand(words: readonly string[], shell: BenchShel
     const scenario = SCENARIOS.find((known) => known === word)
     const wantsHelp = [word, ...rest].includes('--help')
     if (scenario === undefined && !wantsHelp) throw usageError(`'${word}' is not a scenario: expected ${SCENARIOS.join(', ')}`)
-    const given = scenario === undefined ? 'help' : parseClientArgs(rest, BENCH_OPTIONS)
-    if (scenario === undefined || given === 'help') {
+    const args = scenario === undefined ? 'help' : parseClientArgs(rest, BENCH_OPTIONS)
+    if (scenario === undefined || args === 'help') {
       await shell.out(HELP)
       return 0
     }
-    return await measure(loadOf(scenario, given), given, shell)
+    return await measure(workloadOf(scenario, args), args, shell)
   } catch (error) {
     return reportFailure('bench', error, shell)
   }
 }
 
-async function measure(load: Load, given: ParsedArgs, shell: BenchShell): Promise<0 | 1> {
-  const address = addressOf(given)
-  const { version, username, password, keepaliveSeconds, tls } = await connectionOf(given, address, shell, false)
+async function measure(load: Workload, args: ParsedArgs, shell: BenchShell): Promise<0 | 1> {
+  const address = addressOf(args)
+  const { version, username, password, keepaliveSeconds, tls } = await connectionOf(args, address, shell, false)
   const [, scheme = '', host = '', port = ''] = /^(\w+):\/\/\[?([^/]*?)\]?:(\d+)/.exec(address.url) ?? []
   if (scheme.startsWith('ws')) throw usageError('bench supports mqtt:// and mqtts://, but not WebSocket')
-  const place = { host, port: Number(port), tls: scheme === 'mqtts' ? tls : undefined }
-  const run = new BenchRun(shell, load, place, { version, username, password, keepaliveSeconds })
+  const endpoint = { host, port: Number(port), tls: scheme === 'mqtts' ? tls : undefined }
+  const run = new BenchRun(shell, load, endpoint, { version, username, password, keepaliveSeconds })
   const stopProgress = showProgress(run, shell)
   await run.run()
   stopProgress()
-  const { figures } = run
-  await shell.out(load.isJson ? resultJson(load, figures) : resultText(load, figures))
-  return figures.failed + figures.lost + figures.refused > 0 ? 1 : 0
+  const { stats } = run
+  await shell.out(load.isJson ? resultJson(load, stats) : resultText(load, stats))
+  return stats.failed + stats.lost + stats.refused > 0 ? 1 : 0
 }
 
-function showProgress({ figures }: BenchRun, { clock, err }: BenchShell): () => void {
+function showProgress({ stats }: BenchRun, { clock, err }: BenchShell): () => void {
   let second = 0
   let before = { sent: 0, received: 0, acknowledged: 0 }
   const show = (): void => {
-    err(progressLine(++second, figures, before))
-    before = { sent: figures.sent, received: figures.received, acknowledged: figures.acknowledged.count }
+    err(progressLine(++second, stats, before))
+    before = { sent: stats.sent, received: stats.received, acknowledged: stats.acknowledged.count }
     timer = clock.after(SECOND_MS, show)
   }
   let timer = clock.after(SECOND_MS, show)

@@ -6,7 +6,7 @@ import { type Option, option, type ParsedArgs } from '../options.ts'
 export const SCENARIOS = ['conn', 'pub', 'sub', 'latency'] as const
 export type Scenario = (typeof SCENARIOS)[number]
 
-export interface Load {
+export interface Workload {
   readonly scenario: Scenario
   readonly clients: number
   /** '%i' is replaced with the client's index. */
@@ -41,29 +41,29 @@ const LOAD: readonly Option[] = [
   option('connectRate', '--connect-rate COUNT', 'New connections per second (default 500)', { from: 1, to: 100_000 }),
   option('json', '--json', 'Print the result as JSON', 'flag'),
 ]
-const TAKEN_OVER = ['host', 'port', 'url', 'username', 'password', 'version', 'keepalive', 'cafile', 'cert', 'key', 'insecure']
+const CONNECTION_KEYS = ['host', 'port', 'url', 'username', 'password', 'version', 'keepalive', 'cafile', 'cert', 'key', 'insecure']
 
-export const BENCH_OPTIONS: readonly Option[] = [...LOAD, ...CONNECTION.filter(({ key }) => TAKEN_OVER.includes(key))]
+export const BENCH_OPTIONS: readonly Option[] = [...LOAD, ...CONNECTION.filter(({ key }) => CONNECTION_KEYS.includes(key))]
 
 const CLIENTS: Readonly<Record<Scenario, number>> = { conn: 1000, pub: 10, sub: 10, latency: 10 }
 const RATES: Readonly<Record<Scenario, number>> = { conn: 0, pub: Number.POSITIVE_INFINITY, sub: 0, latency: 1000 }
 /** Size of the send timestamp at the start of a payload. */
 const TIME_BYTES = 8
 
-export function loadOf(scenario: Scenario, given: ParsedArgs): Load {
-  const size = given.number('size') ?? 256
+export function workloadOf(scenario: Scenario, args: ParsedArgs): Workload {
+  const size = args.number('size') ?? 256
   if (scenario === 'latency' && size < TIME_BYTES)
     throw usageError(`--size: the latency scenario needs at least ${TIME_BYTES} bytes for the timestamp`)
   return {
     scenario,
-    clients: given.number('clients') ?? CLIENTS[scenario],
-    topic: given.text('topic') ?? (scenario === 'sub' ? 'bench/#' : 'bench/%i'),
-    qos: given.has('qos') ? qosOf(given, 'qos') : 1,
+    clients: args.number('clients') ?? CLIENTS[scenario],
+    topic: args.text('topic') ?? (scenario === 'sub' ? 'bench/#' : 'bench/%i'),
+    qos: args.has('qos') ? qosOf(args, 'qos') : 1,
     size,
-    rate: given.number('rate') ?? RATES[scenario],
-    window: given.number('window') ?? 100,
-    seconds: given.number('seconds') ?? 10,
-    connectRate: given.number('connectRate') ?? 500,
-    isJson: given.has('json'),
+    rate: args.number('rate') ?? RATES[scenario],
+    window: args.number('window') ?? 100,
+    seconds: args.number('seconds') ?? 10,
+    connectRate: args.number('connectRate') ?? 500,
+    isJson: args.has('json'),
   }
 }

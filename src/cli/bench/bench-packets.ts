@@ -21,7 +21,7 @@ export interface Login {
 }
 
 const NO_PROPERTIES = Buffer.of(0)
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
 export const PINGREQ = Buffer.of(0xc0, 0)
 export const DISCONNECT = Buffer.of(0xe0, 0)
 
@@ -32,8 +32,8 @@ export function connectPacket(clientId: string, { version, keepaliveSeconds, use
     Buffer.of(version, flags, keepaliveSeconds >> 8, keepaliveSeconds & 0xff),
     propertiesOf(version),
     text(clientId),
-    username === undefined ? NOTHING : text(username),
-    password === undefined ? NOTHING : text(password),
+    username === undefined ? EMPTY : text(username),
+    password === undefined ? EMPTY : text(password),
   ])
 }
 
@@ -60,14 +60,14 @@ export interface PublishTemplate {
 const TIME_BYTES = 8
 
 export function publishTemplate(version: Version, topic: string, qos: number, size: number): PublishTemplate {
-  const id = qos === 0 ? NOTHING : Buffer.alloc(2)
+  const id = qos === 0 ? EMPTY : Buffer.alloc(2)
   const bytes = packet(0x30 | (qos << 1), [text(topic), id, propertiesOf(version), Buffer.alloc(size, 'x')])
   const payloadAt = bytes.length - size
   const packetIdAt = qos === 0 ? -1 : payloadAt - 2 - (version === 5 ? 1 : 0)
   return { bytes, packetIdAt, timeAt: size < TIME_BYTES ? -1 : payloadAt }
 }
 
-const propertiesOf = (version: Version): Buffer => (version === 5 ? NO_PROPERTIES : NOTHING)
+const propertiesOf = (version: Version): Buffer => (version === 5 ? NO_PROPERTIES : EMPTY)
 
 function text(words: string): Buffer {
   const bytes = Buffer.from(words)
@@ -87,10 +87,10 @@ function packet(head: number, parts: readonly Buffer[]): Buffer {
 
 /** Splits a byte stream into packets. */
 export class PacketSplitter {
-  #rest: Buffer = NOTHING
+  #rest: Buffer = EMPTY
 
   /** Calls `onPacket` with each complete packet's first byte and the bounds of its body. */
-  push(chunk: Buffer, take: (head: number, bytes: Buffer, begin: number, end: number) => void): void {
+  push(chunk: Buffer, onPacket: (head: number, bytes: Buffer, begin: number, end: number) => void): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     let at = 0
     for (;;) {
@@ -104,7 +104,7 @@ export class PacketSplitter {
         factor *= 128
       }
       if (byte >= 0x80 || begin + length > bytes.length) break
-      take(bytes[at] as number, bytes, begin, begin + length)
+      onPacket(bytes[at] as number, bytes, begin, begin + length)
       at = begin + length
     }
     this.#rest = bytes.subarray(at)

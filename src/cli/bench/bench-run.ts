@@ -4,13 +4,13 @@
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { BenchClient, type BenchEvents } from './bench-client.ts'
-import type { Load } from './bench-options.ts'
+import type { Workload } from './bench-options.ts'
 import { type Login, type PublishTemplate, publishTemplate } from './bench-packets.ts'
 import type { BenchShell, SocketAddress } from './bench-shell.ts'
-import { Delays } from './delays.ts'
+import { LatencyHistogram } from './delays.ts'
 
 /** The counters and latency histograms of a run. */
-export interface Figures {
+export interface BenchStats {
   connected: number
   /** `failed` counts clients that never connected, and `lost` those disconnected later. */
   failed: number
@@ -23,19 +23,19 @@ export interface Figures {
   /** Durations of the connect phase and of the measured phase. */
   connectSeconds: number
   seconds: number
-  readonly connecting: Delays
-  readonly acknowledged: Delays
-  readonly delivered: Delays
+  readonly connecting: LatencyHistogram
+  readonly acknowledged: LatencyHistogram
+  readonly delivered: LatencyHistogram
 }
 
 const TICK_MS = 5
 /** Maximum concurrent connection attempts. */
 const CONNECTING_MAX = 500
 /** How long to wait for outstanding messages after the measured phase. */
-const REST_MS = 5_000
+const DRAIN_MS = 5_000
 
 export class BenchRun implements BenchEvents {
-  readonly figures: Figures = {
+  readonly stats: BenchStats = {
     connected: 0,
     failed: 0,
     lost: 0,
@@ -45,77 +45,77 @@ export class BenchRun implements BenchEvents {
     received: 0,
     connectSeconds: 0,
     seconds: 0,
-    connecting: new Delays(),
-    acknowledged: new Delays(),
-    delivered: new Delays(),
+    connecting: new LatencyHistogram(),
+    acknowledged: new LatencyHistogram(),
+    delivered: new LatencyHistogram(),
   }
   readonly #shell: BenchShell
   readonly #clock: Clock
-  readonly #load: Load
+  readonly #load: Workload
   readonly #address: SocketAddress
   readonly #login: Login
   readonly #publishers: BenchClient[] = []
   readonly #subscribers: BenchClient[] = []
   #subscribed = 0
-  #isOver = false
+  #isInterrupted = false
   /** Messages received before the measured phase are not counted. */
-  #isCounted = false
+  #isMeasuring = false
 
-  constructor(shell: BenchShell, load: Load, address: SocketAddress, login: Login) {
+  constructor(shell: BenchShell, load: Workload, address: SocketAddress, login: Login) {
     this.#shell = shell
     this.#clock = shell.clock
     this.#load = load
     this.#address = address
     this.#login = login
     void shell.interrupted.then(() => {
-      this.#isOver = true
+      this.#isInterrupted = true
     })
   }
 
   async run(): Promise<void> {
     const beganMs = this.#clock.monotonic()
     await this.#connect()
-    this.figures.connectSeconds = (this.#clock.monotonic() - beganMs) / 1000
-    if (this.figures.connected > 0) await this.#subscribe()
-    this.#isCounted = true
+    this.stats.connectSeconds = (this.#clock.monotonic() - beganMs) / 1000
+    if (this.stats.connected > 0) await this.#subscribe()
+    this.#isMeasuring = true
     const startedMs = this.#clock.monotonic()
-    if (this.figures.connected > 0) await this.#hold(startedMs)
-    this.figures.seconds = (this.#clock.monotonic() - startedMs) / 1000
-    const giveUpMs = this.#clock.monotonic() + REST_MS
-    while (this.#owed > 0 && this.#clock.monotonic() < giveUpMs && !this.#isOver) await sleep(this.#clock, TICK_MS)
-    this.#isCounted = false
+    if (this.stats.connected > 0) await this.#generateLoad(startedMs)
+    this.stats.seconds = (this.#clock.monotonic() - startedMs) / 1000
+    const deadlineMs = this.#clock.monotonic() + DRAIN_MS
+    while (this.#outstanding > 0 && this.#clock.monotonic() < deadlineMs && !this.#isInterrupted) await sleep(this.#clock, TICK_MS)
+    this.#isMeasuring = false
     for (const client of [...this.#publishers, ...this.#subscribers]) client.end()
   }
 
   // ---- client events
 
   connected(delayMs: number): void {
-    this.figures.connected++
-    this.figures.connecting.add(delayMs)
+    this.stats.connected++
+    this.stats.connecting.add(delayMs)
   }
 
   failed(reason: string, wasConnected: boolean): void {
-    if (wasConnected) this.figures.lost++
-    else this.figures.failed++
-    this.figures.failure ??= reason
+    if (wasConnected) this.stats.lost++
+    else this.stats.failed++
+    this.stats.failure ??= reason
   }
 
   subscribed(isGranted: boolean): void {
     this.#subscribed++
     if (isGranted) return
-    this.figures.refused++
-    this.figures.failure ??= 'the broker refuses a subscription'
+    this.stats.refused++
+    this.stats.failure ??= 'the broker refuses a subscription'
   }
 
   acknowledged(delayMs: number, isAccepted: boolean): void {
-    if (isAccepted) this.figures.acknowledged.add(delayMs)
-    else this.figures.refused++
+    if (isAccepted) this.stats.acknowledged.add(delayMs)
+    else this.stats.refused++
   }
 
   received(bytes: Buffer, payloadAt: number, nowMs: number): void {
-    if (!this.#isCounted) return
-    this.figures.received++
-    if (this.#load.scenario === 'latency') this.figures.delivered.add(nowMs - bytes.readDoubleBE(payloadAt))
+    if (!this.#isMeasuring) return
+    this.stats.received++
+    if (this.#load.scenario === 'latency') this.stats.delivered.add(nowMs - bytes.readDoubleBE(payloadAt))
   }
 
   // ---- phases
@@ -124,15 +124,15 @@ export class BenchRun implements BenchEvents {
     const { clients, connectRate, scenario, window } = this.#load
     const wanted = scenario === 'latency' ? clients * 2 : clients
     const beganMs = this.#clock.monotonic()
-    const drawn = this.#shell.random.uint32().toString(36)
-    const settled = (): number => this.figures.connected + this.figures.failed
+    const runId = this.#shell.random.uint32().toString(36)
+    const settled = (): number => this.stats.connected + this.stats.failed
     let opened = 0
-    while (settled() < wanted && !this.#isOver) {
+    while (settled() < wanted && !this.#isInterrupted) {
       const due = Math.min(wanted, Math.ceil(((this.#clock.monotonic() - beganMs) / 1000) * connectRate) + 1)
       while (opened < due && opened - settled() < CONNECTING_MAX) {
         const isSubscriber = scenario === 'sub' || (scenario === 'latency' && opened % 2 === 1)
         const list = isSubscriber ? this.#subscribers : this.#publishers
-        list.push(new BenchClient(this.#shell, this.#address, `bench-${drawn}-${opened++}`, this.#login, isSubscriber ? 1 : window, this))
+        list.push(new BenchClient(this.#shell, this.#address, `bench-${runId}-${opened++}`, this.#login, isSubscriber ? 1 : window, this))
       }
       await sleep(this.#clock, TICK_MS)
     }
@@ -141,18 +141,18 @@ export class BenchRun implements BenchEvents {
   async #subscribe(): Promise<void> {
     const wanted = this.#subscribers.filter(({ isConnected }) => isConnected).length
     for (const [at, client] of this.#subscribers.entries()) if (client.isConnected) client.subscribe(this.#topicOf(at), this.#load.qos)
-    while (this.#subscribed + this.figures.lost < wanted && !this.#isOver) await sleep(this.#clock, TICK_MS)
+    while (this.#subscribed + this.stats.lost < wanted && !this.#isInterrupted) await sleep(this.#clock, TICK_MS)
   }
 
-  async #hold(startedMs: number): Promise<void> {
+  async #generateLoad(startedMs: number): Promise<void> {
     const { scenario, rate, seconds, qos, size } = this.#load
     const publishes = scenario === 'pub' || scenario === 'latency'
     const templates = publishes ? this.#publishers.map((_, at) => publishTemplate(this.#login.version, this.#topicOf(at), qos, size)) : []
     let pinged = 0
     for (;;) {
       const elapsed = (this.#clock.monotonic() - startedMs) / 1000
-      if (elapsed >= seconds || this.#isOver || this.figures.lost === this.figures.connected) return
-      const due = rate === Number.POSITIVE_INFINITY ? rate : Math.ceil(rate * elapsed) - this.figures.sent
+      if (elapsed >= seconds || this.#isInterrupted || this.stats.lost === this.stats.connected) return
+      const due = rate === Number.POSITIVE_INFINITY ? rate : Math.ceil(rate * elapsed) - this.stats.sent
       if (publishes) this.#publish(templates, due)
       if (Math.floor(elapsed) > pinged) this.#ping(++pinged)
       await sleep(this.#clock, TICK_MS)
@@ -162,12 +162,12 @@ export class BenchRun implements BenchEvents {
   /** Spreads `due` messages round-robin over the publishers, as their windows allow. */
   #publish(templates: readonly PublishTemplate[], due: number): void {
     const count = this.#publishers.length
-    const first = this.figures.sent % count
+    const first = this.stats.sent % count
     const each = due === Number.POSITIVE_INFINITY ? this.#load.window : Math.ceil(due / count)
     for (let turn = 0, left = due; turn < count && left > 0; turn++) {
       const at = (first + turn) % count
       const sent = this.#publishers[at]?.publish(templates[at] as PublishTemplate, Math.min(each, left)) ?? 0
-      this.figures.sent += sent
+      this.stats.sent += sent
       left -= sent
     }
   }
@@ -182,10 +182,10 @@ export class BenchRun implements BenchEvents {
   }
 
   /** The number of acknowledgements and deliveries still expected. */
-  get #owed(): number {
+  get #outstanding(): number {
     const unanswered = this.#publishers.reduce((sum, { pending }) => sum + pending, 0)
     const { scenario, qos } = this.#load
-    return scenario === 'latency' && qos > 0 ? unanswered + this.figures.sent - this.figures.refused - this.figures.received : unanswered
+    return scenario === 'latency' && qos > 0 ? unanswered + this.stats.sent - this.stats.refused - this.stats.received : unanswered
   }
 
   #topicOf(at: number): string {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A fixed-size latency histogram with logarithmic buckets. Percentiles are overestimated by at most 2 %.
 
-export interface DelaySummary {
+export interface LatencySummary {
   readonly p50Ms: number
   readonly p95Ms: number
   readonly p99Ms: number
@@ -13,7 +13,7 @@ const PER_DOUBLING = 36
 /** Covers latencies up to half an hour. */
 const BUCKETS = 1000
 
-export class Delays {
+export class LatencyHistogram {
   readonly #counts = new Float64Array(BUCKETS)
   #maxMs = 0
   #count = 0
@@ -30,12 +30,12 @@ export class Delays {
   }
 
   /** Undefined without samples. */
-  summary(): DelaySummary | undefined {
+  summary(): LatencySummary | undefined {
     if (this.#count === 0) return undefined
-    return { p50Ms: this.#below(0.5), p95Ms: this.#below(0.95), p99Ms: this.#below(0.99), maxMs: rounded(this.#maxMs) }
+    return { p50Ms: this.#percentile(0.5), p95Ms: this.#percentile(0.95), p99Ms: this.#percentile(0.99), maxMs: rounded(this.#maxMs) }
   }
 
-  #below(share: number): number {
+  #percentile(share: number): number {
     let at = 0
     for (let found = this.#counts[0] ?? 0; found < this.#count * share; found += this.#counts[at] ?? 0) at++
     return rounded(Math.min(this.#maxMs, LEAST_MS * 2 ** (at / PER_DOUBLING)))

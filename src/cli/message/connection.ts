@@ -20,11 +20,11 @@ export interface Address {
 }
 
 /** Throws configInvalid for a malformed URL. */
-export function addressOf(given: ParsedArgs): Address {
-  const host = given.text('host') ?? 'localhost'
-  const written = given.text('url') ?? (host.includes('://') ? host : undefined)
-  const isTls = ['cafile', 'cert', 'insecure'].some((key) => given.has(key))
-  const port = given.number('port')
+export function addressOf(args: ParsedArgs): Address {
+  const host = args.text('host') ?? 'localhost'
+  const written = args.text('url') ?? (host.includes('://') ? host : undefined)
+  const isTls = ['cafile', 'cert', 'insecure'].some((key) => args.has(key))
+  const port = args.number('port')
   if (written === undefined) {
     const isBare = host.includes(':') && !host.startsWith('[')
     return {
@@ -72,55 +72,55 @@ const VERSIONS: ReadonlyMap<string, 3 | 4> = new Map([
 ])
 
 /** Prompts for the password if a user name is given without one. */
-export async function connectionOf(given: ParsedArgs, address: Address, shell: MessageShell, isKept: boolean): Promise<Connection> {
+export async function connectionOf(args: ParsedArgs, address: Address, shell: MessageShell, reconnects: boolean): Promise<Connection> {
   const file = async (key: string): Promise<Buffer | undefined> => {
-    const path = given.text(key)
+    const path = args.text(key)
     return path === undefined ? undefined : shell.readFile(path)
   }
-  const username = given.text('username') ?? address.username
-  const isClean = !given.has('keep')
+  const username = args.text('username') ?? address.username
+  const isClean = !args.has('keep')
   // The broker may grant a shorter expiry.
-  const expiry = given.number('connect session-expiry-interval') ?? (isClean ? undefined : EXPIRY_SECONDS_MAX)
-  const clientId = given.text('id')
+  const expiry = args.number('connect session-expiry-interval') ?? (isClean ? undefined : EXPIRY_SECONDS_MAX)
+  const clientId = args.text('id')
   if (!clientId && (!isClean || (expiry ?? 0) > 0)) throw usageError('a persistent session needs a client id: -i ID')
-  const version = VERSIONS.get(given.text('version') ?? '5') ?? 5
-  const willTopic = given.text('will topic')
-  const authentication = authenticationOf(given, version, username)
+  const version = VERSIONS.get(args.text('version') ?? '5') ?? 5
+  const willTopic = args.text('will topic')
+  const authentication = authenticationOf(args, version, username)
   return {
     url: address.url,
     version,
     clientId,
     username,
     password:
-      given.text('password') ??
+      args.text('password') ??
       address.password ??
-      (username === undefined ? undefined : await shell.askPassword(`Password of ${username}`)),
+      (username === undefined ? undefined : await shell.promptPassword(`Password of ${username}`)),
     authentication,
     isClean,
-    keepaliveSeconds: given.number('keepalive') ?? KEEPALIVE_SECONDS,
+    keepaliveSeconds: args.number('keepalive') ?? KEEPALIVE_SECONDS,
     sessionExpirySeconds: expiry,
-    receiveMaximum: given.number('connect receive-maximum'),
-    packetBytesMax: given.number('connect maximum-packet-size'),
-    userProperties: given.pairs('connect user-property'),
-    tls: { ca: await file('cafile'), cert: await file('cert'), key: await file('key'), isVerified: !given.has('insecure') },
+    receiveMaximum: args.number('connect receive-maximum'),
+    packetBytesMax: args.number('connect maximum-packet-size'),
+    userProperties: args.pairs('connect user-property'),
+    tls: { ca: await file('cafile'), cert: await file('cert'), key: await file('key'), isVerified: !args.has('insecure') },
     will:
       willTopic === undefined
         ? undefined
         : {
             topic: willTopic,
-            payload: Buffer.from(given.text('will payload') ?? ''),
-            qos: qosOf(given, 'will qos'),
-            retain: given.has('will retain'),
-            delaySeconds: given.number('will will-delay-interval'),
-            properties: messagePropertiesOf(given, 'will'),
+            payload: Buffer.from(args.text('will payload') ?? ''),
+            qos: qosOf(args, 'will qos'),
+            retain: args.has('will retain'),
+            delaySeconds: args.number('will will-delay-interval'),
+            properties: messagePropertiesOf(args, 'will'),
           },
-    isKept,
+    reconnects,
   }
 }
 
-function authenticationOf(given: ParsedArgs, version: number, username: string | undefined): Connection['authentication'] {
-  const method = given.text('connect authentication-method')
-  const data = given.text('connect authentication-data')
+function authenticationOf(args: ParsedArgs, version: number, username: string | undefined): Connection['authentication'] {
+  const method = args.text('connect authentication-method')
+  const data = args.text('connect authentication-data')
   if (method === undefined && data === undefined) return undefined
   if (version !== 5) throw usageError('--auth-method requires MQTT 5')
   if (method === undefined) throw usageError('--auth-data needs --auth-method')

@@ -10,13 +10,13 @@ import { optionsOf, parseClientArgs } from './message-options.ts'
 import { FORMAT_HELP } from './message-text.ts'
 import type { MessageShell } from './mqtt-client.ts'
 import { messageOf, payloadsOf, publishAll } from './publish.ts'
-import { type Ending, Reader, subscriptionsOf } from './subscribe.ts'
+import { MessagePrinter, type StopReason, subscriptionsOf } from './subscribe.ts'
 
 /** `words` are the arguments after the command. Returns the exit code. */
 export async function runMessageCommand(command: 'pub' | 'sub', words: readonly string[], shell: MessageShell): Promise<0 | 1 | 2> {
   try {
-    const given = parseClientArgs(words, optionsOf(command))
-    if (given !== 'help') return await (command === 'pub' ? publish(given, shell) : subscribe(given, shell))
+    const args = parseClientArgs(words, optionsOf(command))
+    if (args !== 'help') return await (command === 'pub' ? publish(args, shell) : subscribe(args, shell))
     await shell.out(helpText(command))
     return 0
   } catch (error) {
@@ -32,11 +32,11 @@ export function reportFailure(command: string, error: unknown, shell: Pick<Messa
   return isUsage ? 2 : 1
 }
 
-async function publish(given: ParsedArgs, shell: MessageShell): Promise<0> {
-  const address = addressOf(given)
-  const message = messageOf(given, address)
-  const payloads = await payloadsOf(given, shell)
-  const client = await shell.openMqtt(await connectionOf(given, address, shell, false), {
+async function publish(args: ParsedArgs, shell: MessageShell): Promise<0> {
+  const address = addressOf(args)
+  const message = messageOf(args, address)
+  const payloads = await payloadsOf(args, shell)
+  const client = await shell.openMqtt(await connectionOf(args, address, shell, false), {
     received: async () => true,
     lost: () => undefined,
     ended: () => undefined,
@@ -49,16 +49,16 @@ async function publish(given: ParsedArgs, shell: MessageShell): Promise<0> {
   return 0
 }
 
-async function subscribe(given: ParsedArgs, shell: MessageShell): Promise<0 | 1> {
-  const address = addressOf(given)
-  const subscriptions = subscriptionsOf(given, address)
-  const reader = new Reader(given, shell)
-  const client = await shell.openMqtt(await connectionOf(given, address, shell, true), reader)
-  let ending: Ending = 'enough'
+async function subscribe(args: ParsedArgs, shell: MessageShell): Promise<0 | 1> {
+  const address = addressOf(args)
+  const subscriptions = subscriptionsOf(args, address)
+  const reader = new MessagePrinter(args, shell)
+  const client = await shell.openMqtt(await connectionOf(args, address, shell, true), reader)
+  let ending: StopReason = 'enough'
   try {
-    for (const filter of given.texts('unsubscribe')) await client.unsubscribe(filter)
+    for (const filter of args.texts('unsubscribe')) await client.unsubscribe(filter)
     for (const subscription of subscriptions) await client.subscribe(subscription)
-    if (!given.has('subscribeOnly')) ending = await reader.over
+    if (!args.has('subscribeOnly')) ending = await reader.finished
   } finally {
     await client.close()
   }
@@ -66,9 +66,9 @@ async function subscribe(given: ParsedArgs, shell: MessageShell): Promise<0 | 1>
     shell.err(`robustmq: ${printable(ending.problem)}\n`)
     return 1
   }
-  const wanted = given.number('count')
+  const wanted = args.number('count')
   if (ending !== 'late' || wanted === undefined) return 0
-  shell.err(`robustmq: ${reader.count} of ${wanted} messages arrived within ${given.number('wait')} s\n`)
+  shell.err(`robustmq: ${reader.count} of ${wanted} messages arrived within ${args.number('wait')} s\n`)
   return 1
 }
 

@@ -3,15 +3,15 @@
 import type { ParsedArgs } from '../options.ts'
 import type { MessageProperties } from './mqtt-client.ts'
 
-export function messagePropertiesOf(given: ParsedArgs, packet: 'publish' | 'will'): MessageProperties {
-  const text = (name: string): string | undefined => given.text(`${packet} ${name}`)
-  const number = (name: string): number | undefined => given.number(`${packet} ${name}`)
+export function messagePropertiesOf(args: ParsedArgs, packet: 'publish' | 'will'): MessageProperties {
+  const text = (name: string): string | undefined => args.text(`${packet} ${name}`)
+  const number = (name: string): number | undefined => args.number(`${packet} ${name}`)
   const format = text('payload-format-indicator')
   const expirySeconds = number('message-expiry-interval')
   const topicAlias = number('topic-alias')
   const [responseTopic, contentType, correlationData] = [text('response-topic'), text('content-type'), text('correlation-data')]
   return {
-    userProperties: given.pairs(`${packet} user-property`),
+    userProperties: args.pairs(`${packet} user-property`),
     ...(format !== undefined && { isText: format === '1' || format === 'true' }),
     ...(expirySeconds !== undefined && { expirySeconds }),
     ...(topicAlias !== undefined && { topicAlias }),

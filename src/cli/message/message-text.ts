@@ -5,13 +5,13 @@ import { printable, printableJson } from '../text/terminal-text.ts'
 import type { Message } from './mqtt-client.ts'
 
 /** Control characters except line feed and tab, bidirectional marks, separators, tags and lone surrogates. */
-const STEERS = /(?![\t\n])\p{Cc}|[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\u{e0000}-\u{e0fff}]|\p{Cs}/gu
+const CONTROL_CHARACTERS = /(?![\t\n])\p{Cc}|[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\u{e0000}-\u{e0fff}]|\p{Cs}/gu
 
 /** Preserves line breaks. If the payload is not valid UTF-8, everything but printable ASCII is escaped. */
 export function payloadText(payload: Buffer): string {
   const text = payload.toString()
   if (!Buffer.from(text).equals(payload)) return payload.toString('latin1').replace(/[^\t\n -~]/g, byteEscape)
-  return text.replaceAll('\r\n', '\n').replace(STEERS, printable)
+  return text.replaceAll('\r\n', '\n').replace(CONTROL_CHARACTERS, printable)
 }
 
 const byteEscape = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`
@@ -41,12 +41,12 @@ export function messageJson({ topic, payload, qos, retain, properties }: Message
   })
 }
 
-type Part = (message: Message, nowMs: number, isRaw: boolean) => string | Buffer
+type Formatter = (message: Message, nowMs: number, isRaw: boolean) => string | Buffer
 
 const pairs = ({ properties }: Message): string => properties.userProperties.map(([name, value]) => `${name}:${value}`).join(' ')
 
 /** The format specifiers of mosquitto_sub. */
-const PARTS: ReadonlyMap<string, Part> = new Map<string, Part>([
+const SPECIFIERS: ReadonlyMap<string, Formatter> = new Map<string, Formatter>([
   ['%', () => '%'],
   ['t', ({ topic }, _, isRaw) => (isRaw ? topic : printable(topic))],
   ['p', ({ payload }, _, isRaw) => (isRaw ? payload : payloadText(payload))],
@@ -80,10 +80,10 @@ export const FORMAT_HELP = `Formats: %t topic, %p payload, %x payload in hex, %l
 `
 
 /** Compiles a -F format into a renderer, or returns its first unknown specifier. */
-export function readFormat(format: string): { readonly render: Part } | { readonly unknown: string } {
-  const parts: Part[] = []
+export function compileFormat(format: string): { readonly render: Formatter } | { readonly unknown: string } {
+  const parts: Formatter[] = []
   for (const [token, letter = '', escaped = ''] of format.matchAll(/%(.?)|\\(.?)|[^%\\]+/gsu)) {
-    const part = PARTS.get(letter)
+    const part = SPECIFIERS.get(letter)
     const text = token.startsWith('\\') ? ESCAPES.get(escaped) : token
     if (token.startsWith('%') ? part === undefined : text === undefined) return { unknown: token }
     parts.push(part ?? (() => text ?? ''))

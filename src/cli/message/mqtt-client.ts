@@ -52,7 +52,7 @@ export interface Connection {
   readonly tls: Tls
   readonly will: (Message & { readonly delaySeconds: number | undefined }) | undefined
   /** Whether to reconnect after the connection is lost. */
-  readonly isKept: boolean
+  readonly reconnects: boolean
 }
 
 export interface Subscription {
@@ -92,7 +92,7 @@ export interface MessageShell {
   /** Streams standard input. */
   input(): AsyncIterable<Buffer>
   /** Returns undefined without a terminal or for empty input. */
-  askPassword(prompt: string): Promise<string | undefined>
+  promptPassword(prompt: string): Promise<string | undefined>
   openMqtt(connection: Connection, events: MqttEvents): Promise<MqttClient>
   /** Resolves on SIGINT or SIGTERM, or when standard output is closed. */
   readonly interrupted: Promise<void>

@@ -37,12 +37,12 @@ export class ScramClient {
     this.#bare = `n=${name},r=${nonce}`
   }
 
-  first(): Buffer {
+  clientFirst(): Buffer {
     return Buffer.from(HEADER + this.#bare)
   }
 
   /** Returns the client-final message. Rejects with configInvalid for an invalid challenge. */
-  async answer(challenge: Buffer): Promise<Buffer> {
+  async clientFinal(challenge: Buffer): Promise<Buffer> {
     const serverFirst = challenge.toString()
     const [, nonce = '', salt = '', iterations = ''] = /^r=([^,]+),s=([A-Za-z0-9+/=]+),i=(\d{1,9})(?:,.*)?$/.exec(serverFirst) ?? []
     if (!nonce.startsWith(this.#nonce) || nonce === this.#nonce || Number(iterations) < 1 || Number(iterations) > ITERATIONS_MAX)
@@ -59,9 +59,9 @@ export class ScramClient {
   }
 
   /** Verifies the signature in the server-final message. */
-  isProven(last: Buffer): boolean {
+  verifyServer(last: Buffer): boolean {
     const expected = this.#serverSignature
-    const given = Buffer.from(/^v=([A-Za-z0-9+/=]+)/.exec(last.toString())?.[1] ?? '', 'base64')
-    return expected !== undefined && given.length === expected.length && this.#hashing.isEqual(given, expected)
+    const args = Buffer.from(/^v=([A-Za-z0-9+/=]+)/.exec(last.toString())?.[1] ?? '', 'base64')
+    return expected !== undefined && args.length === expected.length && this.#hashing.isEqual(args, expected)
   }
 }

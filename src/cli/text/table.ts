@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders text tables. Columns fit their contents and are narrowed to fit the terminal.
-import { cut, widthOf } from './terminal-text.ts'
+import { truncate, widthOf } from './terminal-text.ts'
 
 const GAP = 2
 /** Rather than narrowing columns below this width, the table drops its last column. */
-const NARROW = 14
+const COLUMN_WIDTH_MIN = 14
 
 export interface Heading {
   readonly text: string
@@ -35,7 +35,7 @@ export class Table {
   #line(row: readonly string[], widths: readonly number[]): string {
     const cells = widths.map((width, column) => {
       const cell = row[column] ?? ''
-      const shown = this.#width === Number.POSITIVE_INFINITY ? cell : cut(cell, width)
+      const shown = this.#width === Number.POSITIVE_INFINITY ? cell : truncate(cell, width)
       const blanks = ' '.repeat(Math.max(0, width - widthOf(shown)))
       return this.#headings[column]?.isNumber === true ? blanks + shown : shown + blanks
     })
@@ -54,12 +54,12 @@ function columnWidths(rows: readonly (readonly string[])[], count: number): read
 
 /** Narrows the widest columns first, then drops columns from the right. */
 function fit(widths: readonly number[], available: number): readonly number[] {
-  const room = available - GAP * (widths.length - 1)
-  if (sum(widths) <= room) return widths
-  const narrowed = widths.map((width) => Math.min(width, NARROW))
-  if (sum(narrowed) > room) return widths.length === 1 ? [Math.max(1, available)] : fit(widths.slice(0, -1), available)
-  let limit = NARROW
-  while (sum(widths.map((width) => Math.min(width, limit + 1))) <= room) limit++
+  const usable = available - GAP * (widths.length - 1)
+  if (sum(widths) <= usable) return widths
+  const narrowed = widths.map((width) => Math.min(width, COLUMN_WIDTH_MIN))
+  if (sum(narrowed) > usable) return widths.length === 1 ? [Math.max(1, available)] : fit(widths.slice(0, -1), available)
+  let limit = COLUMN_WIDTH_MIN
+  while (sum(widths.map((width) => Math.min(width, limit + 1))) <= usable) limit++
   return widths.map((width) => Math.min(width, limit))
 }
 

@@ -4,7 +4,7 @@
 import { stringifyValue } from '#base/value/json'
 
 /** Control characters (C0, DEL, C1), bidirectional marks, invisible characters, line separators, tags and lone surrogates. */
-const NOT_SHOWN =
+const UNPRINTABLE =
   /[\p{Cc}\u00ad\u061c\u115f\u1160\u180e\u200b-\u200f\u2028-\u202e\u2060-\u206f\u3164\ufeff\uffa0\ufff0-\ufffb\u{e0000}-\u{e0fff}]|\p{Cs}/gu
 const NAMED: ReadonlyMap<string, string> = new Map([
   ['\n', '\\n'],
@@ -12,11 +12,11 @@ const NAMED: ReadonlyMap<string, string> = new Map([
   ['\t', '\\t'],
 ])
 
-export const printable = (text: string): string => text.replace(NOT_SHOWN, (character) => NAMED.get(character) ?? escapeOf(character))
+export const printable = (text: string): string => text.replace(UNPRINTABLE, (character) => NAMED.get(character) ?? escapeOf(character))
 
 /** One line of JSON. The escapes are JSON's own, so parsing returns the original value. */
 export const printableJson = (value: unknown): string =>
-  stringifyValue(value ?? null).replace(NOT_SHOWN, (character) =>
+  stringifyValue(value ?? null).replace(UNPRINTABLE, (character) =>
     Array.from({ length: character.length }, (_, at) => unit(character.charCodeAt(at))).join(''),
   )
 
@@ -44,7 +44,7 @@ export function widthOf(text: string): number {
 }
 
 /** Truncates escaped text to `width` cells, ending with an ellipsis. */
-export function cut(text: string, width: number): string {
+export function truncate(text: string, width: number): string {
   if (widthOf(text) <= width) return text
   let kept = ''
   let left = width - 1

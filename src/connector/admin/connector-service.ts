@@ -7,12 +7,12 @@ import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { valueOrUndefined } from '#base/value/json'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
-import type { KeeperFigures } from '../run/keeper.ts'
-import type { Letter } from '../run/letter/letter-box.ts'
+import type { ConnectorStats } from '../run/keeper.ts'
+import type { DeadLetter } from '../run/letter/letter-box.ts'
 import type { Totals } from '../run/progress-store.ts'
 import type { LastError } from '../run/standing.ts'
 import type { SinkRecord } from '../sink/sink.ts'
@@ -39,11 +39,11 @@ export interface Preview {
 
 /** The connector status that one node reports. */
 interface NodeConnectors {
-  readonly running: readonly (readonly [name: string, KeeperFigures])[]
+  readonly running: readonly (readonly [name: string, ConnectorStats])[]
   readonly problems: readonly (readonly [name: string, string])[]
 }
 
-type ConnectorQuestions = {
+type ConnectorRequests = {
   /** Retries now. Nodes of earlier releases do not answer. */
   readonly wake: (name: string) => Promise<void>
   readonly state: () => Promise<NodeConnectors>
@@ -58,22 +58,22 @@ const REPLAY_MS = 30_000
 export class ConnectorService {
   readonly #connectors: Connectors
   readonly #clock: Clock
-  readonly #nodes: PartOfNodes<ConnectorQuestions>
+  readonly #nodes: ClusterQueryClient<ConnectorRequests>
 
-  constructor(connectors: Connectors, clock: Clock, nodes: EveryNode) {
+  constructor(connectors: Connectors, clock: Clock, nodes: ClusterQueries) {
     this.#connectors = connectors
     this.#clock = clock
-    this.#nodes = nodes.share<ConnectorQuestions>('connectors', {
-      wake: async (name) => this.#connectors.keepers.get(name)?.wake(),
-      state: async () => this.#stateHere(),
-      replay: async (name, id) => await this.#connectors.keepers.get(name)?.replay(id),
+    this.#nodes = nodes.share<ConnectorRequests>('connectors', {
+      wake: async (name) => this.#connectors.supervisors.get(name)?.wake(),
+      state: async () => this.#localState(),
+      replay: async (name, id) => await this.#connectors.supervisors.get(name)?.replay(id),
     })
   }
 
   async list(): Promise<{ readonly connectors: readonly ConnectorState[]; readonly missing: readonly number[] }> {
     const { answers, missing } = await this.#nodes.all('state', [])
     const { known } = this.#connectors
-    const running = answers.flatMap(({ node, value }) => value.running.map(([name, figures]) => ({ name, node, figures })))
+    const running = answers.flatMap(({ node, value }) => value.running.map(([name, stats]) => ({ name, node, figures: stats })))
     const problems = new Map(answers.flatMap(({ value }) => value.problems))
     const connectors = [...known]
       .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -85,7 +85,7 @@ export class ConnectorService {
           return { name, type, settings, ...runningState(one.figures, this.#clock), node: one.node }
         const totals = await this.#connectors.progress.totals(name)
         if (one !== undefined) {
-          const rate = others.reduce((sum, { figures }) => sum + figures.rate, one.figures.rate)
+          const rate = others.reduce((sum, { figures: stats }) => sum + stats.rate, one.figures.rate)
           return { name, type, settings, ...runningState(one.figures, this.#clock), ...totals, rate }
         }
         const problem = problems.get(name)
@@ -99,7 +99,7 @@ export class ConnectorService {
   async set(name: string, given: ConnectorTable): Promise<void> {
     const { entries, known, secrets } = this.#connectors
     const before = known.get(name)
-    refuseOfFile(name, before)
+    rejectIfFileDefined(name, before)
     if (before === undefined && known.size >= CONNECTORS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
     const nested = nest(given)
@@ -116,16 +116,16 @@ export class ConnectorService {
     const { entries, known } = this.#connectors
     const entry = known.get(name)
     if (entry === undefined) return false
-    if (entry.isPaused !== isPaused) await entries.put(name, { isPaused, ...(!entry.isOfFile && { table: entry.table }) })
+    if (entry.isPaused !== isPaused) await entries.put(name, { isPaused, ...(!entry.isFileDefined && { table: entry.table }) })
     else if (!isPaused) await this.#nodes.all('wake', [name])
     return true
   }
 
   /** The newest first. Undefined when there is no such connector. */
-  async deadLetters<T>(name: string, limit: number, excerptOf: (letter: Letter) => T): Promise<readonly T[] | undefined> {
+  async deadLetters<T>(name: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined> {
     if (!this.#connectors.known.has(name)) return undefined
-    const box = this.#connectors.letterBox(name)
-    const places = [...(await box.places()).values()].slice(-limit).reverse()
+    const box = this.#connectors.deadLetterReader(name)
+    const places = [...(await box.locations()).values()].slice(-limit).reverse()
     const excerpts: T[] = []
     // One at a time: a thousand whole payloads may not fit in memory.
     for (const place of places) {
@@ -146,7 +146,7 @@ export class ConnectorService {
 
   async remove(name: string): Promise<boolean> {
     const { entries, known, progress } = this.#connectors
-    refuseOfFile(name, known.get(name))
+    rejectIfFileDefined(name, known.get(name))
     const isRemoved = await entries.remove(name)
     if (isRemoved) await progress.remove(name)
     return isRemoved
@@ -166,11 +166,11 @@ export class ConnectorService {
     return { isCarried: true, result: await withReferences(resultOf(definition, record), table, secrets) }
   }
 
-  #stateHere(): NodeConnectors {
-    const keepers = [...this.#connectors.keepers]
+  #localState(): NodeConnectors {
+    const keepers = [...this.#connectors.supervisors]
     return {
-      running: keepers.flatMap(([name, keeper]) => pairOf(name, keeper.figures())),
-      problems: keepers.flatMap(([name, keeper]) => (keeper.isRunning ? [] : pairOf(name, keeper.problem))),
+      running: keepers.flatMap(([name, supervisor]) => pairOf(name, supervisor.stats())),
+      problems: keepers.flatMap(([name, supervisor]) => (supervisor.isRunning ? [] : pairOf(name, supervisor.problem))),
     }
   }
 }
@@ -181,13 +181,13 @@ function refuseDefects({ defects }: Definition): void {
   if (defects.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, defects.join('; '))
 }
 
-function refuseOfFile(name: string, connector: KnownConnector | undefined): void {
-  if (connector?.isOfFile === true)
+function rejectIfFileDefined(name: string, connector: KnownConnector | undefined): void {
+  if (connector?.isFileDefined === true)
     throw new PlatformError(ERROR_CODES.invalid, `'${name}' is in the configuration file of the nodes: change it there, and reload them`)
 }
 
-function runningState(figures: KeeperFigures, clock: Clock): Pick<ConnectorState, 'state' | 'lastError' | 'lag' | 'rate' | keyof Totals> {
-  const { trouble, lastError, buffered, unread, oldestMs, rate, totals } = figures
+function runningState(stats: ConnectorStats, clock: Clock): Pick<ConnectorState, 'state' | 'lastError' | 'lag' | 'rate' | keyof Totals> {
+  const { trouble, lastError, buffered, unread, oldestMs, rate, totals } = stats
   const seconds = oldestMs === undefined ? 0 : Math.max(0, clock.realtime() - oldestMs) / 1000
   return { state: trouble ?? 'running', ...(lastError && { lastError }), lag: { records: buffered + unread, seconds }, rate, ...totals }
 }

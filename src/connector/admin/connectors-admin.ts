@@ -49,7 +49,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
     const { connectors } = await service.list()
     const connector = connectors.find((one) => one.name === name)
     if (connector === undefined) throw unknown(name)
-    return shownOf(connector)
+    return toResponse(connector)
   }
   const change = (verb: 'pause' | 'resume', summary: string): ApiRoute =>
     route(
@@ -71,7 +71,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
       },
       async () => {
         const { connectors, missing } = await service.list()
-        return { data: connectors.map(shownOf), meta: missingIn(missing) }
+        return { data: connectors.map(toResponse), meta: missingIn(missing) }
       },
     ),
     route(
@@ -129,7 +129,7 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
 
 const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no connector '${name}'`)
 
-function shownOf({ lastError, settings, ...state }: ConnectorState): z.input<typeof CONNECTOR> {
+function toResponse({ lastError, settings, ...state }: ConnectorState): z.input<typeof CONNECTOR> {
   return {
     ...state,
     ...(lastError && { lastError: { message: lastError.message, ...(lastError.atMs > 0 && { at: formatRfc3339(lastError.atMs) }) } }),

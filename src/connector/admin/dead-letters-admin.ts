@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodeUtf8Start } from '#base/text/utf8'
 import { type ApiRoute, route, TIME } from '#contract/http/route'
-import type { Letter } from '../run/letter/letter-box.ts'
+import type { DeadLetter } from '../run/letter/letter-box.ts'
 import { NAME } from './connector-name.ts'
 import type { ConnectorService } from './connector-service.ts'
 
@@ -41,7 +41,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
         failures: [ERROR_CODES.notFound],
       },
       async ({ params: { name }, query: { limit } }) => {
-        const letters = await service.deadLetters(name, limit, shownOf)
+        const letters = await service.deadLetters(name, limit, toResponse)
         if (letters === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no connector '${name}'`)
         return { data: [...letters] }
       },
@@ -62,7 +62,7 @@ export const deadLetterRoutes = (service: ConnectorService): readonly ApiRoute[]
   ]
 }
 
-function shownOf({ id, topic, refusedMs, reason, payload }: Letter): z.input<typeof DEAD_LETTER> {
+function toResponse({ id, topic, refusedMs, reason, payload }: DeadLetter): z.input<typeof DEAD_LETTER> {
   const start = payload.subarray(0, SHOWN_BYTES_MAX)
   const text = decodeUtf8Start(start, payload.length)
   const shown = text ?? start.toString('base64')

@@ -4,22 +4,22 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { compileExpression } from '#search'
 import { type ConnectorTable, schemaOf, TYPES } from './definition.ts'
-import { type Mistake, mistakesIn } from './mistake.ts'
-import { misnamedIn, resolveSecrets, type SecretPlaces } from './secrets.ts'
+import { type SettingError, settingErrorsIn } from './mistake.ts'
+import { referenceErrorIn, resolveSecrets, type SecretStores } from './secrets.ts'
 
 /**
  * Returns all errors in the table. A key whose secret is not in this process's `environment` is skipped, because the secret may exist
  * where the connector runs.
  */
-export async function checkTable(table: ConnectorTable, environment: SecretPlaces['environment']): Promise<readonly Mistake[]> {
+export async function checkTable(table: ConnectorTable, environment: SecretStores['environment']): Promise<readonly SettingError[]> {
   const schema = schemaOf(table)
   if (schema === undefined) return [{ key: 'type', problem: table['type'] === undefined ? ' is missing' : `: expected one of ${TYPES}` }]
   const places = { environment, disk: { open: () => Promise.reject(new PlatformError(ERROR_CODES.notFound, 'the data is not open yet')) } }
-  const mistakes: Mistake[] = []
+  const mistakes: SettingError[] = []
   const unknown = new Set<string>()
   const resolved: Record<string, unknown> = {}
   for (const [key, value] of Object.entries(table)) {
-    const misnamed = misnamedIn(value)
+    const misnamed = referenceErrorIn(value)
     if (misnamed !== undefined) mistakes.push({ key, problem: `: ${misnamed}` })
     resolved[key] = await resolveSecrets(value, places).catch((error: unknown) => {
       if (!isPlatformError(error, ERROR_CODES.configInvalid)) throw error
@@ -28,14 +28,14 @@ export async function checkTable(table: ConnectorTable, environment: SecretPlace
     })
   }
   const { error } = schema.safeParse(resolved)
-  const refused = error === undefined ? [] : mistakesIn(error, schema, resolved)
+  const refused = error === undefined ? [] : settingErrorsIn(error, schema, resolved)
   const known = refused.filter(({ key }) => !unknown.has(key.split('.', 1)[0] as string))
   return [...mistakes, ...known, ...(await checkExpressions(table))]
 }
 
-async function checkExpressions({ where, set }: ConnectorTable): Promise<readonly Mistake[]> {
+async function checkExpressions({ where, set }: ConnectorTable): Promise<readonly SettingError[]> {
   const computed = typeof set === 'object' && set !== null ? Object.entries(set) : []
-  const mistakes: Mistake[] = []
+  const mistakes: SettingError[] = []
   for (const [key, text] of [['where', where] as const, ...computed.map(([name, one]) => [`set.${name}`, one] as const)]) {
     if (typeof text !== 'string') continue
     try {

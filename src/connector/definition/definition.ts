@@ -14,8 +14,8 @@ import { TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
-import { mistakesIn, mistakeText } from './mistake.ts'
-import { resolveTable, type SecretPlaces } from './secrets.ts'
+import { formatSettingError, settingErrorsIn } from './mistake.ts'
+import { resolveTable, type SecretStores } from './secrets.ts'
 import { templateDefects } from './template-defects.ts'
 
 export type ConnectorTable = Readonly<Record<string, unknown>>
@@ -98,13 +98,14 @@ export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
 }
 
 /** Rejects with configInvalid, listing every error. With `share`, compilation yields to the event loop between expressions. */
-export async function readDefinition(name: string, table: ConnectorTable, places: SecretPlaces, share?: LoopShare): Promise<Definition> {
+export async function readDefinition(name: string, table: ConnectorTable, places: SecretStores, share?: LoopShare): Promise<Definition> {
   const type = String(table['type'])
   const [sink, source, schema] = [sinkTypeOf(type), sourceTypeOf(type), schemaOf(table)]
   if (schema === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `type: expected one of ${TYPES}`)
   const { resolved, redact } = await resolveTable(table, (source ?? sink)?.secrets ?? [], places)
   const { success, data, error } = schema.safeParse(resolved)
-  if (!success) throw new PlatformError(ERROR_CODES.configInvalid, redact(mistakesIn(error, schema, resolved).map(mistakeText).join('; ')))
+  if (!success)
+    throw new PlatformError(ERROR_CODES.configInvalid, redact(settingErrorsIn(error, schema, resolved).map(formatSettingError).join('; ')))
   const own = (source ?? sink)?.schema.shape ?? {}
   const settings = Object.fromEntries(Object.entries(data).filter(([key]) => Object.hasOwn(own, key)))
   const { filter, where, set = {} } = data as z.output<typeof COMMON_SCHEMA>

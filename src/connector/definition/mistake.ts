@@ -3,7 +3,7 @@
 import type { z } from 'zod'
 import { nearest, SUGGESTIONS_MAX } from '#base/config/text/nearest'
 
-export interface Mistake {
+export interface SettingError {
   /** A dotted path, such as 'headers.accept'. */
   readonly key: string
   /** What follows the name of the key: ' is missing', ': expected …'. */
@@ -11,8 +11,12 @@ export interface Mistake {
 }
 
 /** `table` is what the schema has refused. */
-export const mistakesIn = ({ issues }: z.ZodError, { shape }: z.ZodObject, table: Readonly<Record<string, unknown>>): readonly Mistake[] =>
-  issues.flatMap((issue): readonly Mistake[] => {
+export const settingErrorsIn = (
+  { issues }: z.ZodError,
+  { shape }: z.ZodObject,
+  table: Readonly<Record<string, unknown>>,
+): readonly SettingError[] =>
+  issues.flatMap((issue): readonly SettingError[] => {
     const { path } = issue
     const key = path.join('.')
     if (issue.code === 'unrecognized_keys')
@@ -25,4 +29,4 @@ export const mistakesIn = ({ issues }: z.ZodError, { shape }: z.ZodObject, table
     return [{ key, problem: `: ${message.replace(/^Invalid \w+: /, '')}` }]
   })
 
-export const mistakeText = ({ key, problem }: Mistake): string => `${key}${problem}`
+export const formatSettingError = ({ key, problem }: SettingError): string => `${key}${problem}`

@@ -24,28 +24,28 @@ const PLACEHOLDER = /\$\{(?!env\b|file\b)[a-z][^{}:]*\}(?!@)/g
 
 type Table = Readonly<Record<string, unknown>>
 
-export interface SecretPlaces {
+export interface SecretStores {
   readonly disk: Pick<Disk, 'open'>
   readonly environment: Environment
 }
 
 /** A value of a definition with its references resolved. Rejects with configInvalid when a secret is missing. */
-export async function resolveSecrets(value: unknown, places: SecretPlaces): Promise<unknown> {
-  return filled(value, await secretsIn(value, places))
+export async function resolveSecrets(value: unknown, stores: SecretStores): Promise<unknown> {
+  return filled(value, await secretsIn(value, stores))
 }
 
 /** A definition with its references resolved, and the redactor for its literal and resolved secrets. Rejects with configInvalid. */
 export async function resolveTable(
   table: Table,
   secretKeys: readonly string[],
-  places: SecretPlaces,
+  stores: SecretStores,
 ): Promise<{ readonly resolved: Table; readonly redact: Redact }> {
   for (const key of ['url', ...secretKeys]) {
     const isTemplate = key === 'url' || isTable(table[key])
     const texts = stringsIn(table[key]).map((text) => (isTemplate ? text.replace(PLACEHOLDER, '') : text))
     if (texts.some(hasMistypedReference)) throw invalid(`${key}: expected ${REFERENCE_EXPECTED}`)
   }
-  const values = await secretsIn(table, places)
+  const values = await secretsIn(table, stores)
   const resolved = filled(table, values) as Table
   const inUrls = stringsIn(resolved)
     .filter((text) => isUrl(text) || text === resolved['url'])
@@ -54,13 +54,13 @@ export async function resolveTable(
 }
 
 /** Puts the references of `table` back into a value that was made from the resolved table. */
-export async function withReferences(value: unknown, table: Table, places: SecretPlaces): Promise<unknown> {
-  const redactors = Array.from(await secretsIn(table, places), ([reference, secret]) => redactor([secret], reference))
+export async function withReferences(value: unknown, table: Table, stores: SecretStores): Promise<unknown> {
+  const redactors = Array.from(await secretsIn(table, stores), ([reference, secret]) => redactor([secret], reference))
   return mapStrings(value, (text) => redactors.reduce((rest, redact) => redact(rest), text))
 }
 
 /** Why a reference in the value is not allowed; undefined when all are. */
-export function misnamedIn(value: unknown): string | undefined {
+export function referenceErrorIn(value: unknown): string | undefined {
   for (const { kind, name } of stringsIn(value).flatMap(referencesIn)) {
     if (kind === 'env' && !name.startsWith(VARIABLE_PREFIX))
       return `connectors get variables whose names begin with ${VARIABLE_PREFIX}, and '${name}' does not`
@@ -70,13 +70,13 @@ export function misnamedIn(value: unknown): string | undefined {
   return undefined
 }
 
-async function secretsIn(value: unknown, { disk, environment }: SecretPlaces): Promise<SecretValues> {
-  const problem = misnamedIn(value)
+async function secretsIn(value: unknown, { disk, environment }: SecretStores): Promise<SecretValues> {
+  const problem = referenceErrorIn(value)
   if (problem !== undefined) throw invalid(problem)
   return await readSecrets(stringsIn(value), environment, (name) => readFile(disk, `${SECRETS_DIRECTORY}/${name}`))
 }
 
-async function readFile(disk: SecretPlaces['disk'], path: string): Promise<Buffer> {
+async function readFile(disk: SecretStores['disk'], path: string): Promise<Buffer> {
   let content: Buffer
   try {
     const file = await disk.open(path, 'open')

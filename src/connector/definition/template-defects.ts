@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds placeholders that parse but can never have a value.
 import { isValueObject } from '#base/value/value'
-import { NAMES, type Place, placeName, type Template } from '../sink/template.ts'
+import { NAMES, type Placeholder, placeholderName, type Template } from '../sink/template.ts'
 
 /** Operators, calls, defaults and wildcards of other template languages. Keys such as `Temp (C)`, `pm2-5` and `m/s` are none of these. */
 const EXPRESSION = /\s[-+*/%]\s+\d+$|[*+]\d+$|\s(?:[*+|?<>]|[=!<>]=)\s|\|\||\?\?|:-|\(\)|\[(?:\*|-\d+|["'])|^\*$/
@@ -12,15 +12,15 @@ export function templateDefects(settings: unknown, fieldNames: readonly string[]
   if (!Array.isArray(settings) && !isValueObject(settings)) return []
   const { places, texts = [] } = settings as Partial<Template>
   if (!Array.isArray(places)) return Object.entries(settings).flatMap(([key, inner]) => templateDefects(inner, fieldNames, [...path, key]))
-  const defects = places.flatMap((place: Place) => {
+  const defects = places.flatMap((place: Placeholder) => {
     const defect = defectOf(place, fieldNames)
-    return defect === undefined ? [] : [`${placeName(place)} ${defect}`]
+    return defect === undefined ? [] : [`${placeholderName(place)} ${defect}`]
   })
   if (texts.some((text) => UNCLOSED.test(text))) defects.push('a placeholder lacks its closing brace')
   return defects.map((defect) => `${path.join('.')}: ${defect}`)
 }
 
-function defectOf([name, ...keys]: Place, fieldNames: readonly string[]): string | undefined {
+function defectOf([name, ...keys]: Placeholder, fieldNames: readonly string[]): string | undefined {
   const [first] = keys
   if (keys.some((key) => EXPRESSION.test(key))) return 'is an expression: compute it in `set` and use ${fields.NAME}'
   switch (name) {

@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // What an operator must know about a connector, as sentences for alarms and health warnings.
-import type { Keeper } from './keeper.ts'
+import type { ConnectorSupervisor } from './keeper.ts'
 
 /** How long a message may be overdue, beyond its batch time. */
 const LAG_MS_MAX = 300_000
 const DEAD_LETTERS_IN_A_ROW_MAX = 10
 
-type Watched = Pick<Keeper, 'problem' | 'definition' | 'figures'>
+type Watched = Pick<ConnectorSupervisor, 'problem' | 'definition' | 'stats'>
 
 /** What waiting will not fix. */
-export function configurationProblems(name: string, keeper: Watched): readonly string[] {
-  const figures = keeper.figures()
-  const blocker = keeper.problem ?? (figures?.trouble === 'blocked' ? figures.lastError?.message : undefined)
+export function configurationProblems(name: string, supervisor: Watched): readonly string[] {
+  const stats = supervisor.stats()
+  const blocker = supervisor.problem ?? (stats?.trouble === 'blocked' ? stats.lastError?.message : undefined)
   return [
     ...(blocker === undefined ? [] : [`connector '${name}' is blocked until its configuration is fixed: ${blocker}`]),
-    ...(keeper.definition?.defects ?? []).map((defect) => `connector '${name}' has a setting that cannot work: ${defect}`),
+    ...(supervisor.definition?.defects ?? []).map((defect) => `connector '${name}' has a setting that cannot work: ${defect}`),
   ]
 }
 
 /** Health warnings need no login, so these omit the target's error, which may quote a payload. */
-export function deliveryProblems(name: string, keeper: Watched): readonly string[] {
-  const { trouble, deadLettersInARow = 0 } = keeper.figures() ?? {}
+export function deliveryProblems(name: string, supervisor: Watched): readonly string[] {
+  const { trouble, deadLettersInARow = 0 } = supervisor.stats() ?? {}
   if (trouble === 'retrying') return [`connector '${name}' keeps failing: robustmq ctl connectors list shows why`]
   if (deadLettersInARow < DEAD_LETTERS_IN_A_ROW_MAX) return []
   return [
@@ -28,9 +28,9 @@ export function deliveryProblems(name: string, keeper: Watched): readonly string
   ]
 }
 
-export function lagProblems(name: string, keeper: Watched, nowMs: number): readonly string[] {
-  const { definition } = keeper
-  const { oldestMs = nowMs, isAtRisk = false } = keeper.figures() ?? {}
+export function lagProblems(name: string, supervisor: Watched, nowMs: number): readonly string[] {
+  const { definition } = supervisor
+  const { oldestMs = nowMs, isAtRisk = false } = supervisor.stats() ?? {}
   if (isAtRisk) return [`retention will soon remove messages that connector '${name}' has not forwarded`]
   if (definition === undefined || definition.source !== undefined || nowMs - oldestMs <= definition.batch.waitMs + LAG_MS_MAX) return []
   return [`connector '${name}' is ${Math.floor((nowMs - oldestMs) / 60_000)} minutes behind: check its target and its rate`]

@@ -2,7 +2,7 @@
 // A sink connector running on this node: reads the logs, dispatches records to lanes and tracks the delivered offsets.
 
 import { waitAtMost } from '#base/pace/deadline'
-import type { Slots } from '#base/pace/slots'
+import type { Semaphore } from '#base/pace/slots'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
@@ -15,12 +15,12 @@ import type { SourceServices } from '../source/source.ts'
 import { Delivery } from './delivery.ts'
 import { Lane } from './lane.ts'
 import { DeadLetters } from './letter/dead-letters.ts'
-import { LetterBox } from './letter/letter-box.ts'
+import { DeadLetterReader } from './letter/letter-box.ts'
 import { Replay } from './letter/replay.ts'
 import { LogReader, type ReaderOwner } from './log-reader.ts'
-import type { Run, RunFigures } from './run.ts'
-import { Standing } from './standing.ts'
-import type { RecordFrame, StoredRecord } from './stored-record.ts'
+import type { Run, RunStats } from './run.ts'
+import { ConnectorStatus } from './standing.ts'
+import type { RecordContext, StoredRecord } from './stored-record.ts'
 
 /** Maximum concurrent writes. */
 const LANES = 4
@@ -43,26 +43,26 @@ export interface RunServices {
   readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
   readonly logger: Logger
   readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'logOf' | 'append' | keyof ShardSequences>
-  readonly frame: RecordFrame & { encode: ConstructorParameters<typeof DeadLetters>[3] }
+  readonly frame: RecordContext & { encode: ConstructorParameters<typeof DeadLetters>[3] }
   /** Where dead letters are stored. */
   readonly storage: StorageType
   readonly mayWrite: () => boolean
   /** The retention period. */
-  readonly keptMs: number
+  readonly retentionMs: number
   readonly counters: RunCounters
   /** Memory for records that each connector may have now. */
   readonly bufferBytes: () => number
-  readonly fileAppends: Slots
+  readonly fileAppends: Semaphore
   readonly publish: PublishMessage
   readonly decompress: SourceServices['decompress']
   /** A larger message can't be stored. */
   readonly messageBytesMax: number
 }
 
-export class ConnectorRun implements Run, ReaderOwner {
+export class SinkRun implements Run, ReaderOwner {
   readonly #definition: SinkDefinition
   readonly #services: RunServices
-  readonly #standing: Standing
+  readonly #status: ConnectorStatus
   readonly #deadLetters: DeadLetters
   readonly #delivery: Delivery
   /** The last one is an extra lane for records with a `failure`. */
@@ -71,7 +71,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   readonly #replay: Replay
   readonly #close: () => Promise<void>
   /** Resolves after the first successful connection check or the first write. */
-  #reaching: Promise<void> | undefined
+  #connecting: Promise<void> | undefined
   #buffered = 0
   #bufferedBytes = 0
   #written = 0
@@ -79,7 +79,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   #deadLettersInARow = 0
 
   /** `offsets`: where to resume in each log. */
-  constructor(definition: SinkDefinition, places: Iterable<readonly [LogId, Position]>, services: RunServices) {
+  constructor(definition: SinkDefinition, offsets: Iterable<readonly [LogId, Position]>, services: RunServices) {
     const { ports, logger, store, frame, storage, mayWrite } = services
     const { name, filters, rate, batch } = definition
     const { clock } = ports
@@ -98,14 +98,14 @@ export class ConnectorRun implements Run, ReaderOwner {
       http: (limits) => ports.sources.http(limits),
     })
     this.#close = () => sink.close()
-    this.#standing = new Standing(name, clock, logger, sink.reach && 'starting', definition.redact)
-    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#standing, services.counters.deadLetters)
+    this.#status = new ConnectorStatus(name, clock, logger, sink.reach && 'starting', definition.redact)
+    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#status, services.counters.deadLetters)
     this.#delivery = new Delivery({
       clock,
       random: ports.random.stream('connectors'),
       sink,
       deadLetters: this.#deadLetters,
-      standing: this.#standing,
+      status: this.#status,
       mayWrite,
       rate,
       finished: (records) => this.#finished(records),
@@ -114,22 +114,22 @@ export class ConnectorRun implements Run, ReaderOwner {
       ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, batch)),
       new Lane(clock, { deliver: (records) => this.#delivery.reject(records) }, { ...batch, waitMs: 0 }),
     ]
-    this.#reader = new LogReader(store, { clock, logger }, { name, filters, frame }, places, this)
+    this.#reader = new LogReader(store, { clock, logger }, { name, filters, frame }, offsets, this)
     this.#replay = new Replay({
       clock,
-      box: new LetterBox(store, frame.decode, name),
+      reader: new DeadLetterReader(store, frame.decode, name),
       deadLetters: this.#deadLetters,
       decode: frame.decode,
-      roomBytes: () => this.roomBytes,
+      freeBytes: () => this.freeBytes,
       pass: (record) => {
         this.take(record)
-        this.taken()
+        this.endPage()
       },
     })
   }
 
   start(): void {
-    this.#reaching = this.#delivery.reach()
+    this.#connecting = this.#delivery.reach()
     this.#reader.resume()
   }
 
@@ -138,7 +138,7 @@ export class ConnectorRun implements Run, ReaderOwner {
   }
 
   replay(id: string | undefined): Promise<number> {
-    return this.#replay.begin(id)
+    return this.#replay.start(id)
   }
 
   async stop(): Promise<void> {
@@ -147,20 +147,20 @@ export class ConnectorRun implements Run, ReaderOwner {
     for (const lane of this.#lanes) lane.stop()
     this.#delivery.stop()
     const { clock } = this.#services.ports
-    await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#reaching, ...this.#lanes.map((lane) => lane.settled())]))
+    await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#connecting, ...this.#lanes.map((lane) => lane.settled())]))
     await waitAtMost(clock, CLOSE_MS_MAX, this.#close())
   }
 
-  places(): readonly (readonly [LogId, Position])[] {
+  offsets(): readonly (readonly [LogId, Position])[] {
     return this.#reader.progress.map((progress) => [progress.log, progress.finishedUpTo] as const)
   }
 
-  figures(): RunFigures {
+  stats(): RunStats {
     const times = this.#reader.progress.flatMap(({ oldest: record }) => (record === undefined ? [] : [record.timeMs]))
     const oldestMs = times.length === 0 ? undefined : Math.min(...times)
     return {
-      trouble: this.#standing.trouble,
-      lastError: this.#standing.lastError,
+      trouble: this.#status.trouble,
+      lastError: this.#status.lastError,
       written: Math.max(0, this.#written - this.#deadLetters.count),
       deadLetters: this.#deadLetters.count,
       deadLettersInARow: this.#deadLettersInARow,
@@ -170,13 +170,13 @@ export class ConnectorRun implements Run, ReaderOwner {
       oldestMs,
       isAtRisk:
         oldestMs !== undefined &&
-        (this.#reader.isAtRisk || this.#services.ports.clock.realtime() - oldestMs > this.#services.keptMs * AT_RISK),
+        (this.#reader.isAtRisk || this.#services.ports.clock.realtime() - oldestMs > this.#services.retentionMs * AT_RISK),
     }
   }
 
   // ---- ReaderOwner
 
-  get roomBytes(): number {
+  get freeBytes(): number {
     return this.#services.bufferBytes() - this.#bufferedBytes
   }
 
@@ -190,16 +190,16 @@ export class ConnectorRun implements Run, ReaderOwner {
       if (!(error instanceof RecordError)) throw error
       record.failure = error.message
     }
-    record.origin.begin(record)
+    record.origin.start(record)
     this.#buffered++
     this.#bufferedBytes += record.sizeBytes
     record.forgetJson()
     this.#lanes[record.failure === undefined ? record.keyHash % LANES : LANES]?.push(record)
   }
 
-  taken(): void {
-    const isBufferFull = this.roomBytes <= 0
-    for (const lane of this.#lanes) lane.review(isBufferFull)
+  endPage(): void {
+    const isBufferFull = this.freeBytes <= 0
+    for (const lane of this.#lanes) lane.flushIfDue(isBufferFull)
   }
 
   lost(count: number, log: LogId): void {
@@ -218,7 +218,7 @@ export class ConnectorRun implements Run, ReaderOwner {
     this.#buffered -= records.length
     this.#written += records.length
     this.#services.counters.written.add(records.length)
-    if (this.roomBytes > this.#bufferedBytes) this.#reader.resume()
+    if (this.freeBytes > this.#bufferedBytes) this.#reader.resume()
   }
 }
 

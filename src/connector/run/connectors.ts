@@ -6,12 +6,12 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { ClaimSink } from '#contract/client/claims'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { RetentionHoldSink } from '#contract/client/claims'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { KvClient } from '#contract/client/kv-client'
@@ -20,16 +20,16 @@ import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { ShardStore } from '#messaging'
 import { type ConnectorTable, type Definition, filtersOf } from '../definition/definition.ts'
-import type { SecretPlaces } from '../definition/secrets.ts'
+import type { SecretStores } from '../definition/secrets.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { configurationProblems, deliveryProblems, lagProblems } from './connector-health.ts'
 import type { PublishMessage, RunCounters } from './connector-run.ts'
 import { type IdHistory, inheritedPrefix } from './id-history.ts'
-import { Keeper, type KeeperParts } from './keeper.ts'
-import { LetterBox } from './letter/letter-box.ts'
+import { ConnectorSupervisor, type SupervisorDeps } from './keeper.ts'
+import { DeadLetterReader } from './letter/letter-box.ts'
 import { NO_TOTALS, ProgressStore } from './progress-store.ts'
-import { startPlaces } from './start-places.ts'
+import { startOffsets } from './start-places.ts'
 
 /** A connector's entry in the cluster metadata. */
 export interface ConnectorEntry {
@@ -43,7 +43,7 @@ export interface KnownConnector {
   readonly table: ConnectorTable
   readonly isPaused: boolean
   /** Defined in the configuration file, so the API cannot change it. */
-  readonly isOfFile: boolean
+  readonly isFileDefined: boolean
 }
 
 /** The node services that connectors depend on. */
@@ -52,7 +52,7 @@ export interface ConnectorHost {
   readonly kv: KvClient
   readonly tables: ClusterTables
   /** Undefined on a single node. */
-  readonly standing: ClusterStanding | undefined
+  readonly liveness: ClusterLiveness | undefined
   readonly properties: {
     encode(properties: MessageProperties): Buffer
     decode(headers: Buffer): MessageProperties
@@ -63,28 +63,28 @@ export interface ConnectorHost {
   readonly decompress: SourceServices['decompress']
 }
 
-const REVIEW_MS = 1_000
+const RECONCILE_MS = 1_000
 /** Record buffer limits, per node and per connector. */
 const BUFFERS_BYTES = 64 * 1024 * 1024
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024
 /** A busy node waits up to this many reconciliations before acquiring an unowned connector, so that idle nodes go first. */
-const PATIENCE_MAX = 3
+const ACQUIRE_DELAY_MAX = 3
 
 export class Connectors implements Component {
   readonly name = 'connectors'
   readonly entries: ClusterTable<ConnectorEntry>
   readonly progress: ProgressStore
-  readonly secrets: SecretPlaces
+  readonly secrets: SecretStores
   readonly #host: ConnectorHost
-  readonly #fileAppends = new Slots(1)
+  readonly #fileAppends = new Semaphore(1)
   readonly #ports: Ports
   readonly #logger: Logger
   readonly #storage: StorageType
   readonly #runsHere: boolean
-  readonly #keepers = new Map<string, Keeper>()
+  readonly #supervisors = new Map<string, ConnectorSupervisor>()
   /** The incarnation of a standalone node. */
-  readonly #ownLife: BrokerIdentity
-  readonly #keptMs: number
+  readonly #ownIncarnation: BrokerIdentity
+  readonly #retentionMs: number
   readonly #messageBytesMax: number
   readonly #counters: RunCounters
   #file: Config['connector']
@@ -103,10 +103,10 @@ export class Connectors implements Component {
     const { defaultStorage } = config.engine
     this.#storage = defaultStorage === 'memory' ? 'segment' : defaultStorage
     this.#runsHere = config.roles.includes('broker')
-    this.#ownLife = { node: config.nodeId, bootEpoch: ports.clock.realtime() }
+    this.#ownIncarnation = { node: config.nodeId, bootEpoch: ports.clock.realtime() }
     this.entries = host.tables.table('connectors', readEntry)
     this.progress = new ProgressStore(host.kv)
-    this.#keptMs = config.engine.retention.maxAge
+    this.#retentionMs = config.engine.retention.maxAge
     this.#messageBytesMax = config.mqtt.maxPacketSize
     const { metrics } = ports
     this.#counters = {
@@ -123,7 +123,7 @@ export class Connectors implements Component {
 
   /** Starts before clients are served: from then on messages of QoS 0 have to be stored for connectors. */
   get definitions(): Component {
-    return { name: 'connector definitions', start: () => this.entries.follow(() => this.#changed()), stop: async () => {} }
+    return { name: 'connector definitions', start: () => this.entries.watch(() => this.#changed()), stop: async () => {} }
   }
 
   async start(): Promise<void> {
@@ -145,13 +145,13 @@ export class Connectors implements Component {
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
-    await Promise.all([...this.#keepers.values()].map((keeper) => keeper.stop()))
+    await Promise.all([...this.#supervisors.values()].map((supervisor) => supervisor.stop()))
   }
 
   /** Routes ingest requests to the named connector. */
   get ingest(): Ingest {
     const of = ({ name, caller }: IngestRequest): Ingest => {
-      const found = this.#keepers.get(name)?.ingest
+      const found = this.#supervisors.get(name)?.ingest
       if (found !== undefined) return found
       if (caller === undefined) throw new PlatformError(ERROR_CODES.notAuthenticated, 'use an API key with the role ingest')
       const { table, isPaused } = this.#known.get(name) ?? {}
@@ -168,22 +168,22 @@ export class Connectors implements Component {
   }
 
   reportAlarms(alarms: Alarms): void {
-    alarms.tell('connector', summarize([...this.#problems(deliveryProblems), ...this.#problems(configurationProblems)]))
-    alarms.tell('connector_lag', summarize(this.#problems(lagProblems)))
+    alarms.report('connector', summarize([...this.#problems(deliveryProblems), ...this.#problems(configurationProblems)]))
+    alarms.report('connector_lag', summarize(this.#problems(lagProblems)))
   }
 
-  #problems(find: (name: string, keeper: Keeper, nowMs: number) => readonly string[]): readonly string[] {
+  #problems(find: (name: string, supervisor: ConnectorSupervisor, nowMs: number) => readonly string[]): readonly string[] {
     const nowMs = this.#ports.clock.realtime()
-    return [...this.#keepers].flatMap(([name, keeper]) => find(name, keeper, nowMs))
+    return [...this.#supervisors].flatMap(([name, supervisor]) => find(name, supervisor, nowMs))
   }
 
   /** Reports retention holds for the records that connectors have not yet forwarded. */
-  async tellClaims(sink: ClaimSink): Promise<void> {
+  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
     for (const [name, { table }] of this.#known) {
       if (filtersOf(table).length === 0) continue
-      const saved = await this.progress.glance(name)
+      const saved = await this.progress.readStale(name)
       const reached = new Map(saved?.progress.places)
-      for (const filter of saved?.progress.filters ?? []) sink.away(filter, reached)
+      for (const filter of saved?.progress.filters ?? []) sink.offline(filter, reached)
     }
   }
 
@@ -191,36 +191,37 @@ export class Connectors implements Component {
   async begin(definition: Definition): Promise<void> {
     const { name, filters, source } = definition
     if (source?.isEverywhere === true) return
-    const places = await startPlaces(this.#host.store, definition)
+    const places = await startOffsets(this.#host.store, definition)
     const progress = { owner: undefined, filters, places, totals: NO_TOTALS }
-    await this.progress.save(name, 0, progress, this.#ownLife)
+    await this.progress.save(name, 0, progress, this.#ownIncarnation)
   }
 
-  letterBox(name: string): LetterBox {
+  deadLetterReader(name: string): DeadLetterReader {
     const { store, properties } = this.#host
-    return new LetterBox(store, (headers) => properties.decode(headers), name)
+    return new DeadLetterReader(store, (headers) => properties.decode(headers), name)
   }
 
   /** One supervisor per connector, wherever the connector runs. */
-  get keepers(): ReadonlyMap<string, Keeper> {
-    return this.#keepers
+  get supervisors(): ReadonlyMap<string, ConnectorSupervisor> {
+    return this.#supervisors
   }
 
   #changed(): void {
     const { entries } = this.entries
     const known = new Map<string, KnownConnector>()
     for (const { name, settings } of this.#file)
-      known.set(name, { table: this.#sameTable(name, settings), isPaused: entries.get(name)?.isPaused === true, isOfFile: true })
-    for (const [name, { table, isPaused }] of entries) if (table !== undefined) known.set(name, { table, isPaused, isOfFile: false })
+      known.set(name, { table: this.#sameTable(name, settings), isPaused: entries.get(name)?.isPaused === true, isFileDefined: true })
+    for (const [name, { table, isPaused }] of entries) if (table !== undefined) known.set(name, { table, isPaused, isFileDefined: false })
     this.#known = known
     this.#host.storeWhole([...known.values()].flatMap(({ table }) => (table['store_qos0'] === false ? [] : filtersOf(table))))
     if (!this.#runsHere || !this.#isStarted || this.#isStopped) return
-    for (const name of known.keys()) if (!this.#keepers.has(name)) this.#keepers.set(name, new Keeper(name, this.#keeperParts()))
-    for (const [name, keeper] of this.#keepers) {
+    for (const name of known.keys())
+      if (!this.#supervisors.has(name)) this.#supervisors.set(name, new ConnectorSupervisor(name, this.#supervisorDeps()))
+    for (const [name, supervisor] of this.#supervisors) {
       const entry = known.get(name)
-      keeper.set(entry === undefined || entry.isPaused ? undefined : entry.table)
+      supervisor.set(entry === undefined || entry.isPaused ? undefined : entry.table)
     }
-    if (this.#keepers.size > 0) this.#reviewSoon(0)
+    if (this.#supervisors.size > 0) this.#scheduleReconcile(0)
   }
 
   /** Preserves the identity of an unchanged table, because a new object restarts the connector. */
@@ -230,20 +231,20 @@ export class Connectors implements Component {
   }
 
   /** Nothing runs while there are no connectors. */
-  #reviewSoon(waitMs: number): void {
+  #scheduleReconcile(waitMs: number): void {
     this.#timer?.cancel()
-    this.#timer = this.#ports.clock.after(waitMs, () => void this.#reviewAll())
+    this.#timer = this.#ports.clock.after(waitMs, () => void this.#reconcileAll())
   }
 
-  async #reviewAll(): Promise<void> {
-    if (this.#cluster === '') this.#cluster = await this.#drawIds()
-    if (this.#cluster !== '') await Promise.all([...this.#keepers.values()].map((keeper) => keeper.review()))
-    for (const [name, keeper] of this.#keepers) if (!this.#known.has(name) && !keeper.isRunning) this.#keepers.delete(name)
-    if (!this.#isStopped && this.#keepers.size > 0) this.#reviewSoon(REVIEW_MS)
+  async #reconcileAll(): Promise<void> {
+    if (this.#cluster === '') this.#cluster = await this.#loadIdPrefix()
+    if (this.#cluster !== '') await Promise.all([...this.#supervisors.values()].map((supervisor) => supervisor.reconcile()))
+    for (const [name, supervisor] of this.#supervisors) if (!this.#known.has(name) && !supervisor.isRunning) this.#supervisors.delete(name)
+    if (!this.#isStopped && this.#supervisors.size > 0) this.#scheduleReconcile(RECONCILE_MS)
   }
 
   /** Returns '' when the metadata is unavailable; the next reconciliation retries. */
-  async #drawIds(): Promise<string> {
+  async #loadIdPrefix(): Promise<string> {
     try {
       this.#idHistory = await this.progress.idHistory()
       return await this.progress.cluster(this.#ports.random.stream('connector ids'))
@@ -253,8 +254,8 @@ export class Connectors implements Component {
     }
   }
 
-  #keeperParts(): KeeperParts {
-    const { store, standing, properties, publish } = this.#host
+  #supervisorDeps(): SupervisorDeps {
+    const { store, liveness, properties, publish } = this.#host
     const cluster = (): string => this.#cluster
     const frame = {
       ...properties,
@@ -267,15 +268,15 @@ export class Connectors implements Component {
       progress: this.progress,
       secrets: this.secrets,
       store,
-      life: () => standing?.life ?? this.#ownLife,
-      isDead: (owner) => standing?.isFenced(owner) ?? true,
-      patience: () => (standing === undefined ? 0 : Math.min(PATIENCE_MAX, this.#runningCount)),
+      incarnation: () => liveness?.incarnation ?? this.#ownIncarnation,
+      isDead: (owner) => liveness?.isFenced(owner) ?? true,
+      acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
       services: {
         ports: this.#ports,
         logger: this.#logger,
         store,
         storage: this.#storage,
-        keptMs: this.#keptMs,
+        retentionMs: this.#retentionMs,
         fileAppends: this.#fileAppends,
         counters: this.#counters,
         frame,
@@ -288,13 +289,13 @@ export class Connectors implements Component {
   }
 
   #lagSeconds(): number {
-    const oldest = [...this.#keepers.values()].map((keeper) => keeper.figures()?.oldestMs ?? Number.POSITIVE_INFINITY)
+    const oldest = [...this.#supervisors.values()].map((supervisor) => supervisor.stats()?.oldestMs ?? Number.POSITIVE_INFINITY)
     return Math.max(0, this.#ports.clock.realtime() - Math.min(Number.POSITIVE_INFINITY, ...oldest)) / 1000
   }
 
   get #runningCount(): number {
     let count = 0
-    for (const keeper of this.#keepers.values()) if (keeper.isRunning) count++
+    for (const supervisor of this.#supervisors.values()) if (supervisor.isRunning) count++
     return count
   }
 }

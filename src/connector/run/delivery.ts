@@ -7,8 +7,8 @@ import { RecordError } from '../sink/record-error.ts'
 import type { Refusal, Sink, WriteOutcome } from '../sink/sink.ts'
 import type { DeadLetters } from './letter/dead-letters.ts'
 import { PoisonEvidence } from './poison-evidence.ts'
-import { BLOCKED_MS, RetryWaits, thrownBy } from './retry-waits.ts'
-import type { Standing } from './standing.ts'
+import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
+import type { ConnectorStatus } from './standing.ts'
 import type { StoredRecord } from './stored-record.ts'
 
 /** After this many consecutive rejections, the configuration is presumed wrong rather than the records. */
@@ -33,12 +33,12 @@ interface Isolation {
   probesMax: number
 }
 
-export interface DeliveryParts {
+export interface DeliveryDeps {
   readonly clock: Clock
   readonly random: Pick<Random, 'range'>
   readonly sink: Sink
   readonly deadLetters: Pick<DeadLetters, 'add'>
-  readonly standing: Standing
+  readonly status: ConnectorStatus
   /** False while another node may have taken the connector over. */
   readonly mayWrite: () => boolean
   /** Records in a second; Infinity for no limit. */
@@ -48,7 +48,7 @@ export interface DeliveryParts {
 }
 
 export class Delivery {
-  readonly #parts: DeliveryParts
+  readonly #deps: DeliveryDeps
   readonly #waits: RetryWaits
   /** Not cut short by other lanes' successes: a suspect record must fail over time. */
   readonly #isolationWaits: RetryWaits
@@ -61,11 +61,11 @@ export class Delivery {
   #refused = 0
   #hasWritten = false
 
-  constructor(parts: DeliveryParts) {
-    this.#parts = parts
-    this.#waits = new RetryWaits(parts.clock, parts.random)
-    this.#isolationWaits = new RetryWaits(parts.clock, parts.random)
-    this.#evidence = new PoisonEvidence(parts.clock)
+  constructor(deps: DeliveryDeps) {
+    this.#deps = deps
+    this.#waits = new RetryWaits(deps.clock, deps.random)
+    this.#isolationWaits = new RetryWaits(deps.clock, deps.random)
+    this.#evidence = new PoisonEvidence(deps.clock)
   }
 
   get #isStopped(): boolean {
@@ -88,14 +88,14 @@ export class Delivery {
 
   /** Checks connectivity while there are no records. Resolves on success, at the first write or when stopped. Never rejects. */
   async reach(): Promise<void> {
-    const { sink, standing, mayWrite } = this.#parts
+    const { sink, status, mayWrite } = this.#deps
     if (sink.reach === undefined) return
     for (let attempt = 0; (await this.#waits.until(mayWrite)) && !this.#hasWritten; attempt++) {
-      const outcome = await sink.reach().catch(thrownBy)
+      const outcome = await sink.reach().catch(classifyThrown)
       // The outcome of a write takes precedence.
       if (this.#hasWritten) return
       if (outcome.kind === 'done' || outcome.kind === 'refused') {
-        standing.worked()
+        status.succeeded()
         return
       }
       await this.#wait(outcome, attempt)
@@ -108,7 +108,7 @@ export class Delivery {
     if (this.#writtenAhead.size === 0 || !batch.some((record) => this.#writtenAhead.has(record))) await this.#send(batch, backlog)
     else if (batch.every((record) => this.#writtenAhead.has(record))) {
       for (const record of batch) this.#writtenAhead.delete(record)
-      this.#parts.finished(batch)
+      this.#deps.finished(batch)
     } else await this.#bisect(batch, backlog)
   }
 
@@ -127,11 +127,11 @@ export class Delivery {
       const outcome = await this.#write(records, this.#writtenAhead)
       switch (outcome.kind) {
         case 'done':
-          if ((outcome.refused ?? []).filter(({ isUnsent }) => isUnsent).length < records.length) this.#parts.standing.worked()
+          if ((outcome.refused ?? []).filter(({ isUnsent }) => isUnsent).length < records.length) this.#deps.status.succeeded()
           return await this.#settle(records, outcome.refused)
         case 'refused':
           if (records.length > 1) return await this.#bisect(records, backlog)
-          this.#parts.standing.worked()
+          this.#deps.status.succeeded()
           return await this.#settle(records, [{ index: 0, reason: outcome.reason }])
         case 'suspect':
           if (records.length > 1) return await this.#bisect(records, backlog)
@@ -153,7 +153,7 @@ export class Delivery {
 
   /** Handles one failure of a suspect record. True when the record is a dead letter now, false when it is to be tried again. */
   async #isolate(record: StoredRecord, reason: string, backlog: readonly StoredRecord[], isolation: Isolation): Promise<boolean> {
-    const { standing } = this.#parts
+    const { status } = this.#deps
     const evidence = this.#evidence
     const waits = this.#isolationWaits
     const isInGrace = ++isolation.failures <= GRACE_RETRIES
@@ -162,14 +162,14 @@ export class Delivery {
     const isExhausted = last === undefined || this.#writtenAhead.has(last)
     if (evidence.isPoison(record, isExhausted)) {
       evidence.rememberPoison(reason)
-      standing.worked()
+      status.succeeded()
       this.#refused = 0
       await this.#settle([record], [{ index: 0, reason }])
       return true
     }
     // A familiar error needs the same evidence but no pauses, or a steady trickle of poison records would stall the lane.
     const isFamiliar = evidence.isFamiliar(reason)
-    if (!isFamiliar || isolation.idleRounds > 0) standing.failed('retrying', reason)
+    if (!isFamiliar || isolation.idleRounds > 0) status.failed('retrying', reason)
     if (isInGrace) {
       if (!isFamiliar) await waits.backOff(isolation.failures - 1)
     } else if ((await this.#probe(record, backlog, isolation)) || isStrike) {
@@ -210,7 +210,7 @@ export class Delivery {
   /** Reports the failure and waits until the next attempt. */
   async #wait(outcome: Extract<WriteOutcome, { readonly kind: 'suspect' | 'blocked' | 'retry' }>, attempt: number): Promise<void> {
     const isBlocked = outcome.kind === 'blocked'
-    this.#parts.standing.failed(isBlocked ? 'blocked' : 'retrying', outcome.reason)
+    this.#deps.status.failed(isBlocked ? 'blocked' : 'retrying', outcome.reason)
     if (isBlocked) await this.#waits.sleep(BLOCKED_MS)
     else if (outcome.kind === 'suspect' || outcome.afterMs === undefined) await this.#waits.backOff(attempt)
     else await this.#waits.sleep(outcome.afterMs)
@@ -218,7 +218,7 @@ export class Delivery {
 
   /** False when it was stopped before the records could be written. */
   async #admitted(count: number): Promise<boolean> {
-    const { clock, mayWrite, rate } = this.#parts
+    const { clock, mayWrite, rate } = this.#deps
     if (rate !== Number.POSITIVE_INFINITY) {
       const nowMs = clock.monotonic()
       const atMs = Math.max(nowMs, this.#nextMs)
@@ -234,7 +234,7 @@ export class Delivery {
     const sequence = this.#evidence.beginWrite()
     let outcome: WriteOutcome
     try {
-      outcome = await this.#parts.sink.write(records)
+      outcome = await this.#deps.sink.write(records)
     } catch (error) {
       return outcomeOfThrow(error, records.length)
     }
@@ -261,22 +261,22 @@ export class Delivery {
   async #settle(records: readonly StoredRecord[], refused: readonly Refusal[] = []): Promise<void> {
     for (const refusal of refused) {
       const record = records[refusal.index]
-      if (record !== undefined && !(await this.#bury(record, refusal))) return
+      if (record !== undefined && !(await this.#deadLetter(record, refusal))) return
     }
-    this.#parts.finished(records)
+    this.#deps.finished(records)
   }
 
   /** Returns false when delivery stopped before the dead letter was stored. */
-  async #bury(record: StoredRecord, { reason, isUnsent }: Refusal): Promise<boolean> {
+  async #deadLetter(record: StoredRecord, { reason, isUnsent }: Refusal): Promise<boolean> {
     // Replayed and unsent records say nothing new about the target.
     const isNew = record.origin.isReplay !== true && isUnsent !== true
     while (isNew && this.#refused >= REFUSED_MAX && !this.#isStopped) {
-      this.#parts.standing.failed('blocked', `the target has refused ${this.#refused} messages and taken none: ${reason}`)
+      this.#deps.status.failed('blocked', `the target has refused ${this.#refused} messages and taken none: ${reason}`)
       await this.#waits.sleep(BLOCKED_MS)
     }
     if (isNew) this.#refused++
     for (let attempt = 0; !this.#isStopped; attempt++) {
-      if (await this.#parts.deadLetters.add(record, reason)) {
+      if (await this.#deps.deadLetters.add(record, reason)) {
         record.isRefused = true
         this.#evidence.forget(record)
         return true
@@ -303,7 +303,7 @@ function outcomeOfThrow(error: unknown, count: number): WriteOutcome {
   }
   // Encoders throw these, whereas networks and disks do not.
   const mayBeOfRecord = [TypeError, RangeError, URIError, SyntaxError].some((type) => error instanceof type)
-  return mayBeOfRecord ? { kind: 'suspect', reason: thrownBy(error).reason } : thrownBy(error)
+  return mayBeOfRecord ? { kind: 'suspect', reason: classifyThrown(error).reason } : classifyThrown(error)
 }
 
 /** Records that overtake no record of their own key come first. */

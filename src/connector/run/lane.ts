@@ -46,7 +46,7 @@ export class Lane {
   }
 
   /** Begins to write when there is enough, or enough time has passed. `isBufferFull`: no more records can arrive, so waiting is useless. */
-  review(isBufferFull = false): void {
+  flushIfDue(isBufferFull = false): void {
     if (this.#writing !== undefined || this.#isStopped || this.#waiting.length === 0) return
     const { records, bytes, waitMs } = this.#limits
     const restMs = isBufferFull ? 0 : (this.#waiting[0] as StoredRecord).queuedMs + waitMs - this.#clock.monotonic()
@@ -54,7 +54,7 @@ export class Lane {
     else
       this.#timer ??= this.#clock.after(restMs, () => {
         this.#timer = undefined
-        this.review()
+        this.flushIfDue()
       })
   }
 
@@ -73,7 +73,7 @@ export class Lane {
     }
     await this.#delivery.deliver(batch, () => this.#waiting)
     this.#writing = undefined
-    this.review()
+    this.flushIfDue()
   }
 
   /** At least one record. */

@@ -16,7 +16,7 @@ export class LogProgress implements Origin {
     this.next = next
   }
 
-  begin(record: StoredRecord): void {
+  start(record: StoredRecord): void {
     this.#open.push(record)
   }
 

@@ -11,22 +11,22 @@ import type { LogDescription, LogId, Position } from '#contract/client/engine-cl
 import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
-import { type RecordFrame, StoredRecord } from './stored-record.ts'
+import { type RecordContext, StoredRecord } from './stored-record.ts'
 
 export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read'>
 
 export interface ReaderOwner {
   /** Free buffer capacity. */
-  readonly roomBytes: number
+  readonly freeBytes: number
   /** The next record of a log that matches the filters. */
   take(record: StoredRecord): void
   /** Called after the last record of a page. */
-  taken(): void
+  endPage(): void
   /** Retention removed `count` unread records. */
   lost(count: number, log: LogId): void
 }
 
-const LOOK_MS = 50
+const POLL_MS = 50
 const RETRY_MS = 1_000
 const PAGE_BYTES_MAX = 256 * 1024
 
@@ -44,7 +44,7 @@ export class LogReader {
   readonly #logger: Logger
   readonly #name: string
   readonly #filters: readonly string[]
-  readonly #frame: RecordFrame
+  readonly #frame: RecordContext
   readonly #owner: ReaderOwner
   readonly #progress = new Map<LogId, LogProgress>()
   #timer: Timer | undefined
@@ -55,8 +55,8 @@ export class LogReader {
   constructor(
     store: ReadStore,
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-    { name, filters, frame }: { readonly name: string; readonly filters: readonly string[]; readonly frame: RecordFrame },
-    places: Iterable<readonly [LogId, Position]>,
+    { name, filters, frame }: { readonly name: string; readonly filters: readonly string[]; readonly frame: RecordContext },
+    offsets: Iterable<readonly [LogId, Position]>,
     owner: ReaderOwner,
   ) {
     this.#store = store
@@ -67,7 +67,7 @@ export class LogReader {
     this.#filters = filters
     this.#frame = frame
     this.#owner = owner
-    for (const [log, next] of places) this.#progress.set(log, new LogProgress(log, next))
+    for (const [log, next] of offsets) this.#progress.set(log, new LogProgress(log, next))
   }
 
   /** Excludes deleted logs. */
@@ -105,7 +105,7 @@ export class LogReader {
 
   async #readAll(): Promise<void> {
     this.#isReading = true
-    let waitMs = LOOK_MS
+    let waitMs = POLL_MS
     try {
       while (await this.#readRound()) if (this.#isStopped) break
     } catch (error) {
@@ -129,7 +129,7 @@ export class LogReader {
         this.#progress.set(log, progress)
       }
       if (progress.next >= this.#store.extent(log).end) continue
-      if (this.#owner.roomBytes <= 0 || this.#isStopped) return false
+      if (this.#owner.freeBytes <= 0 || this.#isStopped) return false
       await this.#readPage(progress)
       hasRead = true
     }
@@ -138,7 +138,7 @@ export class LogReader {
 
   async #readPage(progress: LogProgress): Promise<void> {
     const { log, next: from } = progress
-    const bytesMax = Math.min(PAGE_BYTES_MAX, this.#owner.roomBytes)
+    const bytesMax = Math.min(PAGE_BYTES_MAX, this.#owner.freeBytes)
     const result = await this.#store.read({ log, from, filters: this.#filters, bytesMax })
     if (this.#isStopped) return
     const gone = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
@@ -151,7 +151,7 @@ export class LogReader {
       this.#take(progress, page)
     }
     progress.next = result.next
-    this.#owner.taken()
+    this.#owner.endPage()
   }
 
   #take(progress: LogProgress, { batch, topic, record }: PageReader): void {

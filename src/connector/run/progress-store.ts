@@ -51,13 +51,13 @@ export class ProgressStore {
   }
 
   /** Reads the local replica, which may be stale. */
-  async glance(name: string): Promise<SavedProgress | undefined> {
+  async readStale(name: string): Promise<SavedProgress | undefined> {
     return decode((await this.#kv.get(keyOf(name), { consistency: 'stale' })).item)
   }
 
   /** Possibly stale totals, summed over nodes for a connector that runs on all of them. */
   async totals(name: string): Promise<Totals> {
-    const one = await this.glance(name)
+    const one = await this.readStale(name)
     if (one !== undefined) return one.progress.totals
     const { items } = await this.#kv.range(spanOf(name), { consistency: 'stale' })
     const all = items.map((item) => decode(item)?.progress.totals ?? NO_TOTALS)
@@ -73,12 +73,12 @@ export class ProgressStore {
    * Returns undefined when another node has written since `revision` (0 for a new record). Overwrites this incarnation's own write
    * whose response was lost.
    */
-  async save(name: string, revision: KvRevision, progress: Progress, life: BrokerIdentity): Promise<KvRevision | undefined> {
+  async save(name: string, revision: KvRevision, progress: Progress, incarnation: BrokerIdentity): Promise<KvRevision | undefined> {
     const reply = await this.#kv.compareAndSet(keyOf(name), revision, encode(progress))
     if (reply.kind === 'done') return reply.revision
     const found = decode(reply.item)
-    if (found === undefined || found.revision === revision || !isLife(found.progress.owner, life)) return undefined
-    return await this.save(name, found.revision, progress, life)
+    if (found === undefined || found.revision === revision || !isSameIncarnation(found.progress.owner, incarnation)) return undefined
+    return await this.save(name, found.revision, progress, incarnation)
   }
 
   async remove(name: string): Promise<void> {
@@ -92,18 +92,18 @@ export class ProgressStore {
 
   /** The cluster's record id prefix, which the first caller generates. */
   async cluster(random: Random): Promise<string> {
-    const drawn = random.bytes(ID_BYTES).toString('hex')
-    const reply = await this.#kv.compareAndSet(ID_PREFIX_KEY, 0, Buffer.from(drawn)).catch((error: unknown) => {
+    const generated = random.bytes(ID_BYTES).toString('hex')
+    const reply = await this.#kv.compareAndSet(ID_PREFIX_KEY, 0, Buffer.from(generated)).catch((error: unknown) => {
       if (!isPlatformError(error, ERROR_CODES.outcomeUnknown)) throw error
       return undefined
     })
-    if (reply?.kind === 'done') return drawn
+    if (reply?.kind === 'done') return generated
     const found = reply?.item ?? (await this.#kv.get(ID_PREFIX_KEY)).item
     return found === undefined ? await this.cluster(random) : found.value.toString()
   }
 }
 
-export const isLife = (owner: BrokerIdentity | undefined, { node, bootEpoch }: BrokerIdentity): boolean =>
+export const isSameIncarnation = (owner: BrokerIdentity | undefined, { node, bootEpoch }: BrokerIdentity): boolean =>
   owner?.node === node && owner.bootEpoch === bootEpoch
 
 /** For a rebuilt cluster: the value of an item of the key-value store, with its positions clamped if it is the progress of a connector. */

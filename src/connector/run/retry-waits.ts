@@ -12,10 +12,10 @@ const RETRY_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
 export const BLOCKED_MS = 60_000
 
 /** The poll interval while the ownership lease has lapsed. */
-const LOOK_MS = 200
+const POLL_MS = 200
 
 /** Classifies a thrown error: a missing package needs an operator, and anything else is retried. */
-export const thrownBy = (error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } => ({
+export const classifyThrown = (error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } => ({
   kind: isPlatformError(error, ERROR_CODES.platformUnsupported) ? 'blocked' : 'retry',
   reason: messageOf(error),
 })
@@ -50,8 +50,8 @@ export class RetryWaits {
   }
 
   /** Polls until the condition holds. Returns false when stopped first. */
-  async until(mayGoOn: () => boolean): Promise<boolean> {
-    while (!this.#isStopped && !mayGoOn()) await this.sleep(LOOK_MS)
+  async until(condition: () => boolean): Promise<boolean> {
+    while (!this.#isStopped && !condition()) await this.sleep(POLL_MS)
     return !this.#isStopped
   }
 

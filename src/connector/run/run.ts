@@ -2,10 +2,10 @@
 // The common interface of running sink and source connectors.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
-import type { LastError, Trouble } from './standing.ts'
+import type { DegradedState, LastError } from './standing.ts'
 
-export interface RunFigures {
-  readonly trouble: Trouble | undefined
+export interface RunStats {
+  readonly trouble: DegradedState | undefined
   readonly lastError: LastError | undefined
   /** The counters start when the connector starts on this node. */
   readonly written: number
@@ -32,8 +32,8 @@ export interface Run {
   /** Resolves once the run has stopped and its offsets are final. */
   stop(): Promise<void>
   /** The resume offset in each log. All earlier records are finished or filtered out. */
-  places(): readonly (readonly [LogId, Position])[]
-  figures(): RunFigures
+  offsets(): readonly (readonly [LogId, Position])[]
+  stats(): RunStats
   /** The request handler of an HTTP source. */
   readonly ingest?: Ingest | undefined
 }

@@ -10,12 +10,12 @@ import type { ReceivedMessage } from '../source/received-message.ts'
 import type { Inlet, Receiver, Source, SourceEnd } from '../source/source.ts'
 import type { RunServices } from './connector-run.ts'
 import { DeadLetters } from './letter/dead-letters.ts'
-import { BLOCKED_MS, RetryWaits, thrownBy } from './retry-waits.ts'
-import type { Run, RunFigures } from './run.ts'
-import { Standing } from './standing.ts'
+import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
+import type { Run, RunStats } from './run.ts'
+import { ConnectorStatus } from './standing.ts'
 
 /** Append rejections that a retry may overcome. */
-const PASSING: readonly string[] = ['busy', 'stopping', 'removed']
+const TRANSIENT_REASONS: readonly string[] = ['busy', 'stopping', 'removed']
 
 /** The producer identity by which the logs deduplicate a source's messages. */
 export interface SourceIdentity {
@@ -31,7 +31,7 @@ export class SourceRun implements Run {
   readonly #identity: SourceIdentity
   readonly #services: RunServices
   readonly #source: Source
-  readonly #standing: Standing
+  readonly #status: ConnectorStatus
   readonly #deadLetters: DeadLetters
   readonly #waits: RetryWaits
   #working: Promise<void> | undefined
@@ -46,8 +46,8 @@ export class SourceRun implements Run {
     this.#definition = definition
     this.#identity = identity
     this.#services = services
-    this.#standing = new Standing(name, clock, logger, 'starting', definition.redact)
-    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#standing, counters.deadLetters)
+    this.#status = new ConnectorStatus(name, clock, logger, 'starting', definition.redact)
+    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#status, counters.deadLetters)
     this.#waits = new RetryWaits(clock, random.stream('connectors'))
     this.#source = source.open(settings, filters, {
       name,
@@ -79,12 +79,12 @@ export class SourceRun implements Run {
     await this.#working
   }
 
-  places(): readonly [] {
+  offsets(): readonly [] {
     return []
   }
 
-  figures(): RunFigures {
-    const { trouble, lastError } = this.#standing
+  stats(): RunStats {
+    const { trouble, lastError } = this.#status
     const { count: deadLetters } = this.#deadLetters
     const [written, lost, buffered] = [this.#written, this.#lost, this.#waiting]
     return { trouble, lastError, written, deadLetters, lost, buffered, unread: 0, oldestMs: undefined, isAtRisk: false }
@@ -99,7 +99,7 @@ export class SourceRun implements Run {
       })
       if (this.#waits.isStopped) return
       if (hasWorked) attempt = 0
-      this.#standing.failed(kind === 'blocked' ? 'blocked' : 'retrying', reason)
+      this.#status.failed(kind === 'blocked' ? 'blocked' : 'retrying', reason)
       if (kind === 'blocked') await this.#waits.sleep(BLOCKED_MS)
       else await this.#waits.backOff(attempt)
     }
@@ -109,7 +109,7 @@ export class SourceRun implements Run {
     try {
       return await this.#source.receive((receiver) => this.#inletOf(receiver, worked))
     } catch (error) {
-      return thrownBy(error)
+      return classifyThrown(error)
     }
   }
 
@@ -138,9 +138,9 @@ export class SourceRun implements Run {
         await store.release(publisher, sequence, log, epoch)
       },
       forget: () => store.forget([publisher]),
-      worked: () => {
+      reportHealthy: () => {
         worked()
-        this.#standing.worked()
+        this.#status.succeeded()
       },
     }
   }
@@ -180,7 +180,7 @@ export class SourceRun implements Run {
   /** Resolves with false when the message must be redelivered. */
   async #refuse(message: ReceivedMessage, { code, message: reason }: PlatformError): Promise<boolean> {
     if (code !== ERROR_CODES.tooLarge) return await this.#deadLetters.add(message, reason)
-    this.#standing.refused(reason)
+    this.#status.refused(reason)
     this.#lost++
     this.#services.counters.lost.add(1)
     return true
@@ -196,7 +196,7 @@ export class SourceRun implements Run {
     }
     const refusal = refusalOf(outcome)
     if (refusal === undefined) return false
-    this.#standing.refused(refusal.message)
+    this.#status.refused(refusal.message)
     this.#lost++
     lost.add(1)
     return true
@@ -205,7 +205,7 @@ export class SourceRun implements Run {
 
 /** The error of a permanent rejection; otherwise undefined. */
 function refusalOf(outcome: AppendOutcome): PlatformError | undefined {
-  if (outcome.kind !== 'rejected' || PASSING.includes(outcome.reason)) return undefined
+  if (outcome.kind !== 'rejected' || TRANSIENT_REASONS.includes(outcome.reason)) return undefined
   const reason = outcome.reason === 'invalid' ? outcome.problem : outcome.reason
   return new PlatformError(ERROR_CODES.invalid, `a message was not stored: ${reason}`)
 }

@@ -6,23 +6,23 @@ import type { Logger } from '#base/port/logger'
 import type { Redact } from '#base/secret/redaction'
 
 /** 'starting': the remote system has not responded yet. */
-export type Trouble = 'starting' | 'retrying' | 'blocked'
+export type DegradedState = 'starting' | 'retrying' | 'blocked'
 
 export interface LastError {
   readonly message: string
   readonly atMs: number
 }
 
-export class Standing {
+export class ConnectorStatus {
   /** Applied to every reason, because the other system may quote the connector's secrets. */
   readonly redact: Redact
   readonly #name: string
   readonly #clock: Clock
   readonly #logger: Logger
-  #trouble: Trouble | undefined
+  #trouble: DegradedState | undefined
   #lastError: LastError | undefined
 
-  constructor(name: string, clock: Clock, logger: Logger, trouble?: Trouble, redact: Redact = (text) => text) {
+  constructor(name: string, clock: Clock, logger: Logger, trouble?: DegradedState, redact: Redact = (text) => text) {
     this.redact = redact
     this.#trouble = trouble
     this.#name = name
@@ -30,7 +30,7 @@ export class Standing {
     this.#logger = logger
   }
 
-  get trouble(): Trouble | undefined {
+  get trouble(): DegradedState | undefined {
     return this.#trouble
   }
 
@@ -39,13 +39,13 @@ export class Standing {
     return this.#lastError
   }
 
-  worked(): void {
+  succeeded(): void {
     if (this.#trouble !== undefined && this.#trouble !== 'starting')
       this.#logger.log('info', 'a connector has recovered', { connector: this.#name })
     this.#trouble = undefined
   }
 
-  failed(trouble: Trouble, answer: string): void {
+  failed(trouble: DegradedState, answer: string): void {
     const reason = this.redact(answer)
     if (this.#trouble !== trouble) {
       const sentence =

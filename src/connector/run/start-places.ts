@@ -8,7 +8,7 @@ import { isDurable, mayHold } from './log-reader.ts'
 export type StartStore = Pick<ShardStore, 'logs' | 'extent' | 'register' | 'deregister'>
 
 /** With 'latest', every message published after this resolves is at or beyond the returned offsets. */
-export async function startPlaces(
+export async function startOffsets(
   store: StartStore,
   definition: Definition,
   start = definition.source === undefined ? definition.start : 'latest',

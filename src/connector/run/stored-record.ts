@@ -7,7 +7,7 @@ import type { MessageProperties } from '#contract/client/message-client'
 import type { SinkRecord } from '../sink/sink.ts'
 
 /** Context shared by all records of a connector. */
-export interface RecordFrame {
+export interface RecordContext {
   /** The record id prefix, generated once per cluster. */
   readonly cluster: string
   /** The id prefix of a record that was stored before a restore. */
@@ -19,7 +19,7 @@ export interface RecordFrame {
 export interface Origin {
   readonly log: LogId
   /** Called in log order. */
-  begin(record: StoredRecord): void
+  start(record: StoredRecord): void
   finish(record: StoredRecord): void
   /** The records are replayed dead letters. */
   readonly isReplay?: boolean
@@ -50,12 +50,12 @@ export class StoredRecord implements SinkRecord {
   isDone = false
   /** Dead-lettered. */
   isRefused = false
-  readonly #frame: RecordFrame
+  readonly #frame: RecordContext
   readonly #headers: Buffer
   #json: Value | undefined | typeof UNPARSED = UNPARSED
 
   constructor(
-    frame: RecordFrame,
+    frame: RecordContext,
     origin: Origin,
     position: Position,
     topic: string,

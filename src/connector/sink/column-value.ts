@@ -4,7 +4,7 @@
 import { stringifyValue } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import { RecordError } from './record-error.ts'
-import { type Place, placeName } from './template.ts'
+import { type Placeholder, placeholderName } from './template.ts'
 
 export type ColumnRule =
   | { readonly kind: 'text'; readonly lengthMax?: number }
@@ -38,13 +38,13 @@ const SHOWN_MAX = 60
 export type ColumnEncoder = (value: unknown) => string | Buffer | null
 
 /** The encoder returns null for a missing value, and throws RecordError for one that would not be stored exactly. */
-export function columnEncoder(place: Place, { name, rule }: ColumnType): ColumnEncoder {
-  const isPayload = place[0] === 'payload' && place.length === 1
-  const isMember = place[0] === 'payload' && place.length > 1
+export function columnEncoder(placeholder: Placeholder, { name, rule }: ColumnType): ColumnEncoder {
+  const isPayload = placeholder[0] === 'payload' && placeholder.length === 1
+  const isMember = placeholder[0] === 'payload' && placeholder.length > 1
   // The broker's own id and arrival time take the width and precision of their column.
-  const isChecked = place[0] !== 'time' && place[0] !== 'id'
+  const isChecked = placeholder[0] !== 'time' && placeholder[0] !== 'id'
   const refuse = (problem: string): never => {
-    throw new RecordError(`${placeName(place)} cannot be stored exactly as ${name}: ${problem}`)
+    throw new RecordError(`${placeholderName(placeholder)} cannot be stored exactly as ${name}: ${problem}`)
   }
   return (value) => {
     if (value === undefined || value === null) return null

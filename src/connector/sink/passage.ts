@@ -11,7 +11,7 @@ type UserProperties = NonNullable<MessageProperties['userProperties']>
 const HOPS = 'robustmq-hops'
 const VIA = 'robustmq-via'
 
-export interface Passage {
+export interface BridgeRoute {
   /** The local cluster's id. */
   readonly cluster: string
   /** Address of the remote broker. */
@@ -21,16 +21,16 @@ export interface Passage {
 }
 
 /** Whether a message may go to the remote broker. */
-export const mayLeave = (properties: MessageProperties, { cluster, url, hopsMax }: Passage): boolean =>
+export const mayLeave = (properties: MessageProperties, { cluster, url, hopsMax }: BridgeRoute): boolean =>
   hopsOf(properties) < hopsMax && !has(properties, `${cluster}/${hostOf(url)}`)
 
 /** Whether a message of the remote broker may come in. */
-export const mayEnter = (properties: MessageProperties, { cluster, hopsMax }: Passage): boolean =>
+export const mayEnter = (properties: MessageProperties, { cluster, hopsMax }: BridgeRoute): boolean =>
   hopsOf(properties) < hopsMax && !has(properties, cluster)
 
-export const markLeaving = (properties: MessageProperties, { cluster }: Passage): UserProperties => marked(properties, cluster)
+export const markLeaving = (properties: MessageProperties, { cluster }: BridgeRoute): UserProperties => marked(properties, cluster)
 
-export const markEntering = (properties: MessageProperties, { cluster, url }: Passage): UserProperties =>
+export const markEntering = (properties: MessageProperties, { cluster, url }: BridgeRoute): UserProperties =>
   marked(properties, `${cluster}/${hostOf(url)}`)
 
 const hopsOf = ({ userProperties }: MessageProperties): number => Number(userProperties?.find(([name]) => name === HOPS)?.[1] ?? 0)

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isLinkLocal } from '#base/ip-network'
-import { within } from '#base/pace/deadline'
+import { withTimeout } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import { hostUrls } from '#base/text/host-urls'
 import type { WriteOutcome } from './sink.ts'
@@ -27,7 +27,7 @@ export const hostListDefects = (url: string): string[] =>
     ? []
     : ['url: expected HOST or HOST:PORT, with commas between several; in a password write / ? # as %2F %3F %23']
 
-export const AUTHORITY = z
+export const CA_CERTIFICATE = z
   .string()
   .includes('-----BEGIN CERTIFICATE-----')
   .optional()
@@ -43,7 +43,7 @@ export function connectionOutcome(error: unknown): Extract<WriteOutcome, { reado
   return { kind: isSetUp ? 'blocked' : 'retry', reason }
 }
 
-/** Rejects when `answer` has not settled in time. The caller must then close the connection. */
-export function answerWithin<T>(clock: Clock, timeoutMs: number, answer: Promise<T>): Promise<T> {
-  return within(clock, timeoutMs, answer, () => new Error(`no answer within ${timeoutMs} ms`))
+/** Rejects when `response` has not settled in time. The caller must then close the connection. */
+export function answerWithin<T>(clock: Clock, timeoutMs: number, response: Promise<T>): Promise<T> {
+  return withTimeout(clock, timeoutMs, response, () => new Error(`no answer within ${timeoutMs} ms`))
 }

@@ -9,7 +9,7 @@
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
 
 import type { z } from 'zod'
-import type { Slots } from '#base/pace/slots'
+import type { Semaphore } from '#base/pace/slots'
 import type { Backends } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
@@ -49,7 +49,7 @@ export interface Refusal {
 }
 
 /** The prefix of a batch that is durably written, except for the records in `refused`. */
-export interface Taken {
+export interface WrittenPrefix {
   readonly count: number
   readonly refused: readonly Refusal[]
 }
@@ -71,7 +71,7 @@ export type WriteOutcome =
    */
   | { readonly kind: 'blocked'; readonly reason: string }
   /** A transient failure. The runtime retries indefinitely, without the records in `taken`. */
-  | { readonly kind: 'retry'; readonly reason: string; readonly afterMs?: number; readonly taken?: Taken }
+  | { readonly kind: 'retry'; readonly reason: string; readonly afterMs?: number; readonly taken?: WrittenPrefix }
 
 /** A client of one destination. */
 export interface Sink {
@@ -98,7 +98,7 @@ export interface SinkServices {
   /** The data directory. */
   readonly disk: Disk
   /** Serializes appends on this node, because two connectors may name the same file. */
-  readonly fileAppends: Slots
+  readonly fileAppends: Semaphore
   /** Clients of object storage. The simulator has none. */
   readonly backends: Backends | undefined
   readonly sql: SourceClients['sqlWriter']

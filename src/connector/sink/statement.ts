@@ -4,14 +4,14 @@ import type { SqlValue } from '#base/port/backends'
 import { stringifyValue } from '#base/value/json'
 import { isExactNumber } from '#base/value/value'
 import type { Encoded } from './record-error.ts'
-import { placeName, TEMPLATE, type Template } from './template.ts'
+import { placeholderName, TEMPLATE, type Template } from './template.ts'
 
 /** Rejects quoted placeholders, whose parameter markers the server would read as literal text. */
 export const STATEMENT = TEMPLATE.transform((template, check): Template => {
   let text = ''
-  for (const [at, place] of template.places.entries()) {
+  for (const [at, placeholder] of template.places.entries()) {
     text += template.texts[at]
-    if (isInQuotes(text)) check.addIssue(`${placeName(place)} stands between quotes; write it without them`)
+    if (isInQuotes(text)) check.addIssue(`${placeholderName(placeholder)} stands between quotes; write it without them`)
   }
   return template
 })

@@ -27,15 +27,15 @@ export const NAMES: Readonly<Record<string, string>> = Object.freeze({
 })
 
 /** A placeholder's path, such as ['payload', 'a', 'b']. */
-export type Place = readonly string[]
+export type Placeholder = readonly string[]
 
 /** Literal texts alternating with placeholders. There is one more text than placeholders. */
 export interface Template {
   readonly texts: readonly string[]
-  readonly places: readonly Place[]
+  readonly places: readonly Placeholder[]
 }
 
-const PLACE = /\$\{([^{}]*)\}/g
+const PLACEHOLDER = /\$\{([^{}]*)\}/g
 const SEGMENT = /\[(?:(\d+)|"([^"]*)"|'([^']*)')\]|(?:^|\.)([^.[]*)/gy
 /** How much longer than twice its payload the text for one record may grow. */
 const GROWTH_MAX = 1024 * 1024
@@ -43,9 +43,9 @@ const GROWTH_MAX = 1024 * 1024
 /** Throws configInvalid for an unknown placeholder. */
 export function parseTemplate(text: string): Template {
   const texts: string[] = []
-  const places: Place[] = []
+  const places: Placeholder[] = []
   let end = 0
-  for (const found of text.matchAll(PLACE)) {
+  for (const found of text.matchAll(PLACEHOLDER)) {
     const [name = '', ...keys] = pathOf((found[1] as string).trim())
     if (!Object.hasOwn(NAMES, name) || keys.includes('')) {
       const known = Object.keys(NAMES).join(', ')
@@ -77,7 +77,7 @@ export const TEMPLATE = z.string().transform((text, check): Template => {
 })
 
 /** A placeholder's value in a record, or undefined. Throws a RecordError for a member of a payload that is not JSON. */
-export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
+export function valueAt([name, ...keys]: Placeholder, record: SinkRecord): unknown {
   switch (name) {
     case 'id':
       return record.id
@@ -101,12 +101,16 @@ export function valueAt([name, ...keys]: Place, record: SinkRecord): unknown {
 }
 
 /** The template with each value as `write` gives it. */
-export function fillTemplate({ texts, places }: Template, record: SinkRecord, write: (value: unknown, place: Place) => string): string {
+export function fillTemplate(
+  { texts, places }: Template,
+  record: SinkRecord,
+  write: (value: unknown, placeholder: Placeholder) => string,
+): string {
   let text = texts[0] as string
-  for (const [at, place] of places.entries()) {
+  for (const [at, placeholder] of places.entries()) {
     if (text.length > GROWTH_MAX + 2 * record.payload.length)
       throw new RecordError('the template exceeds the limit of twice the payload plus 1 MiB')
-    text += write(valueAt(place, record), place) + (texts[at + 1] as string)
+    text += write(valueAt(placeholder, record), placeholder) + (texts[at + 1] as string)
   }
   return text
 }
@@ -124,7 +128,7 @@ export const textOf = (value: unknown): string =>
           : String(value)
 
 /** Formats a placeholder for error messages. */
-export const placeName = (place: Place): string => `\${${place.join('.')}}`
+export const placeholderName = (placeholder: Placeholder): string => `\${${placeholder.join('.')}}`
 
 function memberAt(value: unknown, keys: readonly string[]): unknown {
   let found = value

@@ -4,7 +4,7 @@ import { isValidTopic } from '#base/topic-filter'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'
 import type { SinkRecord } from './sink.ts'
-import { fillTemplate, type Place, placeName, type Template } from './template.ts'
+import { fillTemplate, type Placeholder, placeholderName, type Template } from './template.ts'
 
 const LEVELS_MAX = 256
 
@@ -15,9 +15,9 @@ export function topicFor(template: Template, record: SinkRecord): string {
   return topic
 }
 
-function levelText(value: unknown, place: Place): string {
+function levelText(value: unknown, placeholder: Placeholder): string {
   const text = utf8Text(value)
-  if (text === '' || (place.join() !== 'topic' && /[/+#]/.test(text)))
-    throw new RecordError(`${placeName(place)} is '${text}', which is not a valid topic level`)
+  if (text === '' || (placeholder.join() !== 'topic' && /[/+#]/.test(text)))
+    throw new RecordError(`${placeholderName(placeholder)} is '${text}', which is not a valid topic level`)
   return text
 }

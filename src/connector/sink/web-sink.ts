@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What sinks over HTTP share: a connection pool, and the failures that mean the same for every server. Each sink decides what counts as success.
-import type { HttpAnswer } from '#base/port/http'
+import type { HttpResponse } from '#base/port/http'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import type { Sink, SinkRecord, SinkServices, WriteOutcome } from './sink.ts'
 
@@ -12,7 +12,7 @@ export interface WebRequest {
 }
 
 /** Rejects when there is no response or the server is busy. `webSink` turns that rejection into the outcome of the write. */
-export type SendRequest = (request: WebRequest) => Promise<HttpAnswer>
+export type SendRequest = (request: WebRequest) => Promise<HttpResponse>
 
 interface WebSinkOptions {
   readonly timeoutMs: number
@@ -46,12 +46,12 @@ export function webSink(
 ): Sink {
   const client = http({ timeoutMs, connectionsMax, answerBytesMax, ca })
   const send: SendRequest = async ({ method = 'POST', url, headers = {}, body }) => {
-    const answer = await client.send({ method, url, headers, body, timeoutMs })
-    if (answer.kind === 'failed') throw new WriteInterrupted(transportOutcome(answer.reason))
-    const retryAfter = answer.status >= 400 ? answer.headers?.['retry-after'] : undefined
+    const response = await client.send({ method, url, headers, body, timeoutMs })
+    if (response.kind === 'failed') throw new WriteInterrupted(transportOutcome(response.reason))
+    const retryAfter = response.status >= 400 ? response.headers?.['retry-after'] : undefined
     const afterMs = typeof retryAfter === 'string' ? retryAfterMs(retryAfter, clock.realtime()) : undefined
-    if (afterMs === undefined && !BUSY_STATUSES.includes(answer.status)) return answer
-    throw new WriteInterrupted({ kind: 'retry', reason: reasonOf(answer), ...(afterMs !== undefined && { afterMs }) })
+    if (afterMs === undefined && !BUSY_STATUSES.includes(response.status)) return response
+    throw new WriteInterrupted({ kind: 'retry', reason: reasonOf(response), ...(afterMs !== undefined && { afterMs }) })
   }
   return {
     write: (records) =>
@@ -79,15 +79,15 @@ function retryAfterMs(header: string, nowMs: number): number | undefined {
 
 export const excerptOf = (text: string): string => text.slice(0, EXCERPT_CHARACTERS).replaceAll(/\s+/g, ' ').trim()
 
-export const reasonOf = ({ status, body }: HttpAnswer): string => excerptOf(`${status} ${body}`)
+export const reasonOf = ({ status, body }: HttpResponse): string => excerptOf(`${status} ${body}`)
 
-export const isEmptySuccess = ({ status, contentType, body }: HttpAnswer): boolean =>
+export const isEmptySuccess = ({ status, contentType, body }: HttpResponse): boolean =>
   status === 200 && body.trim() === '' && !contentType.includes('html')
 
 /** Classifies a response that a database sink recognises neither as an acknowledgement nor as an error of `product`. */
-export function unrecognisedOutcome(answer: HttpAnswer, product: string): WriteOutcome {
-  const { status } = answer
-  const reason = reasonOf(answer)
+export function unrecognisedOutcome(response: HttpResponse, product: string): WriteOutcome {
+  const { status } = response
+  const reason = reasonOf(response)
   if (status < 400) return { kind: 'blocked', reason: `the response is not an acknowledgement from ${product}; check url: ${reason}` }
   // A smaller batch may pass.
   if (status === 413) return { kind: 'refused', reason }

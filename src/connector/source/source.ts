@@ -36,7 +36,7 @@ export interface Inlet {
   /** Releases all. */
   forget(): Promise<void>
   /** Reports a healthy connection. */
-  worked(): void
+  reportHealthy(): void
 }
 
 /** Called once for each connection. */

@@ -2,10 +2,10 @@
 // HTTP client for the admin API. URLs are relative to the page, so a proxy can serve the console under any path.
 
 import { parseResponse } from './exact-json.ts'
-import type { LoginAnswer, Problem, Role } from './types.ts'
+import type { LoginResponse, Problem, Role } from './types.ts'
 
 /** A failed request: the node returned a problem document (RFC 9457) or did not respond. */
-export class ApiFailure extends Error {
+export class ApiError extends Error {
   /** The HTTP status, or 0 without a response. */
   readonly status: number
 
@@ -22,20 +22,20 @@ export interface Login {
 }
 
 export async function logIn(username: string, password: string): Promise<Login> {
-  const { token, role } = await call<LoginAnswer>('POST', '/login', { body: { username, password } })
+  const { token, role } = await call<LoginResponse>('POST', '/login', { body: { username, password } })
   return { username, role, token }
 }
 
 export class AdminApi {
   #token: string
-  readonly #askLogin: () => Promise<Login>
+  readonly #promptLogin: () => Promise<Login>
   /** Pending while the user is being asked to log in again. */
   #renewal: Promise<void> | undefined
 
   /** `promptLogin` is called when the token is rejected. Requests wait for the new token and are then retried. */
-  constructor({ token }: Login, askLogin: () => Promise<Login>) {
+  constructor({ token }: Login, promptLogin: () => Promise<Login>) {
     this.#token = token
-    this.#askLogin = askLogin
+    this.#promptLogin = promptLogin
   }
 
   /** `path` is relative to /api/v1. */
@@ -48,7 +48,7 @@ export class AdminApi {
     try {
       return await this.get<T>(path)
     } catch (failure) {
-      if (failure instanceof ApiFailure && failure.status === 404) return undefined
+      if (failure instanceof ApiError && failure.status === 404) return undefined
       throw failure
     }
   }
@@ -62,10 +62,10 @@ export class AdminApi {
   }
 
   /** Reads server-sent events until the node ends the stream or `signal` aborts. */
-  async follow<T>(path: string, signal: AbortSignal, onValue: (value: T) => void): Promise<void> {
+  async stream<T>(path: string, signal: AbortSignal, onValue: (value: T) => void): Promise<void> {
     const response = await this.#withLogin(async (token) => {
       const opened = await request('GET', path, { token, signal })
-      if (!opened.ok) throw await failureOf(opened)
+      if (!opened.ok) throw await errorOf(opened)
       return opened
     })
     const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader()
@@ -77,16 +77,16 @@ export class AdminApi {
         for (const line of lines) if (line.startsWith('data: ')) onValue(JSON.parse(line.slice('data: '.length)) as T)
       }
     } catch {
-      if (!signal.aborted) throw new ApiFailure(0, 'The connection to the node was lost.')
+      if (!signal.aborted) throw new ApiError(0, 'The connection to the node was lost.')
     }
   }
 
   /** Saves the response as a browser download. */
   async download(path: string): Promise<void> {
     const response = await this.#withLogin(async (token) => {
-      const answer = await request('GET', path, { token })
-      if (!answer.ok) throw await failureOf(answer)
-      return answer
+      const reply = await request('GET', path, { token })
+      if (!reply.ok) throw await errorOf(reply)
+      return reply
     })
     const link = document.createElement('a')
     link.href = URL.createObjectURL(await response.blob())
@@ -102,20 +102,20 @@ export class AdminApi {
   }
 
   /** Runs a request, retrying it after a new login if it fails with 401. */
-  async #withLogin<T>(ask: (token: string) => Promise<T>): Promise<T> {
+  async #withLogin<T>(attempt: (token: string) => Promise<T>): Promise<T> {
     for (;;) {
       const token = this.#token
       try {
-        return await ask(token)
+        return await attempt(token)
       } catch (failure) {
-        if (!(failure instanceof ApiFailure) || failure.status !== 401) throw failure
+        if (!(failure instanceof ApiError) || failure.status !== 401) throw failure
         if (token === this.#token) await this.#renew()
       }
     }
   }
 
   #renew(): Promise<void> {
-    this.#renewal ??= this.#askLogin().then(({ token }) => {
+    this.#renewal ??= this.#promptLogin().then(({ token }) => {
       this.#token = token
       this.#renewal = undefined
     })
@@ -134,7 +134,7 @@ interface RequestOptions {
 
 async function call<T>(method: string, path: string, options: RequestOptions): Promise<T> {
   const response = await request(method, path, options)
-  if (!response.ok) throw await failureOf(response)
+  if (!response.ok) throw await errorOf(response)
   return (await response
     .text()
     .then((json) => parseResponse(path, json))
@@ -151,15 +151,15 @@ async function request(method: string, path: string, { token, body, signal }: Re
       ...(signal !== undefined && { signal }),
     })
   } catch {
-    throw new ApiFailure(0, 'The node is not responding.')
+    throw new ApiError(0, 'The node is not responding.')
   }
 }
 
-async function failureOf(response: Response): Promise<ApiFailure> {
-  const answer: unknown = await response.json().catch(() => undefined)
-  const { detail, errors = [] } = (answer ?? {}) as Partial<Problem>
+async function errorOf(response: Response): Promise<ApiError> {
+  const reply: unknown = await response.json().catch(() => undefined)
+  const { detail, errors = [] } = (reply ?? {}) as Partial<Problem>
   const fields = errors.map(({ field, message }) => `${field.replace(/^(body|query|path)\./, '')}: ${message}`).join('; ')
-  return new ApiFailure(response.status, sentence(fields || detail || `the node responded with status ${response.status}`))
+  return new ApiError(response.status, sentence(fields || detail || `the node responded with status ${response.status}`))
 }
 
 /** Builds a query string, omitting undefined and empty values. */

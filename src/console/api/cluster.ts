@@ -3,13 +3,13 @@
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
 import { type Polled, usePolled } from './polled.ts'
-import type { ListAnswer, MemberAnswer, NodeAnswer, RaftGroup } from './types.ts'
+import type { ClusterMember, ListResponse, NodeStatus, RaftGroup } from './types.ts'
 
 /** A replica counts as lagging if it has not applied the commit index of the previous poll. */
-const EVERY_MS = 3000
+const POLL_INTERVAL_MS = 3000
 
 export interface ClusterView {
-  readonly members: readonly MemberAnswer[]
+  readonly members: readonly ClusterMember[]
   readonly groups: readonly GroupView[]
 }
 
@@ -32,12 +32,12 @@ export interface Replica {
 export function useCluster(api: AdminApi): Polled<ClusterView> {
   /** Commit index at the previous poll, by group id. */
   const commits = useRef<ReadonlyMap<number, number>>(new Map())
-  return usePolled('cluster', EVERY_MS, async () => {
-    const { data: members } = await api.get<ListAnswer<MemberAnswer>>('/nodes')
-    const answering = members.filter(({ answers }) => answers)
-    const nodes = await Promise.all(answering.map(({ nodeId }) => api.get<NodeAnswer>(`/node?node=${nodeId}`).catch(() => undefined)))
+  return usePolled('cluster', POLL_INTERVAL_MS, async () => {
+    const { data: members } = await api.get<ListResponse<ClusterMember>>('/nodes')
+    const reachable = members.filter(({ answers }) => answers)
+    const nodes = await Promise.all(reachable.map(({ nodeId }) => api.get<NodeStatus>(`/node?node=${nodeId}`).catch(() => undefined)))
     const reports = nodes.flatMap((node) => node?.raftGroups.map((group) => ({ node: node.nodeId, group })) ?? [])
-    const byGroup = new Map<number, Seen[]>()
+    const byGroup = new Map<number, GroupReport[]>()
     for (const report of reports) byGroup.set(report.group.id, [...(byGroup.get(report.group.id) ?? []), report])
     const groups = [...byGroup].sort(([a], [b]) => a - b).map(([id, seen]) => viewOf(id, seen, commits.current.get(id) ?? 0))
     commits.current = new Map([...byGroup].map(([id, seen]) => [id, Math.max(...seen.map(({ group }) => group.commit))]))
@@ -45,12 +45,12 @@ export function useCluster(api: AdminApi): Polled<ClusterView> {
   })
 }
 
-interface Seen {
+interface GroupReport {
   readonly node: number
   readonly group: RaftGroup
 }
 
-function viewOf(id: number, seen: readonly Seen[], committed: number): GroupView {
+function viewOf(id: number, seen: readonly GroupReport[], committed: number): GroupView {
   // The report with the highest term decides leader and membership.
   const newest = seen.reduce((best, one) => (one.group.term > best.group.term || one.group.role === 'leader' ? one : best)).group
   const replicas = new Map<number, Replica>()
@@ -65,7 +65,7 @@ function viewOf(id: number, seen: readonly Seen[], committed: number): GroupView
 }
 
 /** Describes the conditions that need an operator's attention. */
-export function troublesOf({ members, groups }: ClusterView): readonly string[] {
+export function warningsOf({ members, groups }: ClusterView): readonly string[] {
   const silent = members.filter(({ answers }) => !answers).map(({ nodeId }) => `Node ${nodeId} is unreachable.`)
   const versions = [...new Set(members.flatMap(({ version }) => version ?? []))]
   const leaderless = groups.filter(({ leader }) => leader === undefined)

@@ -6,8 +6,8 @@ import type { AdminApi } from './admin-api.ts'
 /** Older values are discarded. */
 const VALUES_MAX = 300
 /** Values that arrive within this interval share one render. */
-const DRAW_MS = 200
-const AGAIN_MS = 2000
+const RENDER_DELAY_MS = 200
+const RECONNECT_DELAY_MS = 2000
 
 /** A value with a sequence number, which serves as its stable render key. */
 export interface Numbered<T> {
@@ -15,7 +15,7 @@ export interface Numbered<T> {
   readonly value: T
 }
 
-export interface Followed<T> {
+export interface EventStream<T> {
   readonly values: readonly Numbered<T>[]
   /** Total number of values received, including discarded ones. */
   readonly count: number
@@ -26,9 +26,9 @@ export interface Followed<T> {
 }
 
 /** Restarts when `path` changes; undefined turns the stream off. With `reconnects`, an interrupted stream is reopened. */
-export function useFollowed<T>(api: AdminApi, path: string | undefined, isSteady: boolean): Followed<T> {
-  const [, draw] = useState(0)
-  const [state, setState] = useState<Followed<T>['state']>('off')
+export function useEventStream<T>(api: AdminApi, path: string | undefined, reconnects: boolean): EventStream<T> {
+  const [, rerender] = useState(0)
+  const [state, setState] = useState<EventStream<T>['state']>('off')
   const [failure, setFailure] = useState<Error>()
   const seen = useRef<{ values: readonly Numbered<T>[]; count: number }>({ values: [], count: 0 })
 
@@ -40,29 +40,29 @@ export function useFollowed<T>(api: AdminApi, path: string | undefined, isSteady
     seen.current = { values: [], count: 0 }
     const abort = new AbortController()
     let timer: number | undefined
-    const take = (value: T): void => {
+    const onValue = (value: T): void => {
       const { values, count } = seen.current
       seen.current = { values: [{ number: count, value }, ...values].slice(0, VALUES_MAX), count: count + 1 }
       timer ??= window.setTimeout(() => {
         timer = undefined
-        draw((times) => times + 1)
-      }, DRAW_MS)
+        rerender((times) => times + 1)
+      }, RENDER_DELAY_MS)
     }
-    const follow = async (): Promise<void> => {
+    const consume = async (): Promise<void> => {
       do {
         setState('open')
         try {
-          await api.follow<T>(path, abort.signal, take)
+          await api.stream<T>(path, abort.signal, onValue)
           setFailure(undefined)
-        } catch (problem) {
-          if (!abort.signal.aborted) setFailure(problem as Error)
+        } catch (error) {
+          if (!abort.signal.aborted) setFailure(error as Error)
         }
         if (!abort.signal.aborted) setState('ended')
-        if (isSteady) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS))
-      } while (isSteady && !abort.signal.aborted)
+        if (reconnects) await new Promise((resolve) => setTimeout(resolve, RECONNECT_DELAY_MS))
+      } while (reconnects && !abort.signal.aborted)
     }
     setFailure(undefined)
-    void follow()
+    void consume()
     return () => {
       abort.abort()
       clearTimeout(timer)
@@ -71,7 +71,7 @@ export function useFollowed<T>(api: AdminApi, path: string | undefined, isSteady
 
   const clear = (): void => {
     seen.current = { ...seen.current, values: [] }
-    draw((times) => times + 1)
+    rerender((times) => times + 1)
   }
   return { values: seen.current.values, count: seen.current.count, state, failure, clear }
 }

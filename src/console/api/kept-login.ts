@@ -9,7 +9,7 @@ export function readLogin(): Login | undefined {
   return text === null ? undefined : (JSON.parse(text) as Login)
 }
 
-export function keepLogin(login: Login | undefined): void {
+export function storeLogin(login: Login | undefined): void {
   if (login === undefined) sessionStorage.removeItem(KEY)
   else sessionStorage.setItem(KEY, JSON.stringify(login))
 }

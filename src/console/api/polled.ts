@@ -7,7 +7,7 @@ export interface Polled<T> {
   readonly value: T | undefined
   /** Why the last attempt failed. */
   readonly failure: Error | undefined
-  readonly askNow: () => void
+  readonly refresh: () => void
 }
 
 interface State<T> {
@@ -17,43 +17,43 @@ interface State<T> {
 }
 
 /** `key` identifies what `load` fetches. When the key changes, the previous value is dropped. */
-export function usePolled<T>(key: string, everyMs: number, load: () => Promise<T>): Polled<T> {
+export function usePolled<T>(key: string, intervalMs: number, load: () => Promise<T>): Polled<T> {
   const [state, setState] = useState<State<T>>({ key, value: undefined, failure: undefined })
   const latest = useRef(load)
   latest.current = load
-  const askNow = useRef<() => void>(() => {})
+  const refresh = useRef<() => void>(() => {})
 
   useEffect(() => {
-    let isOver = false
+    let isCancelled = false
     let timer: number | undefined
     /** Responses can arrive out of order; only the latest request counts. */
-    let asked = 0
-    const ask = async (): Promise<void> => {
+    let latestRequest = 0
+    const poll = async (): Promise<void> => {
       clearTimeout(timer)
-      asked += 1
-      const own = asked
-      const isCurrent = (): boolean => !isOver && own === asked
+      latestRequest += 1
+      const request = latestRequest
+      const isCurrent = (): boolean => !isCancelled && request === latestRequest
       try {
         const value = await latest.current()
         if (isCurrent()) setState({ key, value, failure: undefined })
       } catch (failure) {
         if (isCurrent()) setState((before) => ({ key, value: before.key === key ? before.value : undefined, failure: failure as Error }))
       }
-      if (isCurrent()) timer = window.setTimeout(askIfSeen, everyMs)
+      if (isCurrent()) timer = window.setTimeout(pollIfVisible, intervalMs)
     }
-    const askIfSeen = (): void => {
-      if (!document.hidden) void ask()
+    const pollIfVisible = (): void => {
+      if (!document.hidden) void poll()
     }
-    askNow.current = () => void ask()
-    void ask()
-    document.addEventListener('visibilitychange', askIfSeen)
+    refresh.current = () => void poll()
+    void poll()
+    document.addEventListener('visibilitychange', pollIfVisible)
     return () => {
-      isOver = true
+      isCancelled = true
       clearTimeout(timer)
-      document.removeEventListener('visibilitychange', askIfSeen)
+      document.removeEventListener('visibilitychange', pollIfVisible)
     }
-  }, [key, everyMs])
+  }, [key, intervalMs])
 
   const { value, failure } = state.key === key ? state : { value: undefined, failure: undefined }
-  return { value, failure, askNow: () => askNow.current() }
+  return { value, failure, refresh: () => refresh.current() }
 }

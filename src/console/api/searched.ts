@@ -4,62 +4,62 @@ import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from './admin-api.ts'
 import type { MessagePage, SeriesPart, SeriesRow } from './types.ts'
 
-export interface Searched<T> {
-  readonly answers: readonly T[]
+export interface SearchState<T> {
+  readonly responses: readonly T[]
   readonly scanned: number
   readonly skipped: number
   readonly isBusy: boolean
   /** Part of the range has not been scanned yet. */
   readonly hasMore: boolean
   readonly failure: Error | undefined
-  readonly goOn: () => void
+  readonly resume: () => void
   readonly stop: () => void
 }
 
 /** Runs a single query. To run a different one, remount the component with a new key. */
-export function useSearched<T extends MessagePage | SeriesPart>(
+export function useSearch<T extends MessagePage | SeriesPart>(
   api: AdminApi,
   path: string,
   query: Readonly<Record<string, string | number | boolean | undefined>>,
   /** The search pauses after this many results. */
-  entriesAtOnce = Number.POSITIVE_INFINITY,
-): Searched<T> {
-  const [answers, setAnswers] = useState<readonly T[]>([])
+  batchSize = Number.POSITIVE_INFINITY,
+): SearchState<T> {
+  const [responses, setResponses] = useState<readonly T[]>([])
   const [isBusy, setBusy] = useState(true)
   const [failure, setFailure] = useState<Error>()
 
   useEffect(() => {
     if (!isBusy) return
-    const leaving = new AbortController()
-    const ask = async (): Promise<void> => {
-      let after = answers.at(-1)?.meta.next
+    const controller = new AbortController()
+    const run = async (): Promise<void> => {
+      let after = responses.at(-1)?.meta.next
       for (let entries = 0; ; ) {
-        const answer = await api.get<T>(path + queryOf({ ...query, after }), leaving.signal)
-        if (leaving.signal.aborted) return
-        setAnswers((before) => [...before, answer])
-        after = answer.meta.next
-        entries += answer.data.length
-        if (!answer.meta.partial || entries >= entriesAtOnce) return
+        const response = await api.get<T>(path + queryOf({ ...query, after }), controller.signal)
+        if (controller.signal.aborted) return
+        setResponses((before) => [...before, response])
+        after = response.meta.next
+        entries += response.data.length
+        if (!response.meta.partial || entries >= batchSize) return
       }
     }
     const end = (reason?: Error): void => {
-      if (leaving.signal.aborted) return
+      if (controller.signal.aborted) return
       setFailure(reason)
       setBusy(false)
     }
     setFailure(undefined)
-    ask().then(() => end(), end)
-    return () => leaving.abort()
+    run().then(() => end(), end)
+    return () => controller.abort()
   }, [isBusy])
 
   return {
-    answers,
-    scanned: answers.reduce((sum, { meta }) => sum + (meta.scanned ?? 0), 0),
-    skipped: answers.reduce((sum, { meta }) => sum + (meta.skipped ?? 0), 0),
+    responses,
+    scanned: responses.reduce((sum, { meta }) => sum + (meta.scanned ?? 0), 0),
+    skipped: responses.reduce((sum, { meta }) => sum + (meta.skipped ?? 0), 0),
     isBusy,
-    hasMore: answers.length === 0 || answers.at(-1)?.meta.next !== undefined,
+    hasMore: responses.length === 0 || responses.at(-1)?.meta.next !== undefined,
     failure,
-    goOn: () => setBusy(true),
+    resume: () => setBusy(true),
     stop: () => setBusy(false),
   }
 }
@@ -71,14 +71,14 @@ export function linesOf(parts: readonly SeriesPart[]): ReadonlyMap<string, reado
     for (const row of data) {
       const line = lines.get(row.topic ?? '') ?? new Map<string, SeriesRow>()
       const known = line.get(row.time)
-      lines.set(row.topic ?? '', line.set(row.time, known === undefined ? row : joined(known, row, meta.fn)))
+      lines.set(row.topic ?? '', line.set(row.time, known === undefined ? row : mergeRows(known, row, meta.fn)))
     }
   }
   const topics = [...lines.keys()].sort()
   return new Map(topics.map((topic) => [topic, [...(lines.get(topic)?.values() ?? [])].sort((a, b) => (a.time < b.time ? -1 : 1))]))
 }
 
-function joined(a: SeriesRow, b: SeriesRow, fn: string): SeriesRow {
+function mergeRows(a: SeriesRow, b: SeriesRow, fn: string): SeriesRow {
   const count = a.count + b.count
   if (fn === 'min' || fn === 'max') return { ...a, count, value: Math[fn](a.value, b.value) }
   return { ...a, count, value: fn === 'avg' ? (a.value * a.count + b.value * b.count) / count : a.value + b.value }

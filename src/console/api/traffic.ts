@@ -3,9 +3,9 @@
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
 import { usePolled } from './polled.ts'
-import type { StatsAnswer } from './types.ts'
+import type { Stats } from './types.ts'
 
-export const TRAFFIC_EVERY_MS = 2000
+export const TRAFFIC_INTERVAL_MS = 2000
 /** Five minutes. */
 const RATES_MAX = 150
 
@@ -20,22 +20,22 @@ export interface Rates {
 }
 
 export interface Traffic {
-  readonly stats: StatsAnswer
+  readonly stats: Stats
   /** Oldest first; empty until the second sample. */
   readonly rates: readonly Rates[]
 }
 
-interface Seen {
+interface Sample {
   readonly atMs: number
-  readonly stats: StatsAnswer
+  readonly stats: Stats
 }
 
 /** The value is null for a node that serves no clients. */
 export function useTraffic(api: AdminApi) {
-  const last = useRef<Seen | undefined>(undefined)
+  const last = useRef<Sample | undefined>(undefined)
   const rates = useRef<readonly Rates[]>([])
-  return usePolled<Traffic | null>('traffic', TRAFFIC_EVERY_MS, async () => {
-    const stats = await api.find<StatsAnswer>('/stats')
+  return usePolled<Traffic | null>('traffic', TRAFFIC_INTERVAL_MS, async () => {
+    const stats = await api.find<Stats>('/stats')
     if (stats === undefined) return null
     const now = { atMs: performance.now(), stats }
     const rate = last.current === undefined ? undefined : rateBetween(last.current, now)
@@ -46,16 +46,16 @@ export function useTraffic(api: AdminApi) {
 }
 
 /** Returns undefined if the samples are not comparable: a node restarted, or a different set of nodes responded. */
-export function rateBetween(before: Seen, now: Seen): Rates | undefined {
+export function rateBetween(before: Sample, now: Sample): Rates | undefined {
   const seconds = (now.atMs - before.atMs) / 1000
-  const grown = (count: (stats: StatsAnswer) => number): number => (count(now.stats) - count(before.stats)) / seconds
+  const rateOf = (count: (stats: Stats) => number): number => (count(now.stats) - count(before.stats)) / seconds
   const rates = {
     clients: now.stats.clients,
-    messagesIn: grown(({ messages }) => messages.received),
-    messagesOut: grown(({ messages }) => messages.sent),
-    dropped: grown(({ messages }) => messages.dropped),
-    bytesIn: grown(({ bytes }) => bytes.received),
-    bytesOut: grown(({ bytes }) => bytes.sent),
+    messagesIn: rateOf(({ messages }) => messages.received),
+    messagesOut: rateOf(({ messages }) => messages.sent),
+    dropped: rateOf(({ messages }) => messages.dropped),
+    bytesIn: rateOf(({ bytes }) => bytes.received),
+    bytesOut: rateOf(({ bytes }) => bytes.sent),
   }
   if (String(before.stats.meta?.missingNodes) !== String(now.stats.meta?.missingNodes)) return undefined
   return seconds > 0 && Object.values(rates).every((rate) => rate >= 0) ? rates : undefined

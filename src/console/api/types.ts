@@ -4,30 +4,30 @@
 import type { Schema } from '../docs/open-api.ts'
 
 /** All paginated routes share this envelope. */
-export interface PageAnswer<T> {
+export interface PageResponse<T> {
   readonly data: readonly T[]
   readonly meta: AdminApiResponses['GET /clients']['meta']
 }
 
 /** An unpaginated list, which may be truncated. */
-export interface ListAnswer<T> {
+export interface ListResponse<T> {
   readonly data: readonly T[]
-  readonly meta?: Omit<PageAnswer<T>['meta'], 'next'>
+  readonly meta?: Omit<PageResponse<T>['meta'], 'next'>
 }
 
 export type Problem = AdminApiSchemas['Problem']
 
 // Cluster
-export type NodeAnswer = AdminApiSchemas['Node']
-export type MemberAnswer = AdminApiSchemas['Member']
+export type NodeStatus = AdminApiSchemas['Node']
+export type ClusterMember = AdminApiSchemas['Member']
 export type RaftGroup = AdminApiSchemas['RaftGroup']
 export type Alarm = AdminApiSchemas['Alarm']
 export type Archive = AdminApiSchemas['Archive']
 export type Log = AdminApiSchemas['Log']
 export type Setting = AdminApiSchemas['Setting']
 export type ConfigVersion = AdminApiSchemas['ConfigVersion']
-export type StatsAnswer = AdminApiSchemas['Stats']
-export type Latency = NonNullable<StatsAnswer['latency']>['acknowledged']
+export type Stats = AdminApiSchemas['Stats']
+export type Latency = NonNullable<Stats['latency']>['acknowledged']
 
 // Clients
 export type Connection = AdminApiSchemas['Connection']
@@ -36,7 +36,7 @@ export type Client = AdminApiSchemas['Client']
 export type Session = AdminApiSchemas['Session']
 export type SessionDetail = AdminApiSchemas['SessionDetail']
 export type Subscription = AdminApiSchemas['Subscription']
-export type SharedGroup = AdminApiSchemas['SharedGroup']
+export type SharedSubscription = AdminApiSchemas['SharedGroup']
 export type BrokerEvent = AdminApiSchemas['Event']
 export type TracedPacket = AdminApiSchemas['TracedPacket']
 export type Finding = AdminApiSchemas['Finding']
@@ -48,7 +48,7 @@ export type RetainedMessage = AdminApiSchemas['RetainedMessage']
 export type DelayedMessage = AdminApiSchemas['DelayedMessage']
 export type Topic = AdminApiSchemas['Topic']
 export type MeasuredTopic = AdminApiSchemas['MeasuredTopic']
-export type TopicFlow = AdminApiSchemas['TopicMetrics']
+export type TopicMetrics = AdminApiSchemas['TopicMetrics']
 export type TopicSettings = AdminApiSchemas['TopicSettings']
 export type SeriesRow = AdminApiSchemas['SeriesRow']
 export type SeriesPart = AdminApiResponses['GET /series']
@@ -58,9 +58,9 @@ export type Payload = Pick<Message, 'payload' | 'payloadEncoding' | 'payloadByte
 // Payload schemas
 export type SchemaSummary = AdminApiSchemas['SchemaSummary']
 export type SchemaVersion = AdminApiSchemas['SchemaVersion']
-export type SchemaTopics = SchemaSummary['topics'][number]
-export type SchemaAnswer = AdminApiResponses['GET /schemas/{name}']
-export type Verdict = AdminApiResponses['POST /schemas/{name}/check']
+export type SchemaBinding = SchemaSummary['topics'][number]
+export type SchemaDetail = AdminApiResponses['GET /schemas/{name}']
+export type ValidationResult = AdminApiResponses['POST /schemas/{name}/check']
 
 // Access control
 export type User = AdminApiSchemas['User']
@@ -69,7 +69,7 @@ export type Ban = AdminApiSchemas['Ban']
 export type Operator = AdminApiSchemas['Operator']
 export type ApiKey = AdminApiSchemas['ApiKey']
 export type Role = Operator['role']
-export type LoginAnswer = AdminApiResponses['POST /login']
+export type LoginResponse = AdminApiResponses['POST /login']
 export type CreatedApiKey = AdminApiResponses['POST /api-keys']
 
 // Kafka

@@ -6,30 +6,30 @@ import { RouteDetails } from './route-details.tsx'
 
 export function ApiDocs() {
   const [document, setDocument] = useState<OpenApi>()
-  const [problem, setProblem] = useState('')
+  const [error, setError] = useState('')
   useEffect(() => {
     const load = async (): Promise<void> => {
       const response = await fetch('openapi.json')
       if (!response.ok) throw new Error(`The node responded with status ${response.status}.`)
       setDocument((await response.json()) as OpenApi)
     }
-    load().catch((failure: Error) => setProblem(`Cannot load the API reference. ${failure.message}`))
+    load().catch((failure: Error) => setError(`Cannot load the API reference. ${failure.message}`))
   }, [])
-  if (document === undefined) return <main class="docs">{problem !== '' && <p class="notice bad">{problem}</p>}</main>
+  if (document === undefined) return <main class="docs">{error !== '' && <p class="notice bad">{error}</p>}</main>
   return <Document document={document} />
 }
 
 function Document({ document }: { readonly document: OpenApi }) {
   const [search, setSearch] = useState('')
-  const place = usePlaceOnPage()
+  const anchor = useAnchor()
   const headings = useMemo(() => routesByHeading(document), [document])
   const shown = [...headings]
-    .map(([heading, routes]) => [heading, routes.filter((route) => fits(route, search))] as const)
+    .map(([heading, routes]) => [heading, routes.filter((route) => matches(route, search))] as const)
     .filter(([, routes]) => routes.length > 0)
   // The anchor did not exist when the page loaded, so the browser could not scroll to it.
   useEffect(() => {
-    if (place !== '') window.document.getElementById(place)?.scrollIntoView()
-  }, [place])
+    if (anchor !== '') window.document.getElementById(anchor)?.scrollIntoView()
+  }, [anchor])
 
   return (
     <div class="frame">
@@ -70,7 +70,7 @@ function Document({ document }: { readonly document: OpenApi }) {
           <section key={heading}>
             <h2 id={idOf(heading)}>{heading}</h2>
             {routes.map((route) => (
-              <RouteDetails key={route.id} document={document} route={route} isMeant={route.id === place} />
+              <RouteDetails key={route.id} document={document} route={route} isLinked={route.id === anchor} />
             ))}
           </section>
         ))}
@@ -98,16 +98,16 @@ function Introduction() {
 
 const idOf = (heading: string): string => heading.toLowerCase().replaceAll(' ', '-')
 
-const fits = ({ method, path, operation }: Route, search: string): boolean =>
+const matches = ({ method, path, operation }: Route, search: string): boolean =>
   `${method} ${path} ${operation.summary} ${operation.tags.join(' ')}`.toLowerCase().includes(search.trim().toLowerCase())
 
 /** Tracks the URL fragment. */
-function usePlaceOnPage(): string {
-  const [place, setPlace] = useState(location.hash.slice(1))
+function useAnchor(): string {
+  const [anchor, setAnchor] = useState(location.hash.slice(1))
   useEffect(() => {
-    const follow = (): void => setPlace(location.hash.slice(1))
-    addEventListener('hashchange', follow)
-    return () => removeEventListener('hashchange', follow)
+    const update = (): void => setAnchor(location.hash.slice(1))
+    addEventListener('hashchange', update)
+    return () => removeEventListener('hashchange', update)
   }, [])
-  return place
+  return anchor
 }

@@ -9,15 +9,15 @@ interface RouteDetailsProps {
   readonly document: OpenApi
   readonly route: Route
   /** Whether the URL fragment points to this route. */
-  readonly isMeant: boolean
+  readonly isLinked: boolean
 }
 
-export function RouteDetails({ document, route, isMeant }: RouteDetailsProps) {
+export function RouteDetails({ document, route, isLinked }: RouteDetailsProps) {
   const { id, method, path, operation } = route
-  const [isOpen, setOpen] = useState(isMeant)
+  const [isOpen, setOpen] = useState(isLinked)
   useEffect(() => {
-    if (isMeant) setOpen(true)
-  }, [isMeant])
+    if (isLinked) setOpen(true)
+  }, [isLinked])
   const onToggle = (details: HTMLDetailsElement): void => {
     setOpen(details.open)
     // Keeps the URL shareable.
@@ -41,9 +41,9 @@ function Body({ document, route }: { readonly document: OpenApi; readonly route:
   const { parameters = [], requestBody, responses, 'x-command-line': commandLine } = route.operation
   const body = schemaOf(requestBody?.content)
   const [status = '', reply] = Object.entries(responses).find(([code]) => code.startsWith('2')) ?? []
-  const answer = schemaOf(reply?.content)
+  const response = schemaOf(reply?.content)
   const failures = Object.entries(responses).filter(([code]) => !code.startsWith('2'))
-  const given = (place: string): readonly Field[] =>
+  const parametersIn = (place: string): readonly Field[] =>
     parameters
       .filter((parameter) => parameter.in === place)
       .map(({ name, required = false, schema }) => ({
@@ -55,14 +55,14 @@ function Body({ document, route }: { readonly document: OpenApi; readonly route:
       }))
   return (
     <div class="body">
-      <Fields title="Path parameters" fields={given('path')} />
-      <Fields title="Query" fields={given('query')} />
+      <Fields title="Path parameters" fields={parametersIn('path')} />
+      <Fields title="Query" fields={parametersIn('query')} />
       {body && <Fields title="Body" fields={fieldsOf(document, body)} />}
-      {answer ? (
+      {response ? (
         <Fields
           title={isStream(route.operation) ? 'Response: a stream of server-sent events' : `Response (${status})`}
-          fields={fieldsOf(document, answer)}
-          isAnswer
+          fields={fieldsOf(document, response)}
+          isResponse
         />
       ) : (
         <p>
@@ -98,10 +98,10 @@ const withCode = (text: string) => text.split('`').map((part, at) => (at % 2 ===
 interface FieldsProps {
   readonly title: string
   readonly fields: readonly Field[]
-  readonly isAnswer?: boolean
+  readonly isResponse?: boolean
 }
 
-function Fields({ title, fields, isAnswer = false }: FieldsProps) {
+function Fields({ title, fields, isResponse = false }: FieldsProps) {
   if (fields.length === 0) return null
   return (
     <>
@@ -112,7 +112,7 @@ function Fields({ title, fields, isAnswer = false }: FieldsProps) {
             <tr key={at}>
               <th scope="row" class={`depth-${depth}`}>
                 <code>{name}</code>
-                {!isAnswer && isRequired && <span class="required"> required</span>}
+                {!isResponse && isRequired && <span class="required"> required</span>}
               </th>
               <td class="type">{type}</td>
               <td>{withCode(text)}</td>

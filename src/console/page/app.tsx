@@ -3,20 +3,20 @@
 import type { FunctionComponent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { AdminApi, type Login } from '../api/admin-api.ts'
-import { keepLogin, readLogin } from '../api/kept-login.ts'
+import { readLogin, storeLogin } from '../api/kept-login.ts'
 import { useTraffic } from '../api/traffic.ts'
 import { AccessPage } from './access/access.tsx'
 import { ClientPage } from './client/client.tsx'
 import { ClientsPage } from './client/clients.tsx'
 import { DiagnosisPage } from './client/diagnosis.tsx'
 import { SessionsPage } from './client/sessions.tsx'
-import { SharedGroupsPage } from './client/shared-groups.tsx'
+import { SharedSubscriptionsPage } from './client/shared-groups.tsx'
 import { SubscriptionsPage } from './client/subscriptions.tsx'
 import { ClusterPage } from './cluster/cluster.tsx'
 import { ConfigurationPage } from './cluster/configuration.tsx'
 import { ConnectorsPage } from './connector/connectors.tsx'
 import { DeadLettersPage } from './connector/dead-letters.tsx'
-import { Frame } from './frame.tsx'
+import { Layout } from './frame.tsx'
 import { KafkaGroupPage } from './kafka/kafka-group.tsx'
 import { KafkaGroupsPage } from './kafka/kafka-groups.tsx'
 import { KafkaTopicPage } from './kafka/kafka-topic.tsx'
@@ -33,7 +33,7 @@ import { TracePage } from './now/trace.tsx'
 import { OperatorsPage } from './operator/operators-page.tsx'
 import { OverviewPage } from './overview/overview.tsx'
 import type { PageProps } from './page.ts'
-import { usePlace } from './route.ts'
+import { useRoute } from './route.ts'
 import { SchemaPage } from './schema/schema.tsx'
 import { SchemasPage } from './schema/schemas.tsx'
 
@@ -43,7 +43,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['clients', ['Clients', ClientsPage]],
   ['sessions', ['Sessions', SessionsPage]],
   ['subscriptions', ['Subscriptions', SubscriptionsPage]],
-  ['shared-groups', ['Shared subscriptions', SharedGroupsPage]],
+  ['shared-groups', ['Shared subscriptions', SharedSubscriptionsPage]],
   ['topics', ['Topics', TopicsPage]],
   ['search', ['Search', SearchPage]],
   ['retained', ['Retained messages', RetainedPage]],
@@ -70,12 +70,12 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['connectors', DeadLettersPage],
 ])
 /** Sections that also work on a node that serves no clients. */
-const OF_EVERY_NODE: readonly string[] = ['cluster', 'configuration', 'access', 'operators']
+const ALWAYS_AVAILABLE: readonly string[] = ['cluster', 'configuration', 'access', 'operators']
 
 export function App() {
   const [login, setLogin] = useState(readLogin)
   const change = (next: Login | undefined): void => {
-    keepLogin(next)
+    storeLogin(next)
     setLogin(next)
   }
   return login === undefined ? <LoginPage onLogin={change} /> : <Console login={login} onChange={change} />
@@ -89,24 +89,24 @@ interface ConsoleProps {
 
 function Console({ login, onChange }: ConsoleProps) {
   /** Set while requests are blocked until the user logs in again. */
-  const [waiting, setWaiting] = useState<{ readonly goOn: (login: Login) => void }>()
-  const api = useMemo(() => new AdminApi(login, () => new Promise((goOn) => setWaiting({ goOn }))), [])
+  const [waiting, setWaiting] = useState<{ readonly resume: (login: Login) => void }>()
+  const api = useMemo(() => new AdminApi(login, () => new Promise((resume) => setWaiting({ resume }))), [])
   const logInAgain = (next: Login): void => {
     onChange(next)
     setWaiting(undefined)
-    waiting?.goOn(next)
+    waiting?.resume(next)
   }
-  const place = usePlace()
+  const route = useRoute()
   // Polled on every page, so the overview charts keep their history.
   const traffic = useTraffic(api)
-  const [section = '', name] = place.path
+  const [section = '', name] = route.path
   const [title, Page] = PAGES.get(section) ?? ['Overview', undefined]
   const Detail = name === undefined ? undefined : DETAILS.get(section)
-  const common = { api, username: login.username, role: login.role, place }
+  const common = { api, username: login.username, role: login.role, route }
 
   return (
-    <Frame login={login} section={section} title={name ?? title} onLogout={() => onChange(undefined)}>
-      {traffic.value === null && Page !== undefined && !OF_EVERY_NODE.includes(section) ? (
+    <Layout login={login} section={section} title={name ?? title} onLogout={() => onChange(undefined)}>
+      {traffic.value === null && Page !== undefined && !ALWAYS_AVAILABLE.includes(section) ? (
         <p class="empty">This node serves no clients.</p>
       ) : Detail !== undefined && name !== undefined ? (
         <Detail key={name} name={name} {...common} />
@@ -116,6 +116,6 @@ function Console({ login, onChange }: ConsoleProps) {
         <OverviewPage api={api} traffic={traffic} />
       )}
       {waiting && <LoginDialog onLogin={logInAgain} />}
-    </Frame>
+    </Layout>
   )
 }

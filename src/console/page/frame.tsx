@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Login } from '../api/admin-api.ts'
 import { linkTo } from './route.ts'
 
-const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly [section: string, name: string])[]])[] = [
+const NAVIGATION: readonly (readonly [heading: string, sections: readonly (readonly [section: string, name: string])[]])[] = [
   [
     '',
     [
@@ -59,7 +59,7 @@ const GROUPS: readonly (readonly [heading: string, sections: readonly (readonly 
   ],
 ]
 
-interface FrameProps {
+interface LayoutProps {
   readonly login: Login
   readonly section: string
   /** Title of the current page. */
@@ -68,7 +68,7 @@ interface FrameProps {
   readonly children: ComponentChildren
 }
 
-export function Frame({ login, section, title, onLogout, children }: FrameProps) {
+export function Layout({ login, section, title, onLogout, children }: LayoutProps) {
   const main = useRef<HTMLElement>(null)
   /** Whether the menu is expanded. Only narrow screens collapse it. */
   const [isOpen, setOpen] = useState(false)
@@ -90,7 +90,7 @@ export function Frame({ login, section, title, onLogout, children }: FrameProps)
           Menu
         </button>
         <nav aria-label="Sections">
-          {GROUPS.map(([heading, sections]) => (
+          {NAVIGATION.map(([heading, sections]) => (
             <div key={heading}>
               {heading !== '' && <h2>{heading}</h2>}
               {sections.map(([path, name]) => (

@@ -33,17 +33,17 @@ interface LoginFormProps extends LoginProps {
 }
 
 function LoginForm({ notice, onLogin }: LoginFormProps) {
-  const [problem, setProblem] = useState('')
+  const [error, setError] = useState('')
   const [isBusy, setBusy] = useState(false)
 
   const submit = async (form: HTMLFormElement): Promise<void> => {
     const fields = new FormData(form)
     setBusy(true)
-    setProblem('')
+    setError('')
     try {
       onLogin(await logIn(String(fields.get('username')), String(fields.get('password'))))
     } catch (failure) {
-      setProblem((failure as Error).message)
+      setError((failure as Error).message)
       form.querySelector<HTMLInputElement>('[name=password]')?.select()
     } finally {
       setBusy(false)
@@ -70,7 +70,7 @@ function LoginForm({ notice, onLogin }: LoginFormProps) {
         <input name="password" type="password" autocomplete="current-password" required autofocus />
       </label>
       <p class="problem" role="alert">
-        {problem}
+        {error}
       </p>
       <button type="submit" class="main" disabled={isBusy}>
         Log in

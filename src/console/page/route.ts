@@ -2,7 +2,7 @@
 // Hash-based routing: links, reloads and the back button work although the node serves a single HTML page.
 import { useEffect, useState } from 'preact/hooks'
 
-export interface Place {
+export interface PageRoute {
   /** '#/clients/a%2Fb' is ['clients', 'a/b']; the overview is []. */
   readonly path: readonly string[]
   readonly query: URLSearchParams
@@ -13,7 +13,7 @@ export function linkTo(path: readonly string[], query: URLSearchParams = new URL
   return `#/${path.map(encodeURIComponent).join('/')}${tail}`
 }
 
-export function readPlace(hash: string): Place {
+export function parseRoute(hash: string): PageRoute {
   const [path = '', ...query] = hash.replace(/^#?\/?/, '').split('?')
   return {
     path: path === '' ? [] : path.split('/').map(decoded),
@@ -31,17 +31,17 @@ function decoded(segment: string): string {
 }
 
 /** Navigates without adding a history entry, so Back leaves the page instead of undoing a keystroke. */
-export function replacePlace(link: string): void {
+export function replaceRoute(link: string): void {
   history.replaceState(null, '', link)
   dispatchEvent(new HashChangeEvent('hashchange'))
 }
 
-export function usePlace(): Place {
+export function useRoute(): PageRoute {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
-    const follow = (): void => setHash(location.hash)
-    addEventListener('hashchange', follow)
-    return () => removeEventListener('hashchange', follow)
+    const update = (): void => setHash(location.hash)
+    addEventListener('hashchange', update)
+    return () => removeEventListener('hashchange', update)
   }, [])
-  return readPlace(hash)
+  return parseRoute(hash)
 }

@@ -2,28 +2,28 @@
 // Hook that runs a user's actions and tracks the outcome of the latest one.
 import { useState } from 'preact/hooks'
 
-export interface Acting {
+export interface ActionRunner {
   /** The success message of the latest action, or empty. */
   readonly notice: string
   readonly failure: Error | undefined
   /** Runs an action and records its outcome. Never rejects. */
-  readonly act: (action: () => Promise<unknown>, notice: string) => Promise<void>
+  readonly run: (action: () => Promise<unknown>, notice: string) => Promise<void>
   /** For forms, which show their own errors: records only success, and rejects on failure. */
   readonly send: (action: Promise<unknown>, notice: string) => Promise<void>
 }
 
 /** `done` lets the page reload its data after an action. */
-export function useActing(done: () => void): Acting {
+export function useActionRunner(done: () => void): ActionRunner {
   const [notice, setNotice] = useState('')
   const [failure, setFailure] = useState<Error>()
-  const act = async (action: () => Promise<unknown>, text: string): Promise<void> => {
+  const run = async (action: () => Promise<unknown>, text: string): Promise<void> => {
     setFailure(undefined)
     setNotice('')
     try {
       await action()
       setNotice(text)
-    } catch (refusal) {
-      setFailure(refusal as Error)
+    } catch (error) {
+      setFailure(error as Error)
     }
     done()
   }
@@ -33,5 +33,5 @@ export function useActing(done: () => void): Acting {
     setNotice(text)
     done()
   }
-  return { notice, failure, act, send }
+  return { notice, failure, run, send }
 }

@@ -7,8 +7,8 @@ interface DialogFormProps {
   /** Label of the opening button, and the dialog's heading. */
   readonly text: string
   /** Label of the submit button. */
-  readonly send: string
-  readonly isMain?: boolean
+  readonly submitLabel: string
+  readonly isPrimary?: boolean
   /** Widens the dialog for multi-line input. */
   readonly isLarge?: boolean
   readonly onSend: (fields: FormData) => Promise<unknown>
@@ -16,33 +16,33 @@ interface DialogFormProps {
 }
 
 /** If `onSend` rejects, the dialog stays open and shows the error. */
-export function DialogForm({ text, send, isMain = false, isLarge = false, onSend, children }: DialogFormProps) {
+export function DialogForm({ text, submitLabel, isPrimary = false, isLarge = false, onSend, children }: DialogFormProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const [isOpen, setOpen] = useState(false)
-  const [problem, setProblem] = useState('')
+  const [error, setError] = useState('')
   const [isBusy, setBusy] = useState(false)
 
   const open = (): void => {
-    setProblem('')
+    setError('')
     setOpen(true)
     dialog.current?.showModal()
   }
   const submit = async (event: TargetedSubmitEvent<HTMLFormElement>): Promise<void> => {
     event.preventDefault()
     setBusy(true)
-    setProblem('')
+    setError('')
     try {
       await onSend(new FormData(event.currentTarget))
       dialog.current?.close()
     } catch (failure) {
-      setProblem((failure as Error).message)
+      setError((failure as Error).message)
     } finally {
       setBusy(false)
     }
   }
   return (
     <>
-      <button type="button" class={isMain ? 'main' : undefined} onClick={open}>
+      <button type="button" class={isPrimary ? 'main' : undefined} onClick={open}>
         {text}
       </button>
       <dialog ref={dialog} class={isLarge ? 'large' : undefined} aria-label={text} onClose={() => setOpen(false)}>
@@ -51,14 +51,14 @@ export function DialogForm({ text, send, isMain = false, isLarge = false, onSend
             <h2>{text}</h2>
             {children}
             <p class="problem" role="alert">
-              {problem}
+              {error}
             </p>
             <div class="choices">
               <button type="button" onClick={() => dialog.current?.close()}>
                 Cancel
               </button>
               <button type="submit" class="main" disabled={isBusy}>
-                {send}
+                {submitLabel}
               </button>
             </div>
           </form>
@@ -99,11 +99,11 @@ export const Field = ({ name, label, note, type = 'text', value, placeholder, is
   </label>
 )
 
-interface LongFieldProps extends Omit<FieldProps, 'type'> {
+interface TextAreaFieldProps extends Omit<FieldProps, 'type'> {
   readonly rows: number
 }
 
-export const LongField = ({ name, label, note, value, placeholder, rows, isRequired = false }: LongFieldProps) => (
+export const TextAreaField = ({ name, label, note, value, placeholder, rows, isRequired = false }: TextAreaFieldProps) => (
   <label class="field">
     <span>{label}</span>
     <textarea
@@ -158,7 +158,7 @@ export const CheckField = ({ name, label }: { readonly name: string; readonly la
 export const textIn = (fields: FormData, name: string): string | undefined => String(fields.get(name) ?? '').trim() || undefined
 
 /** Splits a comma-separated field; undefined if it has no items. */
-export function wordsIn(fields: FormData, name: string): readonly string[] | undefined {
+export function listIn(fields: FormData, name: string): readonly string[] | undefined {
   const words = String(fields.get(name) ?? '')
     .split(',')
     .map((word) => word.trim())

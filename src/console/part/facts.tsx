@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A list of name-value pairs.
 
-type Fact = readonly [name: string, value: string, note?: string]
+type Property = readonly [name: string, value: string, note?: string]
 
-export const Facts = ({ rows }: { readonly rows: readonly Fact[] }) => (
+export const PropertyList = ({ rows }: { readonly rows: readonly Property[] }) => (
   <dl class="facts">
     {rows.map(([name, value, note]) => (
       <div key={name}>

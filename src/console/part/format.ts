@@ -34,7 +34,7 @@ export const formatUntil = (time: string): string => formatDuration((Date.parse(
 export const formatTime = (time: string): string => new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })
 
 /** The broker caps its counting; `isMore` marks a lower bound. */
-export const formatWaiting = ({ messages, isMore }: { readonly messages: number; readonly isMore: boolean }): string =>
+export const formatCappedCount = ({ messages, isMore }: { readonly messages: number; readonly isMore: boolean }): string =>
   `${isMore ? 'more than ' : ''}${formatCount(messages)}`
 
 /** Local time of day with milliseconds, as in '09:30:12.345'. */

@@ -5,7 +5,7 @@ import { indented } from '../api/exact-json.ts'
 import type { Payload } from '../api/types.ts'
 import { formatBytes } from './format.ts'
 
-export const PAYLOAD_FORMS = [
+export const PAYLOAD_ENCODINGS = [
   ['auto', 'As text'],
   ['json', 'As JSON'],
   ['hex', 'In hex'],
@@ -33,22 +33,22 @@ export function PayloadBlock({ of }: { readonly of: Payload }) {
   )
 }
 
-function textOf({ payload, payloadEncoding }: Payload, isWhole: boolean): string {
+function textOf({ payload, payloadEncoding }: Payload, isExpanded: boolean): string {
   const text = String(payload)
-  if (payloadEncoding === 'json' && isWhole) return indented(text)
-  return payloadEncoding === 'hex' && isWhole ? hexLines(text) : text
+  if (payloadEncoding === 'json' && isExpanded) return indented(text)
+  return payloadEncoding === 'hex' && isExpanded ? hexLines(text) : text
 }
 
-const BYTES_A_LINE = 16
+const BYTES_PER_LINE = 16
 
 /** Formats a hex dump: offset, 16 bytes and their ASCII on each line. */
 function hexLines(hex: string): string {
   const lines: string[] = []
-  for (let at = 0; at < hex.length; at += BYTES_A_LINE * 2) {
-    const bytes = hex.slice(at, at + BYTES_A_LINE * 2).match(/../g) ?? []
+  for (let at = 0; at < hex.length; at += BYTES_PER_LINE * 2) {
+    const bytes = hex.slice(at, at + BYTES_PER_LINE * 2).match(/../g) ?? []
     const ascii = bytes.map((byte) => asciiOf(Number.parseInt(byte, 16))).join('')
-    const place = (at / 2).toString(16).padStart(6, '0')
-    lines.push(`${place}  ${bytes.join(' ').padEnd(BYTES_A_LINE * 3)} ${ascii}`)
+    const offset = (at / 2).toString(16).padStart(6, '0')
+    lines.push(`${offset}  ${bytes.join(' ').padEnd(BYTES_PER_LINE * 3)} ${ascii}`)
   }
   return lines.join('\n')
 }

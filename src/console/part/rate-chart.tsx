@@ -17,28 +17,28 @@ const VALUES_MIN = 31
 interface RateChartProps {
   readonly lines: readonly Line[]
   /** The sampling interval. */
-  readonly everyMs: number
+  readonly intervalMs: number
   readonly format: (rate: number) => string
   /** Factor between unit prefixes: 1024 for bytes, so that axis labels are round. */
-  readonly thousand?: number
+  readonly unitBase?: number
 }
 
-export function RateChart({ lines, everyMs, format, thousand = 1000 }: RateChartProps) {
+export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateChartProps) {
   /** The hovered sample, counted back from the newest. */
-  const [pointed, setPointed] = useState<number>()
+  const [hovered, setHovered] = useState<number>()
   const steps = Math.max(VALUES_MIN, ...lines.map(({ values }) => values.length)) - 1
-  const top = roundUp(Math.max(thousand === 1000 ? 1 : thousand, ...lines.flatMap(({ values }) => values)), thousand)
+  const top = roundUp(Math.max(unitBase === 1000 ? 1 : unitBase, ...lines.flatMap(({ values }) => values)), unitBase)
   const xOf = (back: number): number => WIDTH - (back * WIDTH) / steps
   const pointsOf = (values: readonly number[]): string =>
     values.map((value, at) => `${xOf(values.length - 1 - at).toFixed(1)},${(HEIGHT - (value * HEIGHT) / top).toFixed(1)}`).join(' ')
   const areaOf = (values: readonly number[]): string =>
     `${xOf(values.length - 1).toFixed(1)},${HEIGHT} ${pointsOf(values)} ${WIDTH},${HEIGHT}`
-  const valueAt = (values: readonly number[]): number | undefined => values.at(-1 - (pointed ?? 0))
+  const valueAt = (values: readonly number[]): number | undefined => values.at(-1 - (hovered ?? 0))
   const now = lines.map(({ name, values }) => `${name} ${format(values.at(-1) ?? 0)}`).join(', ')
-  const point = (event: TargetedPointerEvent<SVGSVGElement>): void => {
+  const hover = (event: TargetedPointerEvent<SVGSVGElement>): void => {
     const { left, width } = event.currentTarget.getBoundingClientRect()
     const back = Math.round(((left + width - event.clientX) / width) * steps)
-    setPointed(Math.max(0, Math.min(back, (lines[0]?.values.length ?? 1) - 1)))
+    setHovered(Math.max(0, Math.min(back, (lines[0]?.values.length ?? 1) - 1)))
   }
   return (
     <figure class="chart">
@@ -48,8 +48,8 @@ export function RateChart({ lines, everyMs, format, thousand = 1000 }: RateChart
           preserveAspectRatio="none"
           role="img"
           aria-label={`Now: ${now}`}
-          onPointerMove={point}
-          onPointerLeave={() => setPointed(undefined)}
+          onPointerMove={hover}
+          onPointerLeave={() => setHovered(undefined)}
         >
           {[0, 0.5, 1].map((share) => (
             <line key={share} class="grid" x1="0" x2={WIDTH} y1={HEIGHT * share} y2={HEIGHT * share} />
@@ -58,29 +58,29 @@ export function RateChart({ lines, everyMs, format, thousand = 1000 }: RateChart
           {lines.map(({ name, values }) => (
             <polyline key={name} class={name} points={pointsOf(values)} />
           ))}
-          {pointed !== undefined && <line class="pointed" x1={xOf(pointed)} x2={xOf(pointed)} y1="0" y2={HEIGHT} />}
+          {hovered !== undefined && <line class="pointed" x1={xOf(hovered)} x2={xOf(hovered)} y1="0" y2={HEIGHT} />}
         </svg>
         <span class="top">{format(top)}</span>
         <span class="half">{format(top / 2)}</span>
       </div>
       <figcaption>
-        <span>{formatDuration((steps * everyMs) / 1000)} ago</span>
+        <span>{formatDuration((steps * intervalMs) / 1000)} ago</span>
         <span class="legend">
           {lines.map(({ name, values }) => (
             <span key={name} class={name}>
-              {name} {pointed !== undefined && <b>{format(valueAt(values) ?? 0)}</b>}
+              {name} {hovered !== undefined && <b>{format(valueAt(values) ?? 0)}</b>}
             </span>
           ))}
         </span>
-        <span>{pointed === undefined || pointed === 0 ? 'now' : `${formatDuration((pointed * everyMs) / 1000)} ago`}</span>
+        <span>{hovered === undefined || hovered === 0 ? 'now' : `${formatDuration((hovered * intervalMs) / 1000)} ago`}</span>
       </figcaption>
     </figure>
   )
 }
 
 /** Rounds up to 1, 2 or 5 times a power of ten within the unit, which keeps the axis stable under small changes. */
-function roundUp(value: number, thousand: number): number {
-  const unit = thousand ** Math.floor(Math.log(value) / Math.log(thousand))
+function roundUp(value: number, unitBase: number): number {
+  const unit = unitBase ** Math.floor(Math.log(value) / Math.log(unitBase))
   const power = 10 ** Math.floor(Math.log10(value / unit))
   return unit * power * ([1, 2, 5, 10].find((step) => step * power * unit >= value) ?? 10)
 }

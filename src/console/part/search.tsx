@@ -2,13 +2,13 @@
 // The search bar above a list. Its state lives in the URL.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import { linkTo, replacePlace } from '../page/route.ts'
+import { linkTo, replaceRoute } from '../page/route.ts'
 
-const TYPING_MS = 250
+const DEBOUNCE_MS = 250
 
 interface SearchProps {
   readonly path: readonly string[]
-  readonly place: URLSearchParams
+  readonly params: URLSearchParams
   /** The searchable fields, as URL value and label. The first is the default. */
   readonly by: readonly (readonly [name: string, text: string])[]
   readonly placeholder?: string
@@ -16,10 +16,10 @@ interface SearchProps {
 }
 
 /** Returns the search text if `name` is the selected field. `isFirst` marks the default field. */
-export const searched = (place: URLSearchParams, name: string, isFirst = false): string | undefined =>
-  (place.get('by') ?? (isFirst ? name : '')) === name ? (place.get('text') ?? undefined) : undefined
+export const searchTextOf = (params: URLSearchParams, name: string, isFirst = false): string | undefined =>
+  (params.get('by') ?? (isFirst ? name : '')) === name ? (params.get('text') ?? undefined) : undefined
 
-export function Search({ path, place, by, placeholder = 'Press / to search', children }: SearchProps) {
+export function Search({ path, params, by, placeholder = 'Press / to search', children }: SearchProps) {
   const field = useRef<HTMLInputElement>(null)
   const timer = useRef<number | undefined>(undefined)
   useEffect(() => {
@@ -34,19 +34,19 @@ export function Search({ path, place, by, placeholder = 'Press / to search', chi
       clearTimeout(timer.current)
     }
   }, [])
-  const text = place.get('text') ?? ''
+  const text = params.get('text') ?? ''
   useEffect(() => {
     // After navigation, the URL replaces whatever was typed earlier.
     if (field.current !== null && field.current !== document.activeElement) field.current.value = text
   }, [text])
   const first = by[0]?.[0] ?? ''
-  const chosen = place.get('by') ?? first
+  const chosen = params.get('by') ?? first
   const search = (nextBy: string, nextText: string): void => {
-    const changed = new URLSearchParams(place)
+    const changed = new URLSearchParams(params)
     for (const name of ['by', 'text', 'after']) changed.delete(name)
     if (nextBy !== first) changed.set('by', nextBy)
     if (nextText !== '') changed.set('text', nextText)
-    replacePlace(linkTo(path, changed))
+    replaceRoute(linkTo(path, changed))
   }
 
   return (
@@ -70,7 +70,7 @@ export function Search({ path, place, by, placeholder = 'Press / to search', chi
         defaultValue={text}
         onInput={({ currentTarget: { value } }) => {
           clearTimeout(timer.current)
-          timer.current = window.setTimeout(() => search(chosen, value), TYPING_MS)
+          timer.current = window.setTimeout(() => search(chosen, value), DEBOUNCE_MS)
         }}
       />
       {children}
@@ -78,9 +78,9 @@ export function Search({ path, place, by, placeholder = 'Press / to search', chi
   )
 }
 
-interface ChoiceProps {
+interface FilterSelectProps {
   readonly path: readonly string[]
-  readonly place: URLSearchParams
+  readonly params: URLSearchParams
   readonly name: string
   readonly label: string
   /** URL value and label of each option. The first is the default. */
@@ -88,16 +88,16 @@ interface ChoiceProps {
 }
 
 /** A dropdown filter bound to a URL parameter. */
-export const Choice = ({ path, place, name, label, options }: ChoiceProps) => (
+export const FilterSelect = ({ path, params, name, label, options }: FilterSelectProps) => (
   <select
     aria-label={label}
-    value={place.get(name) ?? options[0]?.[0]}
+    value={params.get(name) ?? options[0]?.[0]}
     onChange={({ currentTarget: { value } }) => {
-      const changed = new URLSearchParams(place)
+      const changed = new URLSearchParams(params)
       changed.delete('after')
       changed.delete(name)
       if (value !== options[0]?.[0]) changed.set(name, value)
-      replacePlace(linkTo(path, changed))
+      replaceRoute(linkTo(path, changed))
     }}
   >
     {options.map(([value, text]) => (

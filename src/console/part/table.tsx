@@ -8,7 +8,7 @@ export interface Column<T> {
   readonly kind?: 'name' | 'number' | 'text'
   /** The column is hidden on narrow screens. */
   readonly isWide?: boolean
-  readonly show: (entry: T) => ComponentChildren
+  readonly render: (entry: T) => ComponentChildren
 }
 
 interface TableProps<T> {
@@ -18,10 +18,10 @@ interface TableProps<T> {
   readonly keyOf: (entry: T) => string | number
   readonly columns: readonly Column<T>[]
   /** Selects the rows to highlight. */
-  readonly isMarked?: (entry: T) => boolean
+  readonly isHighlighted?: (entry: T) => boolean
 }
 
-export function Table<T>({ label, entries, keyOf, columns, isMarked }: TableProps<T>) {
+export function Table<T>({ label, entries, keyOf, columns, isHighlighted }: TableProps<T>) {
   const [first, ...others] = columns
   return (
     <div class="panel table">
@@ -37,15 +37,15 @@ export function Table<T>({ label, entries, keyOf, columns, isMarked }: TableProp
         </thead>
         <tbody>
           {entries.map((entry) => (
-            <tr key={keyOf(entry)} class={isMarked?.(entry) === true ? 'marked' : undefined}>
+            <tr key={keyOf(entry)} class={isHighlighted?.(entry) === true ? 'marked' : undefined}>
               {first && (
                 <th scope="row" class={classOf(first)}>
-                  {first.show(entry)}
+                  {first.render(entry)}
                 </th>
               )}
               {others.map((column) => (
                 <td key={column.title} class={classOf(column)}>
-                  {column.show(entry)}
+                  {column.render(entry)}
                 </td>
               ))}
             </tr>

@@ -2,7 +2,7 @@
 // Page header components: title, tabs and the result of the latest action.
 import type { ComponentChildren } from 'preact'
 import { linkTo } from '../page/route.ts'
-import type { Acting } from './act.ts'
+import type { ActionRunner } from './act.ts'
 import { Failure } from './failure.tsx'
 
 interface TitleProps {
@@ -24,20 +24,20 @@ interface TabsProps {
   readonly section: string
   /** The resource's name, on a detail page. */
   readonly name?: string
-  readonly place: URLSearchParams
+  readonly params: URLSearchParams
   readonly tabs: readonly (readonly [name: string, text: string])[]
 }
 
 /** Returns the tab selected in the URL, by default the first. */
-export const tabIn = (place: URLSearchParams, tabs: TabsProps['tabs']): string => place.get('show') ?? tabs[0]?.[0] ?? ''
+export const tabIn = (params: URLSearchParams, tabs: TabsProps['tabs']): string => params.get('show') ?? tabs[0]?.[0] ?? ''
 
-export const Tabs = ({ section, name: thing, place, tabs }: TabsProps) => (
+export const Tabs = ({ section, name: resource, params, tabs }: TabsProps) => (
   <nav class="tabs" aria-label="Tabs">
     {tabs.map(([name, text], at) => (
       <a
         key={name}
-        href={linkTo(thing === undefined ? [section] : [section, thing], new URLSearchParams(at === 0 ? {} : { show: name }))}
-        aria-current={name === tabIn(place, tabs) ? 'page' : undefined}
+        href={linkTo(resource === undefined ? [section] : [section, resource], new URLSearchParams(at === 0 ? {} : { show: name }))}
+        aria-current={name === tabIn(params, tabs) ? 'page' : undefined}
       >
         {text}
       </a>
@@ -46,7 +46,7 @@ export const Tabs = ({ section, name: thing, place, tabs }: TabsProps) => (
 )
 
 /** Shows the success message or error of the latest action. */
-export const Outcome = ({ of: { notice, failure } }: { readonly of: Acting }) => (
+export const Outcome = ({ of: { notice, failure } }: { readonly of: ActionRunner }) => (
   <>
     <div role="status">{notice !== '' && <p class="notice good">{notice}</p>}</div>
     <Failure of={failure} />

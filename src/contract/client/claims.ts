@@ -3,14 +3,14 @@
 // deleted first.
 import type { LogId, Position } from './engine-client.ts'
 
-export interface ClaimSink {
+export interface RetentionHoldSink {
   /** A connected consumer needs the matching records of `log` starting at `from`. */
   behind(filter: string, log: LogId, from: Position): void
   /** An offline session needs all matching records except those before its positions in `reached`. */
-  away(filter: string, reached: ReadonlyMap<LogId, Position>): void
+  offline(filter: string, reached: ReadonlyMap<LogId, Position>): void
   /** An unacknowledged record that may need redelivery. */
   inFlight(log: LogId, position: Position): void
 }
 
 /** Reports every hold. Records appended after the call starts need not be covered. */
-export type ClaimSource = (sink: ClaimSink) => Promise<void>
+export type RetentionHoldSource = (sink: RetentionHoldSink) => Promise<void>

@@ -47,7 +47,7 @@ export interface MetaMembers {
 }
 
 /** A node outside all groups is 'removed' if it once served as a member, otherwise a 'stranger'. */
-export type Standing = 'member' | 'removed' | 'stranger'
+export type MembershipStatus = 'member' | 'removed' | 'stranger'
 
 /** Changes reject with notLeader, conflict (another change is in progress), invalid, notFound (no such group) or outcomeUnknown. */
 export interface MetaAdminClient {
@@ -61,7 +61,7 @@ export interface MetaAdminClient {
   /** This node's group and stripe counts, by configuration key. */
   numbers(): Promise<ReadonlyMap<string, number>>
   /** Linearizable: rejects without a quorum. */
-  standing(node: NodeId): Promise<Standing>
+  standing(node: NodeId): Promise<MembershipStatus>
   /**
    * Drops a log that has permanently lost its quorum, with its messages, on all nodes. Rejects with invalid for a group that cannot be
    * dropped. This and the following calls work on any node and resolve on commit.

@@ -3,6 +3,6 @@
 import type { PackStore, StoredObject } from './pack-store.ts'
 
 /** All objects whose names begin with `prefix`, ascending. Throws as `PackStore.list` rejects. */
-export async function* objectsBelow(store: Pick<PackStore, 'list'>, prefix: string): AsyncGenerator<StoredObject, void> {
+export async function* listAllObjects(store: Pick<PackStore, 'list'>, prefix: string): AsyncGenerator<StoredObject, void> {
   for (let page = await store.list(prefix); page.length > 0; page = await store.list(prefix, page.at(-1)?.name)) yield* page
 }

@@ -5,7 +5,7 @@ import type { RecordBatch } from '../record/record-batch.ts'
 import type { LogId, PartitionName, Position } from './engine-client.ts'
 
 /** A partition's retention, which replaces the node's and `[[topic]]` limits. */
-export interface PartitionKeeping {
+export interface PartitionRetentionPolicy {
   /** 0 for no limit. */
   readonly maxAgeMs: number
   /** 0 for no limit. */
@@ -26,7 +26,7 @@ export interface Compaction {
 }
 
 /** This node's view of a log's leader and replicas. */
-export interface LogPlace {
+export interface LogReplicaSet {
   /** Undefined while none is known. */
   readonly leader: number | undefined
   /** Voters only. */
@@ -71,7 +71,7 @@ export interface PackedFormat {
    */
   unpack(log: LogId, batch: RecordBatch, position: Position): Sliced<Unpacked>
   /** Filters a payload's messages through `keeps`, in order. An unreadable payload is kept whole. */
-  thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder>
+  compact(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder>
 }
 
 export interface PartitionClient {
@@ -85,9 +85,9 @@ export interface PartitionClient {
   /** Deletes the partition's log on all nodes. Idempotent. */
   remove(partition: PartitionName): Promise<void>
   /** Sets the lookup that each retention pass uses. Without one, or if it returns undefined, everything is kept. */
-  keepBy(keeping: (partition: PartitionName) => PartitionKeeping | undefined): void
+  setRetentionLookup(lookup: (partition: PartitionName) => PartitionRetentionPolicy | undefined): void
   /** Works for any durable log. */
-  placeOf(log: LogId): LogPlace
+  replicaSetOf(log: LogId): LogReplicaSet
   /** Approximate size of a partition on this node's disk. */
   bytesOf(log: LogId): number
   /** The producer state of the local replica. */
@@ -98,7 +98,7 @@ export interface PartitionClient {
    */
   catchUp(logs: readonly LogId[]): Promise<void>
   /** Registers the single listener, which is called synchronously when a durable log grows or is removed. */
-  follow(grown: (log: LogId) => void): void
+  watch(grown: (log: LogId) => void): void
   /** Deletes the records before `position`, at most the log's end, on all replicas. Resolves once applied locally. */
   trim(log: LogId, position: Position): Promise<void>
   /** First position of the first packed record whose `newestMs` is not before `timeMs`; undefined when there is none. For Infinity, of the first one with the highest `newestMs`. */

@@ -12,7 +12,7 @@ export interface SearchRange {
   readonly isNewestFirst: boolean
 }
 
-export interface Question {
+export interface SearchQuery {
   readonly filter: string
   readonly range: SearchRange
   /** A predicate expression. */
@@ -35,7 +35,7 @@ export interface Coverage {
   readonly cutShort: string | undefined
 }
 
-export interface MessageQuestion extends Question {
+export interface MessageQuery extends SearchQuery {
   readonly limit: number
   /** Longer payloads are truncated. */
   readonly payloadBytesMax: number
@@ -50,7 +50,7 @@ export interface FoundMessages extends Coverage {
 export const AGGREGATES = ['count', 'sum', 'avg', 'min', 'max'] as const
 export type Aggregate = (typeof AGGREGATES)[number]
 
-export interface SeriesQuestion extends Question {
+export interface SeriesQuery extends SearchQuery {
   /** An expression that gives a number. Without it messages are only counted. */
   readonly value: string | undefined
   readonly aggregate: Aggregate
@@ -80,7 +80,7 @@ export interface Series extends Coverage {
 }
 
 /** An invalid query parameter. */
-export interface Mistake {
+export interface InvalidQuery {
   readonly mistakeIn: 'where' | 'value' | 'after' | 'every'
   readonly message: string
 }
@@ -90,6 +90,6 @@ export interface Mistake {
  * cost exceeds a limit).
  */
 export interface SearchClient {
-  find(question: MessageQuestion): Promise<FoundMessages | Mistake>
-  series(question: SeriesQuestion): Promise<Series | Mistake>
+  find(query: MessageQuery): Promise<FoundMessages | InvalidQuery>
+  series(query: SeriesQuery): Promise<Series | InvalidQuery>
 }

@@ -23,7 +23,7 @@ export interface ShareSink {
    */
   offer(log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
   /** Approximate bytes that the sink can accept now. */
-  appetiteBytes(): number
+  creditBytes(): number
   /** Retention deleted `lost` records in [from, to) before dispatch. */
   missed(log: LogId, from: Position, to: Position, lost: Loss): void
   failed(error: unknown): void
@@ -33,7 +33,7 @@ export interface ShareConsumer {
   /** Acknowledges a record. May be called from within `offer`. */
   finish(log: LogId, position: Position): void
   /** Offers these records again, in order and before new ones. Finished records are skipped. */
-  handBack(log: LogId, positions: readonly Position[]): void
+  requeue(log: LogId, positions: readonly Position[]): void
   /** Signals that the sink has capacity again. */
   resume(): void
   /** Exact current progress in the logs that the filter covers, optionally limited to `logs`. */

@@ -20,7 +20,7 @@ export const TOPIC_ENTRIES_MAX = 1000
 
 export interface TopicSettingsClient {
   /** Makes `set` reject any table for which `validate` returns an error. */
-  demand(problemOf: (table: TopicRow) => string | undefined): void
+  validateWith(validate: (table: TopicRow) => string | undefined): void
   /**
    * Adds or replaces an entry. Resolves once applied locally. Rejects with configInvalid listing all errors, with quotaExceeded, or
    * like MetaClient.
@@ -31,5 +31,5 @@ export interface TopicSettingsClient {
   /** In match order. */
   list(): Promise<readonly TopicEntry[]>
   /** Reports all entries in match order, now and after every change. Resolves after the first report. */
-  follow(follower: (entries: readonly TopicEntry[]) => void): Promise<void>
+  watch(listener: (entries: readonly TopicEntry[]) => void): Promise<void>
 }

@@ -7,7 +7,7 @@ import { decodeUtf8 } from '#base/text/utf8'
 import { JSON_VALUE, RequestProblem } from './route.ts'
 
 /** Members of a body whose route has `verbatimMember: 'payload'`. */
-export const GIVEN_PAYLOAD = {
+export const PAYLOAD_INPUT = {
   payload: JSON_VALUE.refine((json) => Buffer.isBuffer(json), 'write the name of this member without escapes')
     .optional()
     .describe('A string is decoded as `payloadEncoding` says. Any other JSON is taken byte for byte. Empty by default.'),
@@ -17,10 +17,10 @@ export const GIVEN_PAYLOAD = {
     .describe('"plain" and "text" mean UTF-8. With "json", a string keeps its quotes.'),
 }
 
-type GivenPayload = z.output<z.ZodObject<typeof GIVEN_PAYLOAD>>
+type PayloadInput = z.output<z.ZodObject<typeof PAYLOAD_INPUT>>
 
 /** Rejects with RequestProblem. */
-export async function decodePayload({ payload, payloadEncoding }: GivenPayload, share: Pick<LoopShare, 'enter'>): Promise<Buffer> {
+export async function decodePayload({ payload, payloadEncoding }: PayloadInput, share: Pick<LoopShare, 'enter'>): Promise<Buffer> {
   if (payload === undefined) return Buffer.alloc(0)
   const isBinary = payloadEncoding === 'hex' || payloadEncoding === 'base64'
   if (isBinary && !isJsonString(payload)) throw problem(`expected a string in ${payloadEncoding}`)

@@ -19,7 +19,7 @@ export interface RegistryRefusal {
   readonly message: string
 }
 
-export type RegistryAnswer =
+export type RegistryResponse =
   | { readonly kind: 'json'; readonly value: unknown }
   | { readonly kind: 'text'; readonly text: string }
   | RegistryRefusal
@@ -30,7 +30,7 @@ export interface RegistryRoute {
   readonly path: string
   readonly action: RegistryAction
   /** Rejects with a PlatformError if the cluster is unavailable. */
-  answer(request: RegistryRequest): Promise<RegistryAnswer>
+  handle(request: RegistryRequest): Promise<RegistryResponse>
 }
 
 export const refusal = (errorCode: number, message: string): RegistryRefusal => ({ kind: 'refused', errorCode, message })

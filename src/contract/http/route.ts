@@ -61,7 +61,7 @@ interface Description {
   /** A member of the body that reaches the schema unparsed, as a Buffer of valid JSON. Only this member can make a body exceed 1 MiB. */
   readonly verbatimMember?: string
   /** The route concerns one node: the receiving one, or the one selected by `?node=`. */
-  readonly isOfOneNode?: boolean
+  readonly isNodeScoped?: boolean
   /** The route also answers while the node waits for a quorum at its start, to a caller with the node's local token. */
   readonly worksWhileStarting?: boolean
   /** Route-specific errors, such as not-found or conflict. */
@@ -78,7 +78,7 @@ export interface ApiRoute extends Description {
   /** 'events' streams server-sent events of type `reply`; 'file' returns a `FileReply`. */
   readonly form: 'json' | 'events' | 'file'
   /** Validates and executes the request. Rejects with RequestProblem if it is invalid. */
-  answer(request: RawRequest): Promise<unknown>
+  handle(request: RawRequest): Promise<unknown>
 }
 
 /** A validation error in one field, such as 'body.qos' or 'query.limit'. */
@@ -131,7 +131,7 @@ export function route<
   B extends z.ZodType = z.ZodUndefined,
   R extends z.ZodType = z.ZodVoid,
 >(options: RouteOptions<P, Q, B, R>, handle: Handler<P, Q, B, z.input<R>>): ApiRoute {
-  return { ...complete(options), form: 'json', answer: async (request) => handle(check(options, request)) }
+  return { ...complete(options), form: 'json', handle: async (request) => handle(check(options, request)) }
 }
 
 /** A route that streams events until the caller disconnects. */
@@ -141,7 +141,7 @@ export function eventRoute<
   B extends z.ZodType = z.ZodUndefined,
   R extends z.ZodType = z.ZodVoid,
 >(options: RouteOptions<P, Q, B, R>, handle: Handler<P, Q, B, AsyncIterable<z.input<R>>>): ApiRoute {
-  return { ...complete(options), form: 'events', answer: async (request) => handle(check(options, request)) }
+  return { ...complete(options), form: 'events', handle: async (request) => handle(check(options, request)) }
 }
 
 /** A file download. */
@@ -156,7 +156,7 @@ export function fileRoute<P extends z.ZodObject = Nothing, Q extends z.ZodObject
   options: Omit<RouteOptions<P, Q, B, z.ZodVoid>, 'reply'>,
   handle: Handler<P, Q, B, FileReply>,
 ): ApiRoute {
-  return { ...complete(options), form: 'file', answer: async (request) => handle(check(options, request)) }
+  return { ...complete(options), form: 'file', handle: async (request) => handle(check(options, request)) }
 }
 
 /** Query schemas are strict, so that a misspelled parameter is rejected instead of ignored. */
@@ -207,7 +207,7 @@ const namesIn = (segments: Readonly<Record<string, string>>): Readonly<Record<st
 export const TIME = z.string().meta({ format: 'date-time' })
 
 /** An RFC 3339 timestamp in a request, parsed to milliseconds since 1970. */
-export const TIME_GIVEN = z
+export const TIME_PARAM = z
   .string()
   .meta({ format: 'date-time' })
   .transform((text, check) => {
@@ -217,14 +217,14 @@ export const TIME_GIVEN = z
   })
 
 /** A non-negative integer parameter. Unlike coercion, it rejects the empty string. */
-export const COUNT_GIVEN = z
+export const COUNT_PARAM = z
   .string()
   .regex(/^\d{1,15}$/, 'expected a number')
   .transform(Number)
   .meta({ type: 'integer', minimum: 0 })
 
 /** A boolean query parameter. */
-export const FLAG_GIVEN = z.enum(['true', 'false']).transform((text) => text === 'true')
+export const FLAG_PARAM = z.enum(['true', 'false']).transform((text) => text === 'true')
 
 /** Any JSON. It needs no validation: a body has been parsed as JSON, and a reply may hold exact numbers. */
 export const JSON_VALUE = z.unknown().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'] })
@@ -238,7 +238,7 @@ export const PAGE_QUERY = {
 }
 
 /** Query parameters of an unpaged list. */
-export const FIRST_QUERY = {
+export const LIMIT_QUERY = {
   limit: z.coerce.number().int().min(1).max(PAGE_LIMIT_MAX).optional().describe('Maximum number of entries; all by default.'),
 }
 
@@ -253,7 +253,7 @@ export const firstOf = <T, S>(entries: readonly T[], limit: number | undefined, 
 })
 
 /** Restricts a cluster-wide query to one node. */
-export const NODE_QUERY = { node: COUNT_GIVEN.optional().describe('Restrict to this node.') }
+export const NODE_QUERY = { node: COUNT_PARAM.optional().describe('Restrict to this node.') }
 
 /** Part of `meta` in cluster-wide responses; mirrored in the `robustmq-missing-nodes` header. */
 export const MISSING_NODES = {

@@ -2,13 +2,13 @@
 // Encodes record batches; `record-batch` defines the format. `append` and `build` are on the hot path, so they avoid Buffer methods,
 // which validate their arguments and often call into C++.
 import { assert } from '#base/assert'
-import { BY_VIEW_MAX, copyBytes, copyByViews, RepeatedView, viewOf } from '#base/binary/byte-copier'
+import { BY_VIEW_MAX, CachedView, copyBytes, copyByViews, viewOf } from '#base/binary/byte-copier'
 import { setUint16, writeUint64 } from '#base/binary/bytes'
 import { BATCH_HEADER_BYTES, writeBatchHeader } from './batch-header.ts'
 import { PACKED_FIELDS_BYTES, type PackedFields, writePackedFields } from './packed-record.ts'
 import {
   BATCH_TOPICS_MAX,
-  ENTRY_ROOM_BYTES,
+  ENTRY_SPARE_BYTES,
   ownCopy,
   PACKED_ATTRIBUTES,
   PUBLISHER_NONE,
@@ -26,7 +26,7 @@ const BUFFER_KEPT_BYTES_MAX = 128 * 1024
 /** A reusable builder. It copies its input, so callers may reuse their buffers immediately. */
 export class RecordBatchBuilder {
   /** Sets the flag of the same name on the current batch. */
-  followsPassed = false
+  followsForwarded = false
   #bytes: Buffer
   #view: DataView
   #at = BATCH_HEADER_BYTES
@@ -39,7 +39,7 @@ export class RecordBatchBuilder {
   readonly #topicIndex = new Map<string, number>()
   /** Caches the last lookup: consecutive messages usually share a topic. */
   #lastTopic = 0
-  readonly #source = new RepeatedView()
+  readonly #source = new CachedView()
 
   constructor(initialBytes = 4096) {
     this.#bytes = Buffer.allocUnsafe(initialBytes)
@@ -92,7 +92,7 @@ export class RecordBatchBuilder {
     const payload = end - start
     const optional = attributes & ~(ATTRIBUTE.qosMask | ATTRIBUTE.retain)
     const length = RECORD_HEADER_BYTES + payload + (optional === 0 ? 0 : optionalBytes(optional, headers, key))
-    const bytes = this.#room(length)
+    const bytes = this.#reserve(length)
     const view = this.#view
     let at = this.#at
     view.setUint32(at, length)
@@ -111,7 +111,7 @@ export class RecordBatchBuilder {
   /** Appends a packed record. `delta` as in `append`. */
   appendPacked(topic: number, fields: PackedFields, payload: Buffer, delta = this.#recordCount): void {
     const length = packedRecordBytes(payload)
-    writePackedRecord(this.#room(length), this.#at, { topic, delta }, fields, payload)
+    writePackedRecord(this.#reserve(length), this.#at, { topic, delta }, fields, payload)
     this.#at += length
     this.#note(PACKED_ATTRIBUTES)
     this.#recordCount += fields.count
@@ -136,7 +136,7 @@ export class RecordBatchBuilder {
   /** Copies the current record of `cursor`, a record of `batch`, keeping its distance to `basePosition`. */
   copy(batch: RecordBatch, cursor: RecordCursor, topic: number, basePosition: number): void {
     const length = cursor.end - cursor.start
-    const bytes = this.#room(length)
+    const bytes = this.#reserve(length)
     batch.bytes.copy(bytes, this.#at, cursor.start, cursor.end)
     bytes.writeUInt16BE(topic, this.#at + 4)
     bytes.writeUInt32BE(cursor.position - basePosition, this.#at + 8)
@@ -147,7 +147,7 @@ export class RecordBatchBuilder {
 
   /** Copies the already validated records in `source[start, end)`, setting their topic and adding `shift` to their position deltas. */
   copySpan(source: Buffer, start: number, end: number, topic: number, shift: number): void {
-    const bytes = this.#room(end - start)
+    const bytes = this.#reserve(end - start)
     const last = this.#at + end - start
     source.copy(bytes, this.#at, start, end)
     const view = this.#view
@@ -169,7 +169,7 @@ export class RecordBatchBuilder {
   }
 
   /** Like `build`, for in-memory logs: the CRC is deferred until `seal`. */
-  buildFleeting(): RecordBatch {
+  buildUnsealed(): RecordBatch {
     return this.#finish(this.#qosMax > 0)
   }
 
@@ -181,25 +181,25 @@ export class RecordBatchBuilder {
     const size = this.#at
     const isCopied = size + (size >>> 3) < this.#bytes.length
     let bytes: Buffer
-    let room = 0
+    let spareBytes = 0
     if (!isCopied) {
       bytes = this.#bytes.subarray(0, size)
-      room = this.#bytes.length - size
+      spareBytes = this.#bytes.length - size
     } else if (isKept) {
       // Avoid Node's buffer pool: a cached batch would pin a whole slab that no limit accounts for.
-      room = ENTRY_ROOM_BYTES
-      bytes = ownCopy(this.#bytes, size, room)
+      spareBytes = ENTRY_SPARE_BYTES
+      bytes = ownCopy(this.#bytes, size, spareBytes)
     } else bytes = pooledCopy(this.#bytes, size)
     const content = { attributes: this.#attributes, qosMax: this.#qosMax, topicCount: topics.length, recordCount: this.#recordCount }
-    writeBatchHeader(bytes, content, recordsEnd, this.followsPassed)
+    writeBatchHeader(bytes, content, recordsEnd, this.followsForwarded)
     this.#reset(isCopied)
-    return new RecordBatch(bytes, topics, room, false)
+    return new RecordBatch(bytes, topics, spareBytes, false)
   }
 
   #writeTopic(topic: string): void {
     const isAscii = this.#writeAscii(topic)
     const size = isAscii ? topic.length : Buffer.byteLength(topic)
-    const bytes = this.#room(2 + size)
+    const bytes = this.#reserve(2 + size)
     if (!isAscii) bytes.write(topic, this.#at + 2, 'utf8')
     setUint16(bytes, this.#at, size)
     this.#at += 2 + size
@@ -207,7 +207,7 @@ export class RecordBatchBuilder {
 
   /** Writes the topic after its length field. False if it is not ASCII. */
   #writeAscii(topic: string): boolean {
-    const bytes = this.#room(2 + topic.length)
+    const bytes = this.#reserve(2 + topic.length)
     const start = this.#at + 2
     let bits = 0
     for (let at = 0; at < topic.length; at++) {
@@ -226,13 +226,13 @@ export class RecordBatchBuilder {
     this.#recordCount = 0
     this.#qosMax = 0
     this.#attributes = 0
-    this.followsPassed = false
+    this.followsForwarded = false
     this.#topics = []
     if (this.#topicIndex.size > 0) this.#topicIndex.clear()
     this.#source.forget()
   }
 
-  #room(length: number): Buffer {
+  #reserve(length: number): Buffer {
     if (this.#at + length > this.#bytes.length) this.#grow(length)
     return this.#bytes
   }

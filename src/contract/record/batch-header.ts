@@ -38,14 +38,14 @@ export const BATCH_FLAG = {
   retained: 0x01,
   sequences: 0x02,
   keys: 0x04,
-  passed: 0x08,
+  forwarded: 0x08,
   qosShift: 4,
   beforeWill: 0x40,
-  followsPassed: 0x80,
+  followsForwarded: 0x80,
 } as const
 
 /** Writes the header into the complete batch `bytes`, zeroing the CRC and the leader's fields. */
-export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsPassed = false): void {
+export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEnd: number, followsForwarded = false): void {
   const { attributes } = content
   setUint32(bytes, AT.magic, BATCH_MAGIC)
   setUint32(bytes, AT.length, bytes.length)
@@ -56,7 +56,7 @@ export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEn
     (attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |
     (attributes & ATTRIBUTE.key ? BATCH_FLAG.keys : 0) |
     (attributes & ATTRIBUTE.beforeWill ? BATCH_FLAG.beforeWill : 0) |
-    (followsPassed ? BATCH_FLAG.followsPassed : 0) |
+    (followsForwarded ? BATCH_FLAG.followsForwarded : 0) |
     (content.qosMax << BATCH_FLAG.qosShift)
   setUint16(bytes, AT.topicCount, content.topicCount)
   setUint32(bytes, AT.recordCount, content.recordCount)

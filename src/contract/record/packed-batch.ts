@@ -5,22 +5,22 @@ import { joinCrc32c } from '#base/binary/crc32c-join'
 import { packedRecordBytes, writePackedRecord } from './batch-builder.ts'
 import { AT, BATCH_HEADER_BYTES, BATCH_MAGIC, writeBatchHeader } from './batch-header.ts'
 import type { PackedFields } from './packed-record.ts'
-import { ENTRY_ROOM_BYTES, PACKED_ATTRIBUTES, RecordBatch } from './record-batch.ts'
+import { ENTRY_SPARE_BYTES, PACKED_ATTRIBUTES, RecordBatch } from './record-batch.ts'
 
 /** Below this size, recomputing a CRC is as fast as combining two. */
 const JOINED_BYTES_MIN = 1024
 
 /** The already known CRC-32C of a payload from offset `from` to its end. */
-export interface PayloadSum {
+export interface PayloadChecksum {
   readonly from: number
   readonly crc: number
 }
 
-export function packedBatch(topic: string, fields: PackedFields, payload: Buffer, sum: PayloadSum): RecordBatch {
+export function packedBatch(topic: string, fields: PackedFields, payload: Buffer, sum: PayloadChecksum): RecordBatch {
   const topicBytes = Buffer.byteLength(topic)
   const recordsEnd = BATCH_HEADER_BYTES + packedRecordBytes(payload)
   const length = recordsEnd + 2 + topicBytes
-  const bytes = Buffer.allocUnsafeSlow(length + ENTRY_ROOM_BYTES).subarray(0, length)
+  const bytes = Buffer.allocUnsafeSlow(length + ENTRY_SPARE_BYTES).subarray(0, length)
   writePackedRecord(bytes, BATCH_HEADER_BYTES, { topic: 0, delta: 0 }, fields, payload)
   bytes.writeUInt16BE(topicBytes, recordsEnd)
   bytes.write(topic, recordsEnd + 2, 'utf8')
@@ -28,7 +28,7 @@ export function packedBatch(topic: string, fields: PackedFields, payload: Buffer
   const summedBytes = payload.length - sum.from
   const upToTopics = joinCrc32c(crc32c(bytes, 0, AT.checked, recordsEnd - summedBytes), sum.crc, summedBytes)
   bytes.writeUInt32BE(crc32c(bytes, upToTopics, recordsEnd), AT.crc)
-  return new RecordBatch(bytes, [topic], ENTRY_ROOM_BYTES)
+  return new RecordBatch(bytes, [topic], ENTRY_SPARE_BYTES)
 }
 
 /**

@@ -19,7 +19,7 @@ export function positionIn(positions: Positions, log: number): number | undefine
 }
 
 /** Returns `earlier` if the lists are equal, so that subscriptions created together share what would be most of their memory. */
-export function reusing(earlier: Positions, positions: Positions): Positions {
+export function internPositions(earlier: Positions, positions: Positions): Positions {
   const isEqual =
     earlier.length === positions.length &&
     earlier.every(({ log, position }, at) => log === positions[at]?.log && position === positions[at].position)

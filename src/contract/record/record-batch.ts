@@ -28,7 +28,7 @@ export { ATTRIBUTE, BATCH_FLAG, BATCH_HEADER_BYTES, BATCH_MAGIC, BATCH_VERSION }
 
 export const RECORD_HEADER_BYTES = 20
 /** Spare bytes after each built batch, so that the log entry's trailer can be added without a copy. */
-export const ENTRY_ROOM_BYTES = 24
+export const ENTRY_SPARE_BYTES = 24
 /** A packed record is delivered at QoS 1. */
 export const PACKED_ATTRIBUTES = ATTRIBUTE.packed | 1
 /** Limited by the 16-bit topic index. */
@@ -46,18 +46,18 @@ export class RecordBatch {
   readonly recordCount: number
   readonly topics: readonly string[]
   /** Unused bytes after `bytes` in the same allocation. */
-  readonly room: number
+  readonly spareBytes: number
   #isSealed: boolean
   #view: DataView | undefined
   /** Offset of each topic's length field. */
-  #topicPlaces: readonly number[] | undefined
+  #topicOffsets: readonly number[] | undefined
 
   /** Wraps trusted bytes. Use `parse` for data from a disk or a peer. */
-  constructor(bytes: Buffer, topics: readonly string[], room = 0, isSealed = true) {
+  constructor(bytes: Buffer, topics: readonly string[], spareBytes = 0, isSealed = true) {
     this.bytes = bytes
     this.recordCount = getUint32(bytes, AT.recordCount)
     this.topics = topics
-    this.room = room
+    this.spareBytes = spareBytes
     this.#isSealed = isSealed
   }
 
@@ -68,9 +68,9 @@ export class RecordBatch {
   }
 
   /** Offset of a topic in `bytes`: a 16-bit length followed by UTF-8. */
-  placeOfTopic(index: number): number {
-    this.#topicPlaces ??= topicPlacesOf(this)
-    return this.#topicPlaces[index] as number
+  topicOffset(index: number): number {
+    this.#topicOffsets ??= topicOffsetsOf(this)
+    return this.#topicOffsets[index] as number
   }
 
   get basePosition(): number {
@@ -103,8 +103,8 @@ export class RecordBatch {
   }
 
   /** Whether earlier messages on one of the topics were forwarded without being stored, and may still be in flight to other nodes. */
-  get followsPassed(): boolean {
-    return ((this.bytes[AT.flags] as number) & BATCH_FLAG.followsPassed) !== 0
+  get followsForwarded(): boolean {
+    return ((this.bytes[AT.flags] as number) & BATCH_FLAG.followsForwarded) !== 0
   }
 
   get hasPacked(): boolean {
@@ -122,8 +122,8 @@ export class RecordBatch {
   }
 
   /** Copies the batch into its own allocation, followed by `spareBytes`. */
-  copy(room = 0): RecordBatch {
-    return new RecordBatch(ownCopy(this.bytes, this.bytes.length, room), this.topics, room, this.#isSealed)
+  copy(spareBytes = 0): RecordBatch {
+    return new RecordBatch(ownCopy(this.bytes, this.bytes.length, spareBytes), this.topics, spareBytes, this.#isSealed)
   }
 
   /** Computes the CRC if it is missing. An in-memory batch needs one only when it leaves the process. */
@@ -140,20 +140,20 @@ export class RecordBatch {
     writeUint64(this.bytes, term, AT.term)
   }
 
-  get isPassed(): boolean {
-    return ((this.bytes[AT.flags] as number) & BATCH_FLAG.passed) !== 0
+  get isForwarded(): boolean {
+    return ((this.bytes[AT.flags] as number) & BATCH_FLAG.forwarded) !== 0
   }
 
   /** Marks a forwarded copy. Sequences and retained values remain the ingress node's responsibility. */
-  markPassed(): void {
-    this.bytes[AT.flags] = ((this.bytes[AT.flags] as number) & ~(BATCH_FLAG.retained | BATCH_FLAG.sequences)) | BATCH_FLAG.passed
+  markForwarded(): void {
+    this.bytes[AT.flags] = ((this.bytes[AT.flags] as number) & ~(BATCH_FLAG.retained | BATCH_FLAG.sequences)) | BATCH_FLAG.forwarded
     this.#isSealed = false
   }
 
   /** Validates length, version, CRC and structure. Throws dataDamaged or dataVersion. */
   static parse(bytes: Buffer): RecordBatch {
     checkHeader(bytes)
-    if (bytes.readUInt32BE(AT.crc) !== crc32c(bytes, 0, AT.checked)) throw damaged('the CRC does not match the content')
+    if (bytes.readUInt32BE(AT.crc) !== crc32c(bytes, 0, AT.checked)) throw corrupt('the CRC does not match the content')
     return new RecordBatch(bytes, parseTopics(bytes))
   }
 
@@ -163,7 +163,7 @@ export class RecordBatch {
     try {
       checkRecords(batch)
     } catch (error) {
-      throw error instanceof RangeError ? damaged('the fields of a record run past the end of the batch') : error
+      throw error instanceof RangeError ? corrupt('the fields of a record run past the end of the batch') : error
     }
     return batch
   }
@@ -179,9 +179,9 @@ export class RecordBatch {
 export const batchLengthOf = (bytes: Buffer): number => (bytes.length < BATCH_HEADER_BYTES ? bytes.length : bytes.readUInt32BE(AT.length))
 
 function checkHeader(bytes: Buffer): void {
-  if (bytes.length < BATCH_HEADER_BYTES) throw damaged(`${bytes.length} bytes are too few for a batch header`)
-  if (bytes.readUInt32BE(AT.magic) !== BATCH_MAGIC) throw damaged('no record batch begins here')
-  if (bytes.readUInt32BE(AT.length) !== bytes.length) throw damaged('the length in the header is not the length of the batch')
+  if (bytes.length < BATCH_HEADER_BYTES) throw corrupt(`${bytes.length} bytes are too few for a batch header`)
+  if (bytes.readUInt32BE(AT.magic) !== BATCH_MAGIC) throw corrupt('no record batch begins here')
+  if (bytes.readUInt32BE(AT.length) !== bytes.length) throw corrupt('the length in the header is not the length of the batch')
   const version = bytes[AT.version]
   if (version !== BATCH_VERSION && version !== PACKED_BATCH_VERSION)
     throw new PlatformError(ERROR_CODES.dataVersion, `record batch format ${version} is not supported by this version`)
@@ -192,38 +192,38 @@ function checkRecords(batch: RecordBatch): void {
   const { view, topics, hasPacked } = batch
   let count = 0
   for (cursor.reset(batch); cursor.next(); count += cursor.count) {
-    if (cursor.topic >= topics.length) throw damaged('a record names a topic that the batch lacks')
+    if (cursor.topic >= topics.length) throw corrupt('a record names a topic that the batch lacks')
     const delta = view.getUint32(cursor.start + 8)
-    if (cursor.count === 0 || delta !== count) throw damaged('the positions of the records are not consecutive')
-    if (!hasPacked && cursor.attributes & ATTRIBUTE.packed) throw damaged('a packed record is in a batch of version 1')
+    if (cursor.count === 0 || delta !== count) throw corrupt('the positions of the records are not consecutive')
+    if (!hasPacked && cursor.attributes & ATTRIBUTE.packed) throw corrupt('a packed record is in a batch of version 1')
   }
-  if (count === 0 || count !== batch.recordCount) throw damaged('the record count does not match the records')
+  if (count === 0 || count !== batch.recordCount) throw corrupt('the record count does not match the records')
 }
 
 function parseTopics(bytes: Buffer): string[] {
   const topics: string[] = []
   let at = BATCH_HEADER_BYTES + bytes.readUInt32BE(AT.recordsLength)
   for (let left = bytes.readUInt16BE(AT.topicCount); left > 0; left--) {
-    if (at + 2 > bytes.length) throw damaged('the topics run past the end of the batch')
+    if (at + 2 > bytes.length) throw corrupt('the topics run past the end of the batch')
     const end = at + 2 + bytes.readUInt16BE(at)
-    if (end > bytes.length) throw damaged('a topic runs past the end of the batch')
+    if (end > bytes.length) throw corrupt('a topic runs past the end of the batch')
     topics.push(bytes.toString('utf8', at + 2, end))
     at = end
   }
-  if (at !== bytes.length) throw damaged('bytes follow the topics')
+  if (at !== bytes.length) throw corrupt('bytes follow the topics')
   return topics
 }
 
-function topicPlacesOf({ bytes, topics, recordsEnd }: RecordBatch): readonly number[] {
-  const places: number[] = []
-  for (let at = recordsEnd; places.length < topics.length; at += 2 + getUint16(bytes, at)) places.push(at)
-  return places
+function topicOffsetsOf({ bytes, topics, recordsEnd }: RecordBatch): readonly number[] {
+  const offsets: number[] = []
+  for (let at = recordsEnd; offsets.length < topics.length; at += 2 + getUint16(bytes, at)) offsets.push(at)
+  return offsets
 }
 
 /** Length of the record at offset `at`. Throws dataDamaged if it is out of bounds. */
 export function recordLengthAt(view: DataView, at: number, recordsEnd: number): number {
   const length = at + RECORD_HEADER_BYTES <= recordsEnd ? view.getUint32(at) : 0
-  if (length < RECORD_HEADER_BYTES || at + length > recordsEnd) throw damaged('a record runs past the end of its batch')
+  if (length < RECORD_HEADER_BYTES || at + length > recordsEnd) throw corrupt('a record runs past the end of its batch')
   return length
 }
 
@@ -231,7 +231,7 @@ export function recordLengthAt(view: DataView, at: number, recordsEnd: number): 
 export const positionsAt = (view: DataView, at: number): number =>
   view.getUint16(at + 6) & ATTRIBUTE.packed ? view.getUint32(at + RECORD_HEADER_BYTES) : 1
 
-const damaged = (what: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `record batch: ${what}`)
+const corrupt = (what: string): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, `record batch: ${what}`)
 
 /**
  * An allocation-free iterator whose fields describe the current record. It pins the last batch passed to `reset`, so numerous objects
@@ -305,7 +305,7 @@ export class RecordCursor {
     this.epoch = 0
     if ((attributes & ~(ATTRIBUTE.qosMask | ATTRIBUTE.retain)) !== 0) body = this.#readOptional(body, attributes)
     else this.headersStart = this.headersEnd = this.keyStart = this.keyEnd = body
-    if (body > this.end) throw damaged('the fields of a record run past its end')
+    if (body > this.end) throw corrupt('the fields of a record run past its end')
     this.payloadStart = body
     return true
   }
@@ -347,8 +347,8 @@ export class RecordCursor {
 const EMPTY = Buffer.alloc(0)
 export const NO_VIEW = viewOf(EMPTY)
 
-export function ownCopy(bytes: Buffer, size: number, room: number): Buffer {
-  const memory = Buffer.allocUnsafeSlow(size + room)
+export function ownCopy(bytes: Buffer, size: number, spareBytes: number): Buffer {
+  const memory = Buffer.allocUnsafeSlow(size + spareBytes)
   bytes.copy(memory, 0, 0, size)
   return memory.subarray(0, size)
 }

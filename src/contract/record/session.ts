@@ -116,11 +116,11 @@ export interface Cursor {
   /** Unacknowledged messages, in send order. */
   readonly inFlight: readonly InFlight[]
   /** Positions of replaying subscriptions, if any. */
-  readonly replays?: readonly ReplayPlace[]
+  readonly replays?: readonly ReplayPosition[]
 }
 
 /** All messages before `next` were sent for this subscription or do not match. */
-export interface ReplayPlace {
+export interface ReplayPosition {
   readonly filter: string
   readonly next: number
 }

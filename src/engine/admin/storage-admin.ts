@@ -2,8 +2,8 @@
 // Admin routes that list log replicas and remove corrupt ranges.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode } from '#contract/client/cluster/every-node'
-import { type ApiRoute, COUNT_GIVEN, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import { type ApiRoute, COUNT_PARAM, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 
 interface LogReport {
   readonly log: number
@@ -22,7 +22,7 @@ interface LogReport {
 
 export interface Storage {
   storage(): readonly LogReport[]
-  removeDamaged(log: number, from: number, to: number): Promise<number>
+  removeCorrupt(log: number, from: number, to: number): Promise<number>
 }
 
 const RANGE = z.object({ from: z.number().int(), to: z.number().int() })
@@ -45,7 +45,7 @@ const LOG = z
   })
   .meta({ id: 'Log' })
 
-export function storageRoutes(nodes: EveryNode, storage: Storage): readonly ApiRoute[] {
+export function storageRoutes(nodes: ClusterQueries, storage: Storage): readonly ApiRoute[] {
   const reports = nodes.share('logs', { list: async () => storage.storage() })
   return [
     route(
@@ -60,18 +60,18 @@ export function storageRoutes(nodes: EveryNode, storage: Storage): readonly ApiR
       },
       async ({ query: { node } }) => {
         const { answers, missing } = await reports.all('list', [], { node })
-        return { data: answers.flatMap(({ node: of, value }) => value.map((log) => shownOf(of, log))), meta: missingIn(missing) }
+        return { data: answers.flatMap(({ node: of, value }) => value.map((log) => toResponse(of, log))), meta: missingIn(missing) }
       },
     ),
-    damageRoute(storage, async (log, from, to) => {
+    removeCorruptRoute(storage, async (log, from, to) => {
       const { answers } = await reports.all('list', [])
-      return answers.filter(({ value }) => value.some((report) => report.log === log && isSound(report, from, to))).map(({ node }) => node)
+      return answers.filter(({ value }) => value.some((report) => report.log === log && isIntact(report, from, to))).map(({ node }) => node)
     }),
   ]
 }
 
 /** `soundOn` returns the nodes that have an intact copy of a range. */
-const damageRoute = (storage: Storage, soundOn: (log: number, from: number, to: number) => Promise<number[]>): ApiRoute =>
+const removeCorruptRoute = (storage: Storage, soundOn: (log: number, from: number, to: number) => Promise<number[]>): ApiRoute =>
   route(
     {
       method: 'delete',
@@ -79,9 +79,9 @@ const damageRoute = (storage: Storage, soundOn: (log: number, from: number, to: 
       tag: 'Storage',
       summary: 'Discard corrupt messages to unblock their readers',
       role: 'admin',
-      isOfOneNode: true,
-      params: z.object({ log: COUNT_GIVEN }),
-      query: z.object({ from: COUNT_GIVEN, to: COUNT_GIVEN }),
+      isNodeScoped: true,
+      params: z.object({ log: COUNT_PARAM }),
+      query: z.object({ from: COUNT_PARAM, to: COUNT_PARAM }),
       reply: z.object({
         lost: z.number().int().describe('Messages that this node has lost, as far as it is known.'),
         soundOn: z
@@ -92,15 +92,15 @@ const damageRoute = (storage: Storage, soundOn: (log: number, from: number, to: 
     },
     async ({ params: { log }, query: { from, to } }) => {
       // Query first: after the removal this node reports no corruption and would appear intact.
-      const sound = await soundOn(log, from, to)
-      return { lost: await storage.removeDamaged(log, from, to), soundOn: sound }
+      const intact = await soundOn(log, from, to)
+      return { lost: await storage.removeCorrupt(log, from, to), soundOn: intact }
     },
   )
 
-const isSound = ({ start, end, damaged }: LogReport, from: number, to: number): boolean =>
-  start <= from && end >= to && damaged.every((range) => range.to <= from || range.from >= to)
+const isIntact = ({ start, end, damaged: corrupt }: LogReport, from: number, to: number): boolean =>
+  start <= from && end >= to && corrupt.every((range) => range.to <= from || range.from >= to)
 
-const shownOf = (node: number, report: LogReport): z.input<typeof LOG> => ({
+const toResponse = (node: number, report: LogReport): z.input<typeof LOG> => ({
   node,
   log: report.log,
   storage: report.type,

@@ -46,7 +46,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
       },
       async ({ query: { after, limit, filter } }) => {
         const page = await withField('query.after', () => topics.topicPage(after, limit, filter))
-        return { data: page.topics.map(shownOf), meta: { next: page.next } }
+        return { data: page.topics.map(toResponse), meta: { next: page.next } }
       },
     ),
     route(
@@ -61,7 +61,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
       async ({ params: { topic } }) => {
         const found = await topics.measureTopic(topic)
         if (found.length === 0) throw noMessages(topic)
-        return { data: found.map(({ size, ...place }) => ({ ...shownOf(place), stored: { ...size } })) }
+        return { data: found.map(({ size, ...location }) => ({ ...toResponse(location), stored: { ...size } })) }
       },
     ),
     route(
@@ -83,7 +83,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
 const noMessages = (topic: string): PlatformError =>
   new PlatformError(ERROR_CODES.notFound, `no messages of '${topic}' are stored; QoS 0 messages are delivered without being stored`)
 
-const shownOf = ({ topic, log, lastOffset }: StoredTopic): z.input<typeof TOPIC> => ({
+const toResponse = ({ topic, log, lastOffset }: StoredTopic): z.input<typeof TOPIC> => ({
   topic,
   storage: log.storage,
   model: log.model,

@@ -4,28 +4,28 @@
 import { isBrokerNode } from '#base/broker-node'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 
 /** Scanning the index of a large topic is slow. */
-const ANSWER_MS = 10_000
+const CALL_TIMEOUT_MS = 10_000
 
-type TopicQuestions = {
+type TopicQueries = {
   readonly [Name in keyof TopicDirectory]: TopicDirectory[Name]
 }
 
 /** `storageNodes` returns the other nodes that store records. */
-export function topicsAnywhere(nodes: EveryNode, local: TopicDirectory, keepers: () => readonly number[]): TopicDirectory {
-  const part: PartOfNodes<TopicQuestions> = nodes.share('topics', {
+export function clusterTopicDirectory(nodes: ClusterQueries, local: TopicDirectory, storageNodes: () => readonly number[]): TopicDirectory {
+  const part: ClusterQueryClient<TopicQueries> = nodes.share('topics', {
     topicPage: (after, limit, filter) => local.topicPage(after, limit, filter),
     measureTopic: (topic) => local.measureTopic(topic),
     deleteTopic: (topic) => local.deleteTopic(topic),
   })
-  const ask = async <Answer>(question: (node: number) => Promise<Answer | undefined>): Promise<Answer> => {
-    for (const node of keepers()) {
+  const forward = async <Reply>(query: (node: number) => Promise<Reply | undefined>): Promise<Reply> => {
+    for (const node of storageNodes()) {
       try {
-        const answer = await question(node)
-        if (answer !== undefined) return answer
+        const reply = await query(node)
+        if (reply !== undefined) return reply
       } catch (error) {
         if (!isPlatformError(error) || error.code === ERROR_CODES.invalid || error.code === ERROR_CODES.conflict) throw error
       }
@@ -33,7 +33,7 @@ export function topicsAnywhere(nodes: EveryNode, local: TopicDirectory, keepers:
     throw new PlatformError(ERROR_CODES.notReady, 'no node that keeps messages answers')
   }
   const measure = (topic: string): ReturnType<TopicDirectory['measureTopic']> =>
-    ask((node) => part.at(node, 'measureTopic', [topic], ANSWER_MS))
+    forward((node) => part.at(node, 'measureTopic', [topic], CALL_TIMEOUT_MS))
   if (!isBrokerNode(nodes.self)) {
     const measureTopic = async (topic: string): ReturnType<TopicDirectory['measureTopic']> => {
       try {
@@ -46,8 +46,8 @@ export function topicsAnywhere(nodes: EveryNode, local: TopicDirectory, keepers:
     return { topicPage: local.topicPage.bind(local), deleteTopic: local.deleteTopic.bind(local), measureTopic }
   }
   return {
-    topicPage: (after, limit, filter) => ask((node) => part.at(node, 'topicPage', [after, limit, filter], ANSWER_MS)),
+    topicPage: (after, limit, filter) => forward((node) => part.at(node, 'topicPage', [after, limit, filter], CALL_TIMEOUT_MS)),
     measureTopic: measure,
-    deleteTopic: (topic) => ask((node) => part.at(node, 'deleteTopic', [topic], ANSWER_MS)),
+    deleteTopic: (topic) => forward((node) => part.at(node, 'deleteTopic', [topic], CALL_TIMEOUT_MS)),
   }
 }

@@ -8,28 +8,28 @@ import type { LogId } from '#contract/client/engine-client'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import type { Pack } from '../log/archived/pack.ts'
 import type { Series } from '../log/archived/series.ts'
-import type { PlacedPack } from './pack/pack-reads.ts'
+import type { LocatedPack } from './pack/pack-reads.ts'
 
 /** Failures expire, because the failed operation might never be retried. */
-const REMEMBERED_MS: Readonly<Record<ArchiveWork, number>> = { writing: 300_000, reading: 60_000, deleting: 300_000 }
+const FAILURE_TTL_MS: Readonly<Record<ArchiveOperation, number>> = { writing: 300_000, reading: 60_000, deleting: 300_000 }
 /** A read may be a cache hit, so success clears a failure only after this long without failed reads. */
-const READS_SOUND_MS = 5_000
-const DAMAGED_MAX = 1000
-const DAMAGED_SHOWN = 10
+const READ_RECOVERY_MS = 5_000
+const CORRUPT_PACKS_MAX = 1000
+const CORRUPT_PACKS_SHOWN = 10
 
 /** Failures are tracked per operation, because a backend may refuse only one kind. */
-export type ArchiveWork = 'writing' | 'reading' | 'deleting'
+export type ArchiveOperation = 'writing' | 'reading' | 'deleting'
 
 export interface ArchiveFailure {
   readonly archive: string
-  readonly work: ArchiveWork
+  readonly work: ArchiveOperation
   readonly reason: string
   /** Epoch milliseconds. */
   readonly sinceMs: number
   readonly lastMs: number
 }
 
-export interface DamagedPack {
+export interface CorruptPack {
   readonly log: LogId
   readonly series: Series
   /** Revision of the series at detection. A later revision may have dropped the pack. */
@@ -50,7 +50,7 @@ export class ArchiveAccess {
   /** By work and archive. */
   readonly #failures = new Map<string, ArchiveFailure>()
   /** By name. */
-  readonly #damaged = new Map<string, DamagedPack>()
+  readonly #corruptPacks = new Map<string, CorruptPack>()
   /** Calls that have failed since the start. */
   failureCount = 0
 
@@ -64,27 +64,28 @@ export class ArchiveAccess {
 
   get failures(): readonly ArchiveFailure[] {
     const nowMs = this.#clock.realtime()
-    for (const [key, { work, lastMs }] of this.#failures) if (nowMs - lastMs > REMEMBERED_MS[work]) this.#failures.delete(key)
+    for (const [key, { work, lastMs }] of this.#failures) if (nowMs - lastMs > FAILURE_TTL_MS[work]) this.#failures.delete(key)
     return [...this.#failures.values()]
   }
 
-  get damaged(): readonly DamagedPack[] {
-    for (const [name, { series, revision }] of this.#damaged) if (series.progress.revision !== revision) this.#damaged.delete(name)
-    return [...this.#damaged.values()]
+  get damaged(): readonly CorruptPack[] {
+    for (const [name, { series, revision }] of this.#corruptPacks)
+      if (series.progress.revision !== revision) this.#corruptPacks.delete(name)
+    return [...this.#corruptPacks.values()]
   }
 
   /** Rejects with notReady if the archive fails. Errors about a single object (notFound, dataDamaged) pass through. */
-  async use<Result>(name: string, work: ArchiveWork, call: (archive: Archive) => Promise<Result>): Promise<Result> {
+  async use<Result>(name: string, work: ArchiveOperation, call: (archive: Archive) => Promise<Result>): Promise<Result> {
     const key = `${work} ${name}`
     try {
       const archive = this.#archives.get(name)
       if (archive === undefined) throw new PlatformError(ERROR_CODES.configInvalid, `this node has no [[archive]] table named '${name}'`)
       const result = await call(archive)
-      const isSound = work !== 'reading' || this.#clock.realtime() - (this.#failures.get(key)?.lastMs ?? 0) > READS_SOUND_MS
-      if (isSound && this.#failures.delete(key)) this.#logger.log('info', 'archive recovered', { archive: name, work })
+      const isHealthy = work !== 'reading' || this.#clock.realtime() - (this.#failures.get(key)?.lastMs ?? 0) > READ_RECOVERY_MS
+      if (isHealthy && this.#failures.delete(key)) this.#logger.log('info', 'archive recovered', { archive: name, work })
       return result
     } catch (error) {
-      if (!isPlatformError(error) || isOfObject(error)) throw error
+      if (!isPlatformError(error) || isObjectError(error)) throw error
       if (this.#isStopping()) throw new PlatformError(ERROR_CODES.stopping, `archive '${name}' is not used any more: this node is stopping`)
       const lastMs = this.#clock.realtime()
       const known = this.#failures.get(key)
@@ -96,40 +97,40 @@ export class ArchiveAccess {
   }
 
   /** Rejects with notReady when the archive fails, and with dataDamaged when the pack is missing or damaged. */
-  async read<Result>(log: LogId, series: Series, pack: Pack, call: (placed: PlacedPack) => Promise<Result>): Promise<Result> {
+  async read<Result>(log: LogId, series: Series, pack: Pack, call: (located: LocatedPack) => Promise<Result>): Promise<Result> {
     try {
       const result = await this.use(series.archive, 'reading', ({ store }) => call({ store, pack }))
-      this.#damaged.delete(pack.name)
+      this.#corruptPacks.delete(pack.name)
       return result
     } catch (error) {
-      if (!isPlatformError(error) || !isOfObject(error)) throw error
+      if (!isPlatformError(error) || !isObjectError(error)) throw error
       // A replica that lags still lists packs that have expired, and may have been deleted.
       const latest = this.#isStopping() ? undefined : await this.#latestSeries(log, series.id)
       if (latest === undefined || pack.to <= latest.progress.start)
         throw new PlatformError(ERROR_CODES.notReady, `pack ${pack.name} has just expired; try again`)
       const reason = error.code === ERROR_CODES.notFound ? 'this node does not find it there' : error.message
-      const damaged = { log, series, revision: series.progress.revision, pack, reason }
-      if (!this.#damaged.has(pack.name) && this.#damaged.size < DAMAGED_MAX) {
-        this.#damaged.set(pack.name, damaged)
+      const corrupt = { log, series, revision: series.progress.revision, pack, reason }
+      if (!this.#corruptPacks.has(pack.name) && this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
+        this.#corruptPacks.set(pack.name, corrupt)
         this.#logger.log('error', 'a pack is missing or damaged', { archive: series.archive, pack: pack.name, reason })
       }
-      throw new PlatformError(ERROR_CODES.dataDamaged, sentenceOf(damaged), { cause: error })
+      throw new PlatformError(ERROR_CODES.dataDamaged, describeCorruption(corrupt), { cause: error })
     }
   }
 
   warnings(): readonly string[] {
-    const failing = this.failures.map(({ work, reason }) => `an archive fails at ${work}, ${COSTS[work]}: ${reason}`)
-    return [...failing, ...this.damaged.slice(0, DAMAGED_SHOWN).map(sentenceOf)]
+    const failing = this.failures.map(({ work, reason }) => `an archive fails at ${work}, ${CONSEQUENCES[work]}: ${reason}`)
+    return [...failing, ...this.damaged.slice(0, CORRUPT_PACKS_SHOWN).map(describeCorruption)]
   }
 }
 
-const COSTS: Readonly<Record<ArchiveWork, string>> = {
+const CONSEQUENCES: Readonly<Record<ArchiveOperation, string>> = {
   writing: 'so messages stay on the local disk',
   reading: 'so readers of older messages wait, and messages stay on the local disk',
   deleting: 'so it keeps objects that are not needed',
 }
 
-const isOfObject = ({ code }: PlatformError): boolean => code === ERROR_CODES.notFound || code === ERROR_CODES.dataDamaged
+const isObjectError = ({ code }: PlatformError): boolean => code === ERROR_CODES.notFound || code === ERROR_CODES.dataDamaged
 
-const sentenceOf = ({ log, series, pack, reason }: DamagedPack): string =>
+const describeCorruption = ({ log, series, pack, reason }: CorruptPack): string =>
   `log ${log}: positions ${pack.from} to ${pack.to} are in ${pack.name} of archive '${series.archive}', which can't be read (${reason}); all nodes must reach the same place: put the object there, or remove the range`

@@ -5,7 +5,7 @@ import type { Random } from '#base/port/random'
 import type { KvClient } from '#contract/client/kv-client'
 
 const KEY = Buffer.from('archive-owner')
-const DRAWN_BYTES = 6
+const RANDOM_BYTES = 6
 
 export class ArchiveOwner {
   readonly #kv: Pick<KvClient, 'get' | 'compareAndSet'>
@@ -24,7 +24,7 @@ export class ArchiveOwner {
     while (this.#name === undefined) {
       const { item } = await this.#kv.get(KEY)
       if (item !== undefined) this.#name = item.value.toString()
-      else await this.#kv.compareAndSet(KEY, 0, Buffer.from(`${this.#clusterName}-${this.#random.bytes(DRAWN_BYTES).toString('hex')}`))
+      else await this.#kv.compareAndSet(KEY, 0, Buffer.from(`${this.#clusterName}-${this.#random.bytes(RANDOM_BYTES).toString('hex')}`))
     }
     return this.#name
   }

@@ -27,7 +27,7 @@ export class ArchivePlan {
   readonly shortestAgeMs: number
   readonly #archives: Archives
   readonly #tables: FilterList<TopicArchiving>
-  readonly #ofStripes: ReadonlyMap<string, Selection>
+  readonly #stripeSelections: ReadonlyMap<string, Selection>
   /** By archive. */
   readonly #shortestLocalAgesMs = new Map<string, number>()
 
@@ -41,28 +41,28 @@ export class ArchivePlan {
       shortestAgeMs = Math.min(shortestAgeMs, this.#maxAgeOf(table))
       if (table.archive === undefined) continue
       const ageMs = this.#localAgeOf(table)
-      for (const goesAtMs of [ageMs, this.#maxAgeOf(table)]) if (goesAtMs < NEVER) agesMs.add(goesAtMs)
+      for (const removalAgeMs of [ageMs, this.#maxAgeOf(table)]) if (removalAgeMs < NEVER) agesMs.add(removalAgeMs)
       this.#shortestLocalAgesMs.set(table.archive, Math.min(ageMs, this.shortestLocalAgeMs(table.archive)))
     }
     this.localAgesMs = [...agesMs]
     this.shortestAgeMs = shortestAgeMs
-    this.#ofStripes = new Map([...this.#shortestLocalAgesMs.keys()].map((archive) => [archive, selectionOf(tables, archive)]))
+    this.#stripeSelections = new Map([...this.#shortestLocalAgesMs.keys()].map((archive) => [archive, selectionOf(tables, archive)]))
   }
 
   /** No topic has an archive. */
   get isEmpty(): boolean {
-    return this.#ofStripes.size === 0
+    return this.#stripeSelections.size === 0
   }
 
   /** Selections by archive. Pass `topic` for a dedicated log. */
   selections(topic: string | undefined): ReadonlyMap<string, Selection> {
-    if (topic === undefined) return this.#ofStripes
+    if (topic === undefined) return this.#stripeSelections
     const archive = this.#tables.first(topic)?.archive
     return archive === undefined ? NO_SELECTIONS : new Map([[archive, new Selection([{ filter: topic, isTaken: true }])]])
   }
 
   /** Which local records of a topic are removed at `ageMs`, one of `localAgesMs`. */
-  goneAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
+  removedAt(topic: string, ageMs: number): 'all' | 'archived' | 'none' {
     const table = this.#tables.first(topic)
     if (table?.archive === undefined) return 'none'
     if (this.#maxAgeOf(table) === ageMs) return 'all'
@@ -81,19 +81,19 @@ export class ArchivePlan {
   /** The age at which every topic of a selection has expired. Topics without settings use the archive's limit. */
   longestAgeMs(selection: Selection, archive: string): number {
     const { filters } = selection
-    const ofArchive = this.#archives.get(archive)?.maxAgeMs ?? NEVER
+    const archiveAgeMs = this.#archives.get(archive)?.maxAgeMs ?? NEVER
     const { items } = this.#tables
-    const ageOf = (table: TopicArchiving): number => table.maxAge ?? (table.archive === undefined ? ofArchive : this.#maxAgeOf(table))
+    const ageOf = (table: TopicArchiving): number => table.maxAge ?? (table.archive === undefined ? archiveAgeMs : this.#maxAgeOf(table))
     if (filters.length * items.length > PAIRS_MAX) {
       const known = new Set(items.map(({ filter }) => filter))
-      return items.reduce((ms, table) => Math.max(ms, ageOf(table)), filters.every((filter) => known.has(filter)) ? 0 : ofArchive)
+      return items.reduce((ms, table) => Math.max(ms, ageOf(table)), filters.every((filter) => known.has(filter)) ? 0 : archiveAgeMs)
     }
     let longestMs = 0
-    for (const taken of filters.map(filterLevels)) {
-      const last = items.findIndex(({ filter }) => covers(filterLevels(filter), taken))
-      if (last < 0) longestMs = Math.max(longestMs, ofArchive)
+    for (const included of filters.map(filterLevels)) {
+      const last = items.findIndex(({ filter }) => covers(filterLevels(filter), included))
+      if (last < 0) longestMs = Math.max(longestMs, archiveAgeMs)
       for (const table of last < 0 ? items : items.slice(0, last + 1))
-        if (overlaps(filterLevels(table.filter), taken) && selection.mayMatch(new FilterSet([table.filter])))
+        if (overlaps(filterLevels(table.filter), included) && selection.mayMatch(new FilterSet([table.filter])))
           longestMs = Math.max(longestMs, ageOf(table))
     }
     return longestMs
@@ -111,10 +111,10 @@ export class ArchivePlan {
 /** Includes only the relevant tables, so that changing an unrelated table does not start a new series. */
 function selectionOf(tables: readonly TopicArchiving[], archive: string): Selection {
   const rules = tables.map((table): SelectionRule => ({ filter: table.filter, isTaken: table.archive === archive }))
-  const taken = rules.flatMap(({ filter, isTaken }, at) => (isTaken ? [{ at, levels: filterLevels(filter) }] : []))
-  const lastAt = taken.at(-1)?.at ?? -1
-  if (taken.length * lastAt > PAIRS_MAX) return new Selection(rules.slice(0, lastAt + 1))
-  const shields = (filter: string, at: number): boolean =>
-    taken.some((other) => other.at > at && overlaps(filterLevels(filter), other.levels))
-  return new Selection(rules.filter(({ filter, isTaken }, at) => isTaken || shields(filter, at)))
+  const included = rules.flatMap(({ filter, isTaken }, at) => (isTaken ? [{ at, levels: filterLevels(filter) }] : []))
+  const lastAt = included.at(-1)?.at ?? -1
+  if (included.length * lastAt > PAIRS_MAX) return new Selection(rules.slice(0, lastAt + 1))
+  const shadows = (filter: string, at: number): boolean =>
+    included.some((other) => other.at > at && overlaps(filterLevels(filter), other.levels))
+  return new Selection(rules.filter(({ filter, isTaken }, at) => isTaken || shadows(filter, at)))
 }

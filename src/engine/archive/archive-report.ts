@@ -6,7 +6,7 @@ import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { ArchiveFailure } from './archive-access.ts'
 import type { ArchiveContext } from './archive-context.ts'
-import type { Packing } from './write/packing.ts'
+import type { PackScheduler } from './write/packing.ts'
 
 export interface ArchiveReport {
   readonly name: string
@@ -27,7 +27,7 @@ export interface ArchiveReport {
 
 export function reportArchives(
   { archives, access, logs }: ArchiveContext,
-  packing: Pick<Packing, 'waitingSinceMs' | 'waitingBytes'>,
+  packing: Pick<PackScheduler, 'waitingSinceMs' | 'waitingBytes'>,
 ): readonly ArchiveReport[] {
   const byName = new Map<string, Series[]>(archives.all().map(({ name }) => [name, []]))
   for (const { machine } of logs.all)
@@ -81,7 +81,7 @@ export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: ()
     waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000,
   )
   metrics.gauge('robustmq_archive_damaged_packs', 'Packs that this node has found missing or damaged.', () =>
-    report().reduce((sum, { damaged }) => sum + damaged.length, 0),
+    report().reduce((sum, { damaged: corrupt }) => sum + corrupt.length, 0),
   )
   metrics.gauge('robustmq_archive_written_packs_total', 'Packs that this node has added to archives.', () => counts.written.packs)
   metrics.gauge(

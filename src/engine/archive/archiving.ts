@@ -27,14 +27,14 @@ import { PackReader } from './pack/pack-reader.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
 import { ArchivedSearches } from './read/archived-searches.ts'
 import { Packer } from './write/packer.ts'
-import { Packing } from './write/packing.ts'
-import { SeriesKeeper } from './write/series-keeper.ts'
+import { PackScheduler } from './write/packing.ts'
+import { SeriesReconciler } from './write/series-keeper.ts'
 import { Sweeper } from './write/sweeper.ts'
 
 const ROUND_MS = 500
-const REST_MS = 3_000
+const RETRY_DELAY_MS = 3_000
 const PACKED_POLL_MS = 100
-const HOLDING = 'the disk of a node is nearly full, and an archive is behind: publishers wait until it has caught up'
+const BACKPRESSURE_WARNING = 'the disk of a node is nearly full, and an archive is behind: publishers wait until it has caught up'
 
 export interface ArchiveOptions {
   readonly archives: Archives
@@ -45,7 +45,7 @@ export interface ArchiveOptions {
   readonly clusterName: string
   readonly random: Random
   /** Whether every cluster member's version supports archive entries. */
-  readonly areKnown: () => boolean
+  readonly isSupported: () => boolean
   /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
@@ -53,18 +53,18 @@ export interface ArchiveOptions {
   readonly fullNodes?: () => readonly NodeId[]
 }
 
-export interface ArchivingServices {
+export interface ArchivingDeps {
   readonly logs: ArchivedLogs
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
   /** Undefined while it is not known whether the log is compacted. */
   readonly isCompacted: (log: LogId) => boolean | undefined
   /** Asks the catalogue which logs were removed. */
-  readonly goneLogs: () => Promise<(log: LogId) => boolean>
+  readonly removedLogs: () => Promise<(log: LogId) => boolean>
   /** Resolves when this node has all that was committed to the catalogue and to the log. Rejects with notReady. */
   readonly catchUp: (log: LogId) => Promise<void>
   /** Reports that local records starting at `position` are unreadable. */
-  readonly onDamage: (log: LogId, position: Position) => void
+  readonly onCorruption: (log: LogId, position: Position) => void
 }
 
 export type ArchivingPorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'probe' | 'crash'>
@@ -77,18 +77,18 @@ export class Archiving {
   readonly #context: ArchiveContext
   readonly #packs: PackReader
   readonly #sweeper: Sweeper
-  readonly #keeper: SeriesKeeper
-  readonly #packing: Packing
+  readonly #series: SeriesReconciler
+  readonly #packing: PackScheduler
   readonly #copies: LocalCopies
   /** In-flight jobs by name. */
   readonly #jobs = new Map<string, Promise<void>>()
-  readonly #restsUntilMs = new Map<string, number>()
+  readonly #retryAtMs = new Map<string, number>()
   #plan: ArchivePlan
   #timer: Timer | undefined
   #isStarted = false
   #isStopping = false
 
-  constructor(ports: ArchivingPorts, options: ArchiveOptions, services: ArchivingServices) {
+  constructor(ports: ArchivingPorts, options: ArchiveOptions, deps: ArchivingDeps) {
     const { kv, clock, logger, probe, metrics } = ports
     const { archives, random } = options
     const owner = new ArchiveOwner(options.kv, random, options.clusterName)
@@ -97,20 +97,20 @@ export class Archiving {
     this.#plan = new ArchivePlan([], archives)
     this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes)
     const latestSeries = async (log: LogId, id: number): Promise<Series | undefined> => {
-      await services.catchUp(log)
-      return services.logs.get(log)?.machine.archive.get(id)
+      await deps.catchUp(log)
+      return deps.logs.get(log)?.machine.archive.get(id)
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, latestSeries)
     const state = { plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
-    const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: services.logs, ...state }
+    const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...state }
     this.#context = context
-    this.reads = new ArchivedReads(context, services.unpacker)
+    this.reads = new ArchivedReads(context, deps.unpacker)
     this.searches = new ArchivedSearches(context, this.reads)
-    this.#sweeper = new Sweeper(context, services.goneLogs)
-    this.#keeper = new SeriesKeeper(context, this.#sweeper, services.isCompacted)
+    this.#sweeper = new Sweeper(context, deps.removedLogs)
+    this.#series = new SeriesReconciler(context, this.#sweeper, deps.isCompacted)
     const packer = new Packer(context, this.#sweeper)
-    this.#packing = new Packing(context, packer, services.onDamage)
-    this.#copies = new LocalCopies(context, services.metricsOf)
+    this.#packing = new PackScheduler(context, packer, deps.onCorruption)
+    this.#copies = new LocalCopies(context, deps.metricsOf)
     const counts = { written: packer.written, deleted: () => this.#sweeper.deleted, failures: () => access.failureCount }
     registerArchiveGauges(metrics, clock, () => this.report(), counts)
   }
@@ -128,7 +128,7 @@ export class Archiving {
     this.#timer?.cancel()
     await this.#options.close()
     await this.#packs.stop()
-    await Promise.all([this.#packing.ended(), ...this.#jobs.values()])
+    await Promise.all([this.#packing.drain(), ...this.#jobs.values()])
   }
 
   /** Takes effect at once: records that these tables select are held until they are archived. */
@@ -139,7 +139,7 @@ export class Archiving {
   }
 
   /** Whether reads of a log go through `reads`: it has packs, or may get its first while it is read. */
-  concerns({ archive, stored }: StripeMachine): boolean {
+  isArchived({ archive, stored }: StripeMachine): boolean {
     return stored !== undefined && (archive.series.length > 0 || archive.wanted.size > 0)
   }
 
@@ -175,8 +175,8 @@ export class Archiving {
       ...unknown.map(
         (name) => `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk`,
       ),
-      ...(this.#options.areKnown() ? [] : ['nothing is archived before all members of the cluster run a version that knows archives']),
-      ...(logs.all.some(({ leading, machine }) => leading && machine.archive.holdsAppends) ? [HOLDING] : []),
+      ...(this.#options.isSupported() ? [] : ['nothing is archived before all members of the cluster run a version that knows archives']),
+      ...(logs.all.some(({ leading, machine }) => leading && machine.archive.blocksAppends) ? [BACKPRESSURE_WARNING] : []),
       ...access.warnings(),
     ]
   }
@@ -185,16 +185,16 @@ export class Archiving {
    * Resolves when every current record is archived. Only locally led logs are flushed, so call this on all nodes at once to cover
    * leader changes. Rejects with notReady after `timeoutMs`; packing then continues.
    */
-  async packNow(patienceMs: number): Promise<void> {
+  async packNow(timeoutMs: number): Promise<void> {
     const { clock, logs } = this.#context
-    const giveUpAtMs = clock.monotonic() + patienceMs
+    const deadlineMs = clock.monotonic() + timeoutMs
     const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
     const isDone = ({ machine: { archive, isAbandoned } }: Stripe, end: Position): boolean =>
       isAbandoned || [...archive.wanted.keys()].every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
     for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !isDone(stripe, end))) {
-      if (clock.monotonic() >= giveUpAtMs || this.#isStopping)
+      if (clock.monotonic() >= deadlineMs || this.#isStopping)
         throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? `${left.length} logs are still being packed`)
-      for (const [stripe, end] of left) this.#packing.urge(stripe, end)
+      for (const [stripe, end] of left) this.#packing.flush(stripe, end)
       await sleep(clock, PACKED_POLL_MS)
     }
   }
@@ -203,10 +203,10 @@ export class Archiving {
    * Flushes the backlog and drops the cache when the disk is still `missingBytes` short after purging unneeded records. Resolves with
    * true if archiving the backlog will free enough, so that no needed record has to be dropped.
    */
-  async relieve(missingBytes: number): Promise<boolean> {
-    const held = this.#context.logs.all.filter(({ machine }) => this.concerns(machine))
+  async relieveDiskPressure(missingBytes: number): Promise<boolean> {
+    const held = this.#context.logs.all.filter(({ machine }) => this.isArchived(machine))
     if (held.length === 0) return false
-    for (const stripe of held) this.#packing.urge(stripe, stripe.machine.end)
+    for (const stripe of held) this.#packing.flush(stripe, stripe.machine.end)
     await this.#packs.dropCache()
     const machines = held.map(({ machine }) => machine)
     return await holdsBytes(machines, missingBytes)
@@ -215,13 +215,13 @@ export class Archiving {
   /** Evicts local copies, as the first step of a retention round. */
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     for (const { machine } of this.#context.logs.all)
-      if (!stopped() && !machine.isAbandoned) await this.#copies.thin(machine, nowMs, stopped)
+      if (!stopped() && !machine.isAbandoned) await this.#copies.evict(machine, nowMs, stopped)
   }
 
   /** Hides the archived records of a deleted topic. False if the topic can have none. */
   async removeTopic(stripe: Stripe, topic: string): Promise<boolean> {
     const { machine } = stripe
-    if (!machine.archive.takes(topic)) return false
+    if (!machine.archive.includes(topic)) return false
     const hide = (): Promise<boolean> => stripe.changeArchive({ kind: 'hide', topic, before: machine.end })
     const { end } = machine
     const isHidden = await hide()
@@ -231,7 +231,7 @@ export class Archiving {
 
   /** Must be called before retention or the disk space manager sees the log. */
   onLogOpened(stripe: Stripe): void {
-    this.#keeper.hold(stripe)
+    this.#series.hold(stripe)
   }
 
   /** Schedules deletion of the removed log's packs. */
@@ -243,18 +243,18 @@ export class Archiving {
    * Drops, cluster-wide, the packs overlapping [from, to) that this node found missing or corrupt. Resolves with the number of records
    * lost.
    */
-  async removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
+  async removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
     const { access, logs } = this.#context
     const stripe = logs.get(log)
     let lost = 0
     for (const { series, pack } of access.damaged.filter((one) => one.log === log && one.pack.from < to && one.pack.to > from)) {
-      if (stripe !== undefined && (await this.#keeper.giveUp(stripe, series.id, pack))) lost += pack.records
+      if (stripe !== undefined && (await this.#series.dropCorrupt(stripe, series.id, pack))) lost += pack.records
     }
     return lost
   }
 
   #holdAll(): void {
-    for (const stripe of this.#context.logs.all) this.#keeper.hold(stripe)
+    for (const stripe of this.#context.logs.all) this.#series.hold(stripe)
   }
 
   #schedule(delayMs: number): void {
@@ -266,20 +266,20 @@ export class Archiving {
   #round(): void {
     const { logs, archives } = this.#context
     this.#holdAll()
-    const concerned = logs.all.filter(({ machine }) => this.concerns(machine))
-    if (this.#options.areKnown())
-      for (const stripe of concerned) if (stripe.leading) this.#begin(`log ${stripe.machine.log}`, () => this.#keeper.follow(stripe))
-    this.#packing.look(this.#options.fullNodes?.() ?? [])
+    const archived = logs.all.filter(({ machine }) => this.isArchived(machine))
+    if (this.#options.isSupported())
+      for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
+    this.#packing.poll(this.#options.fullNodes?.() ?? [])
     for (const archive of archives.all()) {
-      this.#begin(`confirm ${archive.name}`, () => this.#confirm(archive.name, concerned))
-      this.#begin(`sweep ${archive.name}`, () => this.#sweeper.run(archive))
+      this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))
+      this.#startJob(`sweep ${archive.name}`, () => this.#sweeper.run(archive))
     }
-    if (concerned.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
+    if (archived.length > 0 || !this.#plan.isEmpty || archives.all().length > 0) this.#schedule(ROUND_MS)
   }
 
   /** A missing pack blocks only its own log. */
   async #confirm(archive: string, stripes: readonly Stripe[]): Promise<void> {
-    let damage: PlatformError | undefined
+    let corruption: PlatformError | undefined
     for (const { machine } of stripes)
       for (const series of machine.archive.series) {
         if (series.archive !== archive || series.confirmedTo >= series.progress.packedTo) continue
@@ -287,20 +287,20 @@ export class Archiving {
           await this.#copies.confirm(machine, series)
         } catch (error) {
           if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
-          damage = error
+          corruption = error
         }
       }
-    if (damage !== undefined) throw damage
+    if (corruption !== undefined) throw corruption
   }
 
   /** Starts a job unless it is already running or waiting for a retry. */
-  #begin(name: string, work: () => Promise<void>): void {
+  #startJob(name: string, work: () => Promise<void>): void {
     const { clock, logger, crash } = this.#ports
-    if (this.#jobs.has(name) || clock.monotonic() < (this.#restsUntilMs.get(name) ?? 0)) return
-    this.#restsUntilMs.delete(name)
+    if (this.#jobs.has(name) || clock.monotonic() < (this.#retryAtMs.get(name) ?? 0)) return
+    this.#retryAtMs.delete(name)
     const job = work().catch((error: unknown) => {
       if (!isPlatformError(error)) return crash(error as Error)
-      this.#restsUntilMs.set(name, clock.monotonic() + REST_MS)
+      this.#retryAtMs.set(name, clock.monotonic() + RETRY_DELAY_MS)
       logger.log('debug', 'archive job failed; will retry', { work: name, reason: error.message })
     })
     this.#jobs.set(name, job)

@@ -19,7 +19,7 @@ const CHUNKS_STEP = 64
 const PACKS_AT_ONCE = 4
 
 /** Eviction progress of a log. Valid until the plan or the series change, or a snapshot replaces the records. */
-interface Thinning {
+interface EvictionProgress {
   readonly plan: ArchivePlan
   readonly series: readonly Series[]
   readonly replacements: number
@@ -30,7 +30,7 @@ interface Thinning {
 export class LocalCopies {
   readonly #context: ArchiveContext
   readonly #metricsOf: (machine: StripeMachine) => StripeMetrics
-  readonly #thinnings = new WeakMap<StripeMachine, Thinning>()
+  readonly #evictions = new WeakMap<StripeMachine, EvictionProgress>()
 
   constructor(context: ArchiveContext, metricsOf: (machine: StripeMachine) => StripeMetrics) {
     this.#context = context
@@ -43,12 +43,12 @@ export class LocalCopies {
     const list = new PackList(kv, machine)
     const { count } = machine.replacement
     const isCurrent = (): boolean =>
-      machine.replacement.count === count && machine.replacement.underWay === undefined && !machine.isAbandoned
+      machine.replacement.count === count && machine.replacement.inProgress === undefined && !machine.isAbandoned
     while (series.confirmedTo < series.progress.packedTo && machine.archive.get(series.id) === series && isCurrent() && !isStopping()) {
       const { packedTo } = series.progress
       await list.upToDate()
       const found = await list.after(series.id, Math.max(series.confirmedTo, machine.start), PACKS_AT_ONCE)
-      await Promise.all(found.map((pack) => access.read(machine.log, series, pack, (placed) => packs.confirm(placed))))
+      await Promise.all(found.map((pack) => access.read(machine.log, series, pack, (located) => packs.confirm(located))))
       if (!isCurrent()) return
       const saved = machine.archive.confirm(series, found.at(-1)?.to ?? packedTo)
       must(machine.stored, 'a log with archives is stored').writer.add([saved], 0)
@@ -56,42 +56,48 @@ export class LocalCopies {
   }
 
   /** Removes copies past their topic's local retention. Part of a retention round. */
-  async thin(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
+  async evict(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
     const plan = this.#context.plan()
     if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
-    await machine.replacement.care(async () => {
+    await machine.replacement.runExclusive(async () => {
       const { series } = machine.archive
-      const known = this.#thinnings.get(machine)
+      const known = this.#evictions.get(machine)
       const replacements = machine.replacement.count
-      const holds = known?.plan === plan && known.series === series && known.replacements === replacements
-      const thinning = holds ? known : { plan, series, replacements, doneTo: new Map() }
-      this.#thinnings.set(machine, thinning)
+      const isValid = known?.plan === plan && known.series === series && known.replacements === replacements
+      const eviction = isValid ? known : { plan, series, replacements, doneTo: new Map() }
+      this.#evictions.set(machine, eviction)
       const removal = new RunRemoval(machine, this.#metricsOf(machine))
-      for (const ageMs of plan.localAgesMs) while (!stopped() && (await this.#step(machine, thinning, removal, ageMs, nowMs)));
+      for (const ageMs of plan.localAgesMs) while (!stopped() && (await this.#step(machine, eviction, removal, ageMs, nowMs)));
       await removal.raiseStart()
     })
   }
 
   /** False when there is no more to do. */
-  async #step(machine: StripeMachine, { plan, doneTo }: Thinning, removal: RunRemoval, ageMs: number, nowMs: number): Promise<boolean> {
+  async #step(
+    machine: StripeMachine,
+    { plan, doneTo }: EvictionProgress,
+    removal: RunRemoval,
+    ageMs: number,
+    nowMs: number,
+  ): Promise<boolean> {
     const { log, dictionary } = must(machine.stored, 'a log with archives is stored')
     const { archive } = machine
-    const bound = Math.min(removal.bound, archive.awaitedFrom)
+    const bound = Math.min(removal.bound, archive.unarchivedFrom)
     const chunks = await log.chunks(doneTo.get(ageMs) ?? machine.start, bound, CHUNKS_STEP)
     const old = chunks.filter(({ appendTimeMs, end }) => appendTimeMs < nowMs - ageMs && end <= bound)
     const last = old.at(-1)
     if (last === undefined || machine.isPartial) return false
-    const gone = new Map<number, ReturnType<ArchivePlan['goneAt']>>()
-    const beginnings = await beginningsIn(machine, old)
-    const goes = (chunk: Chunk, id: number): boolean => {
+    const policies = new Map<number, ReturnType<ArchivePlan['removedAt']>>()
+    const firstPositions = await firstPositionsIn(machine, old)
+    const shouldRemove = (chunk: Chunk, id: number): boolean => {
       const name = dictionary.byId(id)?.name
       if (name === undefined) return false
-      if (!gone.has(id)) gone.set(id, plan.goneAt(name, ageMs))
+      if (!policies.has(id)) policies.set(id, plan.removedAt(name, ageMs))
       // A series is removed when its last pack expires, but a lagging replica may still have copies of its records.
-      if (gone.get(id) !== 'archived') return gone.get(id) === 'all'
-      return archive.has(name, beginnings.get(chunk)?.get(name) ?? chunk.base, chunk.end)
+      if (policies.get(id) !== 'archived') return policies.get(id) === 'all'
+      return archive.has(name, firstPositions.get(chunk)?.get(name) ?? chunk.base, chunk.end)
     }
-    if ((await removal.removeCopies(old, goes)) > 0) this.#context.probe.reached('engine.archive.thinned')
+    if ((await removal.removeCopies(old, shouldRemove)) > 0) this.#context.probe.reached('engine.archive.thinned')
     doneTo.set(ageMs, last.end)
     return old.length === CHUNKS_STEP
   }
@@ -101,9 +107,12 @@ export class LocalCopies {
  * Finds each topic's first position in the chunks that straddle the start of a series. A series starts at a chunk boundary of the
  * leader, and other replicas have different boundaries.
  */
-async function beginningsIn(machine: StripeMachine, chunks: readonly Chunk[]): Promise<ReadonlyMap<Chunk, ReadonlyMap<string, Position>>> {
+async function firstPositionsIn(
+  machine: StripeMachine,
+  chunks: readonly Chunk[],
+): Promise<ReadonlyMap<Chunk, ReadonlyMap<string, Position>>> {
   const { records } = must(machine.stored, 'a log with archives is stored')
-  const beginnings = new Map<Chunk, ReadonlyMap<string, Position>>()
+  const firstPositions = new Map<Chunk, ReadonlyMap<string, Position>>()
   const cursor = new RecordCursor()
   for (const chunk of chunks) {
     if (!machine.archive.series.some(({ from }) => chunk.base < from && from < chunk.end)) continue
@@ -120,16 +129,16 @@ async function beginningsIn(machine: StripeMachine, chunks: readonly Chunk[]): P
         if (!byTopic.has(topic)) byTopic.set(topic, cursor.position)
       }
     }
-    beginnings.set(chunk, byTopic)
+    firstPositions.set(chunk, byTopic)
   }
-  return beginnings
+  return firstPositions
 }
 
 /** Whether the logs hold at least `bytes` on disk for pending archiving. */
 export async function holdsBytes(machines: readonly StripeMachine[], bytes: number): Promise<boolean> {
   let left = bytes
   for (const machine of machines) {
-    let from = Math.max(machine.archive.awaitedFrom, machine.start)
+    let from = Math.max(machine.archive.unarchivedFrom, machine.start)
     while (machine.stored !== undefined && !machine.isPartial && from < machine.end && left > 0) {
       const chunks = await machine.stored.log.chunks(from, machine.end, CHUNKS_STEP)
       for (const chunk of chunks) left -= chunk.bytes

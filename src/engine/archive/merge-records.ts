@@ -6,7 +6,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 /** For each topic of a batch, the position before which its records are left out; undefined when none is. */
-export type LeftOut = (batch: RecordBatch) => readonly Position[] | undefined
+export type Exclusion = (batch: RecordBatch) => readonly Position[] | undefined
 
 export interface Merged {
   readonly batches: readonly RecordBatch[]
@@ -20,11 +20,11 @@ class Source {
   /** Undefined at the end. */
   batch: RecordBatch | undefined
   readonly #batches: readonly RecordBatch[]
-  readonly #leftOut: LeftOut
+  readonly #leftOut: Exclusion
   #at = -1
   #before: readonly Position[] | undefined
 
-  constructor(batches: readonly RecordBatch[], leftOut: LeftOut) {
+  constructor(batches: readonly RecordBatch[], leftOut: Exclusion) {
     this.#batches = batches
     this.#leftOut = leftOut
     this.advance()
@@ -34,7 +34,7 @@ class Source {
     return this.batch === undefined ? Number.POSITIVE_INFINITY : this.cursor.position
   }
 
-  get isLeftOut(): boolean {
+  get isExcluded(): boolean {
     return this.cursor.position < (this.#before?.[this.cursor.topic] ?? 0)
   }
 
@@ -49,7 +49,7 @@ class Source {
 }
 
 /** Merges the records before `to`, preserving append times. Expects a few lists, each in ascending order. */
-export function mergeRecords(lists: readonly (readonly RecordBatch[])[], to: Position, leftOut: LeftOut): Merged {
+export function mergeRecords(lists: readonly (readonly RecordBatch[])[], to: Position, leftOut: Exclusion): Merged {
   const sources = lists.map((batches) => new Source(batches, leftOut))
   const builder = new RecordBatchBuilder()
   const batches: RecordBatch[] = []
@@ -65,7 +65,7 @@ export function mergeRecords(lists: readonly (readonly RecordBatch[])[], to: Pos
   }
   for (let done = -1, source = earliest(sources); source?.batch !== undefined && source.position < to; source = earliest(sources)) {
     const { batch, cursor, position } = source
-    if (position > done && source.isLeftOut) count += cursor.count
+    if (position > done && source.isExcluded) count += cursor.count
     else if (position > done) {
       if (batch !== origin) {
         close()

@@ -21,10 +21,10 @@ const NAME = /^([0-9a-z_.-]+)\/logs\/(\d{10})\/(\d{6,})-(\d{16})-(\d{16})-([0-9a
 
 const digits = (value: number, count: number): string => String(value).padStart(count, '0')
 
-export const packsOf = (owner: string): string => `${owner}/logs/`
+export const packPrefixOf = (owner: string): string => `${owner}/logs/`
 
 export const formatPackName = ({ owner, log, series, from, to, stamp }: PackName): string =>
-  `${packsOf(owner)}${digits(log, 10)}/${digits(series, 6)}-${digits(from, 16)}-${digits(to, 16)}-${stamp}.pack`
+  `${packPrefixOf(owner)}${digits(log, 10)}/${digits(series, 6)}-${digits(from, 16)}-${digits(to, 16)}-${stamp}.pack`
 
 /** Undefined for the name of anything else. */
 export function parsePackName(name: string): PackName | undefined {

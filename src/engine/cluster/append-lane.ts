@@ -6,7 +6,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.ts'
 
 /** 'lost' means that no response will arrive, so the outcome is unknown. */
-export type LeaderAnswer = NumberedOutcome | { readonly kind: 'lost' }
+export type LeaderReply = NumberedOutcome | { readonly kind: 'lost' }
 
 /** Hands a batch to the leader of a log. */
 export type Transmit = (
@@ -14,10 +14,10 @@ export type Transmit = (
   number: Omit<AppendNumber, 'node'>,
   batch: RecordBatch,
   /** Called once, asynchronously. */
-  answer: (answer: LeaderAnswer) => void,
+  reply: (reply: LeaderReply) => void,
 ) => void
 
-interface Waiting {
+interface PendingAppend {
   readonly boot: number
   readonly number: number
   batch: RecordBatch
@@ -37,7 +37,7 @@ export class AppendLane {
   readonly #boot: () => number
   readonly #transmit: Transmit
   /** Unanswered, by number. */
-  readonly #waiting: Waiting[] = []
+  readonly #waiting: PendingAppend[] = []
   /** Number of leading batches sent in the current attempt. */
   #sentCount = 0
   /** Rejections from earlier attempts are ignored. */
@@ -76,7 +76,7 @@ export class AppendLane {
   }
 
   /** Starts a new attempt, which resends all unanswered batches. */
-  begin(): void {
+  resume(): void {
     this.#attempt++
     this.#sentCount = 0
     this.#isHeld = false
@@ -91,7 +91,7 @@ export class AppendLane {
    * Fails the whole queue if its oldest batch predates `beforeMs`. Publishers retry failed batches, so later ones must not be stored
    * first. Unsent batches are rejected; the outcome of sent ones is unknown.
    */
-  giveUp(beforeMs: number, reason: 'busy' | 'stopping' | 'removed'): void {
+  abort(beforeMs: number, reason: 'busy' | 'stopping' | 'removed'): void {
     const [oldest] = this.#waiting
     if (oldest === undefined || oldest.sinceMs >= beforeMs) return
     this.#sentCount = 0
@@ -99,7 +99,7 @@ export class AppendLane {
       done(isSent && reason !== 'removed' ? { kind: 'unknown' } : { kind: 'rejected', reason })
   }
 
-  #add(batch: RecordBatch, done: Waiting['done'], sinceMs: number, isDeferred: boolean): Waiting {
+  #add(batch: RecordBatch, done: PendingAppend['done'], sinceMs: number, isDeferred: boolean): PendingAppend {
     const waiting = { boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs, isSent: false, isDeferred }
     this.#waiting.push(waiting)
     return waiting
@@ -107,9 +107,9 @@ export class AppendLane {
 
   #send(): void {
     while (!this.#isHeld && this.#sentCount < WINDOW && this.#sentCount < this.#waiting.length) {
-      const next = this.#waiting[this.#sentCount] as Waiting
+      const next = this.#waiting[this.#sentCount] as PendingAppend
       if (next.isDeferred) return
-      const { boot, number: lowest } = this.#waiting[0] as Waiting
+      const { boot, number: lowest } = this.#waiting[0] as PendingAppend
       // A log that has seen a later boot does not answer for the batches of an earlier one.
       if (next.boot !== boot) return
       this.#sentCount++
@@ -117,23 +117,23 @@ export class AppendLane {
       if (next.isSent) next.batch = next.batch.copy()
       next.isSent = true
       const attempt = this.#attempt
-      this.#transmit(this.#log, { boot, number: next.number, lowest }, next.batch, (answer) => this.#answered(next, attempt, answer))
+      this.#transmit(this.#log, { boot, number: next.number, lowest }, next.batch, (reply) => this.#onReply(next, attempt, reply))
     }
   }
 
-  #answered(append: Waiting, attempt: number, answer: LeaderAnswer): void {
+  #onReply(append: PendingAppend, attempt: number, reply: LeaderReply): void {
     if (!this.#waiting.includes(append)) return
-    if (answer.kind === 'appended' || (answer.kind === 'rejected' && answer.reason !== 'stopping' && attempt === this.#attempt)) {
+    if (reply.kind === 'appended' || (reply.kind === 'rejected' && reply.reason !== 'stopping' && attempt === this.#attempt)) {
       // Reject later batches too, so that they cannot overtake the publisher's retry. The leader has none of them, because it accepts
       // numbers in order.
-      const isBusy = answer.kind === 'rejected' && answer.reason === 'busy'
-      for (const { done } of this.#take(append, isBusy ? Number.POSITIVE_INFINITY : 1)) done(answer)
+      const isBusy = reply.kind === 'rejected' && reply.reason === 'busy'
+      for (const { done } of this.#take(append, isBusy ? Number.POSITIVE_INFINITY : 1)) done(reply)
       this.#send()
-    } else if (answer.kind === 'refused' && answer.reason === 'fenced') this.giveUp(Number.POSITIVE_INFINITY, 'busy')
+    } else if (reply.kind === 'refused' && reply.reason === 'fenced') this.abort(Number.POSITIVE_INFINITY, 'busy')
     else if (attempt === this.#attempt) this.#isHeld = true
   }
 
-  #take(first: Waiting, count: number): readonly Waiting[] {
+  #take(first: PendingAppend, count: number): readonly PendingAppend[] {
     const at = this.#waiting.indexOf(first)
     const taken = this.#waiting.splice(at, count)
     if (at < this.#sentCount) this.#sentCount = Math.max(at, this.#sentCount - taken.length)

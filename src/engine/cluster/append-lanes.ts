@@ -6,22 +6,22 @@ import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, Fence, NumberedOutcome } from '../log/append/append-number.ts'
-import { AppendLane, type LeaderAnswer } from './append-lane.ts'
+import { AppendLane, type LeaderReply } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
 import type { Fences } from './fences.ts'
 
-export const NOBODY: NodeId = 0
+export const NO_LEADER: NodeId = 0
 
 /** How often logs with pending batches are checked for a new leader. */
-const LOOK_MS = 20
+const POLL_MS = 20
 /** Leadership transfers take milliseconds, so a refused lane retries after 1, 2, 4, 8 and 16 ms. */
 const FIRST_RETRY_MS = 1
 /** Pending batches fail after this long, so that publishers never wait forever for a leader. */
-const PATIENCE_MS = 10_000
+const APPEND_TIMEOUT_MS = 10_000
 /** How long a log remembers a will message's sequence, by which it rejects late messages. */
-const WILL_KNOWN_MS = 60_000
+const WILL_SEQUENCE_TTL_MS = 60_000
 
-export interface ReplicaHere {
+export interface LocalReplica {
   appendNumbered(number: AppendNumber, batch: RecordBatch, done: (outcome: NumberedOutcome) => void): void
   /** Rejects with notLeader on a follower. */
   fence(fences: readonly Fence[]): Promise<void>
@@ -29,12 +29,12 @@ export interface ReplicaHere {
 
 export interface AppendLanesOptions {
   readonly node: NodeId
-  readonly fences: Pick<Fences, 'boot' | 'areTakenBy' | 'hand'>
+  readonly fences: Pick<Fences, 'boot' | 'areAcceptedBy' | 'sendTo'>
   /** The last known leader of a log. */
   readonly leaderOf: (log: LogId) => NodeId
-  readonly replicaOf: (log: LogId) => Pick<ReplicaHere, 'appendNumbered'>
+  readonly replicaOf: (log: LogId) => Pick<LocalReplica, 'appendNumbered'>
   /** Calls `done` when other nodes have committed the forwarded messages of these topics, or the wait times out. */
-  readonly whenPassed: (topics: readonly string[], done: () => void) => void
+  readonly whenForwarded: (topics: readonly string[], done: () => void) => void
 }
 
 interface Route {
@@ -77,9 +77,9 @@ export class AppendLanes {
     // Every will message has a sequence. Neither a will nor a retained message may be followed by older messages of a fenced broker.
     if (batch.hasSequences) route.sequenceAtMs = nowMs
     const isHeld = (batch.hasSequences || batch.hasRetained) && this.#holdForFences(log, route)
-    if (batch.followsPassed) this.#options.whenPassed(batch.topics, route.lane.appendDeferred(batch, done, nowMs))
+    if (batch.followsForwarded) this.#options.whenForwarded(batch.topics, route.lane.appendDeferred(batch, done, nowMs))
     else route.lane.append(batch, done, nowMs)
-    if (wasEmpty || isHeld) this.#attend(log, route)
+    if (wasEmpty || isHeld) this.#activate(log, route)
   }
 
   /**
@@ -88,8 +88,9 @@ export class AppendLanes {
    */
   fenced(): void {
     if (this.#isStopped) return
-    const sinceMs = this.#clock.monotonic() - WILL_KNOWN_MS
-    for (const [log, route] of this.#routes) if (route.sequenceAtMs >= sinceMs && this.#holdForFences(log, route)) this.#attend(log, route)
+    const sinceMs = this.#clock.monotonic() - WILL_SEQUENCE_TTL_MS
+    for (const [log, route] of this.#routes)
+      if (route.sequenceAtMs >= sinceMs && this.#holdForFences(log, route)) this.#activate(log, route)
   }
 
   /** Rejects the pending batches of a removed log. */
@@ -98,12 +99,12 @@ export class AppendLanes {
     this.#routes.delete(log)
     this.#busy.delete(log)
     route?.retry?.cancel()
-    route?.lane.giveUp(Number.POSITIVE_INFINITY, 'removed')
+    route?.lane.abort(Number.POSITIVE_INFINITY, 'removed')
   }
 
   /** Fails all pending batches. */
   abandon(reason: 'busy' | 'stopping'): void {
-    for (const { lane } of this.#busy.values()) lane.giveUp(Number.POSITIVE_INFINITY, reason)
+    for (const { lane } of this.#busy.values()) lane.abort(Number.POSITIVE_INFINITY, reason)
   }
 
   /** Fails all pending batches and closes the streams. */
@@ -117,51 +118,51 @@ export class AppendLanes {
 
   /** False if the log already has the fences. */
   #holdForFences(log: LogId, route: Route): boolean {
-    if (this.#options.fences.areTakenBy(log)) return false
+    if (this.#options.fences.areAcceptedBy(log)) return false
     route.lacksFences = true
     route.lane.hold()
     return true
   }
 
-  #attend(log: LogId, route: Route): void {
+  #activate(log: LogId, route: Route): void {
     this.#busy.set(log, route)
-    this.#direct(log, route)
-    this.#timer ??= this.#clock.after(LOOK_MS, this.#look)
+    this.#dispatch(log, route)
+    this.#timer ??= this.#clock.after(POLL_MS, this.#poll)
   }
 
-  readonly #look = (): void => {
-    const tooOldMs = this.#clock.monotonic() - PATIENCE_MS
+  readonly #poll = (): void => {
+    const tooOldMs = this.#clock.monotonic() - APPEND_TIMEOUT_MS
     for (const [log, route] of this.#busy) {
-      route.lane.giveUp(tooOldMs, 'busy')
+      route.lane.abort(tooOldMs, 'busy')
       if (route.lane.isEmpty && !route.lacksFences) this.#busy.delete(log)
-      else this.#direct(log, route)
+      else this.#dispatch(log, route)
     }
-    this.#timer = this.#busy.size === 0 || this.#isStopped ? undefined : this.#clock.after(LOOK_MS, this.#look)
+    this.#timer = this.#busy.size === 0 || this.#isStopped ? undefined : this.#clock.after(POLL_MS, this.#poll)
   }
 
   /** Sends unanswered batches to the current leader, unless it already has them. */
-  #direct(log: LogId, route: Route): void {
+  #dispatch(log: LogId, route: Route): void {
     const { leaderOf, fences } = this.#options
     const leader = leaderOf(log)
     if (leader === route.leader && !route.lane.isHeld) return
     route.leader = leader
-    route.lacksFences &&= !fences.areTakenBy(log)
-    if (leader === NOBODY) {
+    route.lacksFences &&= !fences.areAcceptedBy(log)
+    if (leader === NO_LEADER) {
       route.lane.hold()
       this.#retrySoon(log, route)
-    } else if (route.lacksFences) fences.hand(log, leader, () => this.#directAgain(log, route))
-    else route.lane.begin()
+    } else if (route.lacksFences) fences.sendTo(log, leader, () => this.#redispatch(log, route))
+    else route.lane.resume()
   }
 
-  #directAgain(log: LogId, route: Route): void {
-    if (!route.lane.isEmpty) this.#direct(log, route)
+  #redispatch(log: LogId, route: Route): void {
+    if (!route.lane.isEmpty) this.#dispatch(log, route)
   }
 
   #retrySoon(log: LogId, route: Route): void {
-    if (route.retry !== undefined || route.retryMs >= LOOK_MS || route.lane.isEmpty || this.#isStopped) return
+    if (route.retry !== undefined || route.retryMs >= POLL_MS || route.lane.isEmpty || this.#isStopped) return
     route.retry = this.#clock.after(route.retryMs, () => {
       route.retry = undefined
-      this.#directAgain(log, route)
+      this.#redispatch(log, route)
     })
     route.retryMs *= 2
   }
@@ -171,17 +172,17 @@ export class AppendLanes {
     const boot = (): number => fences.boot
     const lane: AppendLane = new AppendLane(log, boot, (_log, number, batch, answerLane) => {
       const { leader } = route
-      const answer = (given: LeaderAnswer): void => {
+      const reply = (given: LeaderReply): void => {
         answerLane(given)
         if (given.kind === 'appended') route.retryMs = FIRST_RETRY_MS
         if (lane.isHeld) this.#retrySoon(log, route)
       }
-      if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, answer)
-      else this.#streamTo(leader).append(log, number, batch, answer)
+      if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, reply)
+      else this.#streamTo(leader).append(log, number, batch, reply)
     })
     const route: Route = {
       lane,
-      leader: NOBODY,
+      leader: NO_LEADER,
       lacksFences: false,
       sequenceAtMs: Number.NEGATIVE_INFINITY,
       retryMs: FIRST_RETRY_MS,

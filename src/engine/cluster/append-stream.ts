@@ -6,8 +6,8 @@ import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/clus
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber } from '../log/append/append-number.ts'
-import type { LeaderAnswer } from './append-lane.ts'
-import { decodeAnswers, encodeRequest } from './append-wire.ts'
+import type { LeaderReply } from './append-lane.ts'
+import { decodeReplies, encodeRequest } from './append-wire.ts'
 
 /** The service that takes appends from other nodes, and its stream. */
 export const LOG_SERVICE = 'Log'
@@ -16,11 +16,11 @@ export const WRITE_STREAM = 'write'
 /** Minimum interval between connection attempts. */
 const REOPEN_MS = 100
 
-type Answer = (answer: LeaderAnswer) => void
+type ReplyCallback = (reply: LeaderReply) => void
 
 interface Unanswered {
   readonly number: number
-  answer: Answer
+  reply: ReplyCallback
 }
 
 export class AppendStream implements DuplexListener {
@@ -38,33 +38,33 @@ export class AppendStream implements DuplexListener {
     this.#clock = clock
   }
 
-  append(log: LogId, number: Omit<AppendNumber, 'node'>, batch: RecordBatch, answer: Answer): void {
+  append(log: LogId, number: Omit<AppendNumber, 'node'>, batch: RecordBatch, reply: ReplyCallback): void {
     const stream = this.#stream ?? this.#open()
     if (stream === undefined) {
-      queueMicrotask(() => answer(LOST))
+      queueMicrotask(() => reply(LOST))
       return
     }
-    let ofLog = this.#unanswered.get(log)
-    if (ofLog === undefined) {
-      ofLog = []
-      this.#unanswered.set(log, ofLog)
+    let pending = this.#unanswered.get(log)
+    if (pending === undefined) {
+      pending = []
+      this.#unanswered.set(log, pending)
     }
-    const sentBefore = ofLog.find((other) => other.number === number.number)
-    if (sentBefore === undefined) ofLog.push({ number: number.number, answer })
-    else sentBefore.answer = answer
+    const sentBefore = pending.find((other) => other.number === number.number)
+    if (sentBefore === undefined) pending.push({ number: number.number, reply })
+    else sentBefore.reply = reply
     stream.write(encodeRequest(log, number, batch))
   }
 
   close(): void {
     this.#stream?.end()
-    this.#over()
+    this.#failPending()
   }
 
   onMessage(frame: Buffer): void {
-    for (const { log, number, outcome } of decodeAnswers(frame)) {
-      const ofLog = this.#unanswered.get(log) ?? []
-      const at = ofLog.findIndex((other) => other.number === number)
-      if (at >= 0) ofLog.splice(at, 1)[0]?.answer(outcome)
+    for (const { log, number, outcome } of decodeReplies(frame)) {
+      const pending = this.#unanswered.get(log) ?? []
+      const at = pending.findIndex((other) => other.number === number)
+      if (at >= 0) pending.splice(at, 1)[0]?.reply(outcome)
     }
   }
 
@@ -72,7 +72,7 @@ export class AppendStream implements DuplexListener {
   onDrain(): void {}
 
   onEnd(): void {
-    this.#over()
+    this.#failPending()
   }
 
   #open(): RpcDuplex | undefined {
@@ -83,12 +83,12 @@ export class AppendStream implements DuplexListener {
     return this.#stream
   }
 
-  #over(): void {
+  #failPending(): void {
     this.#stream = undefined
     const lost = [...this.#unanswered.values()].flat()
     this.#unanswered.clear()
-    for (const { answer } of lost) answer(LOST)
+    for (const { reply } of lost) reply(LOST)
   }
 }
 
-const LOST: LeaderAnswer = Object.freeze({ kind: 'lost' })
+const LOST: LeaderReply = Object.freeze({ kind: 'lost' })

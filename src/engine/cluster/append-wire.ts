@@ -7,15 +7,15 @@
 // A frame holds one request or any number of answers. Integers are big-endian. The connection identifies the writer.
 
 import { readUint64, writeUint64 } from '#base/binary/bytes'
-import { behindHeader, type Gathered } from '#base/binary/gathered'
+import { type Gathered, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
-import { ENTRY_ROOM_BYTES, RecordBatch } from '#contract/record/record-batch'
+import { ENTRY_SPARE_BYTES, RecordBatch } from '#contract/record/record-batch'
 import type { AppendNumber, NumberedOutcome } from '../log/append/append-number.ts'
 
 const REQUEST_HEADER_BYTES = 28
-const ANSWER_BYTES = 21
+const REPLY_BYTES = 21
 /** Smaller batches are copied, so that they do not pin a buffer shared with other frames. */
 const MOVED_BYTES_MIN = 16 * 1024
 
@@ -24,7 +24,7 @@ export interface AppendRequest extends Omit<AppendNumber, 'node'> {
   readonly batch: RecordBatch
 }
 
-export interface AppendAnswer {
+export interface AppendReply {
   readonly log: LogId
   readonly number: number
   readonly outcome: NumberedOutcome
@@ -48,7 +48,7 @@ const OUTCOMES: readonly NumberedOutcome[] = [
 const APPENDED = 0
 
 export function encodeRequest(log: LogId, { boot, number, lowest }: Omit<AppendNumber, 'node'>, batch: RecordBatch): Gathered {
-  const writer = behindHeader(REQUEST_HEADER_BYTES, batch.bytes)
+  const writer = withHeaderSpace(REQUEST_HEADER_BYTES, batch.bytes)
   const bytes = writer.small
   bytes.writeUInt32BE(log, 0)
   writeUint64(bytes, boot, 4)
@@ -59,7 +59,7 @@ export function encodeRequest(log: LogId, { boot, number, lowest }: Omit<AppendN
 
 /** Takes ownership of the frame. The batch has spare capacity for its entry trailer. Throws dataDamaged and dataVersion. */
 export function decodeRequest(frame: Buffer): AppendRequest {
-  if (frame.length < REQUEST_HEADER_BYTES) throw damaged()
+  if (frame.length < REQUEST_HEADER_BYTES) throw malformed()
   return {
     log: frame.readUInt32BE(0),
     boot: readNumber(frame, 4),
@@ -76,47 +76,47 @@ export function decodeRequest(frame: Buffer): AppendRequest {
 function batchIn(frame: Buffer): RecordBatch {
   const batch = RecordBatch.parseForAppend(frame.subarray(REQUEST_HEADER_BYTES))
   const { length } = batch.bytes
-  if (length < MOVED_BYTES_MIN) return batch.copy(ENTRY_ROOM_BYTES)
+  if (length < MOVED_BYTES_MIN) return batch.copy(ENTRY_SPARE_BYTES)
   return new RecordBatch(frame.copyWithin(0, REQUEST_HEADER_BYTES).subarray(0, length), batch.topics, REQUEST_HEADER_BYTES)
 }
 
-export function encodeAnswers(answers: readonly AppendAnswer[]): Buffer {
-  const bytes = Buffer.allocUnsafe(answers.length * ANSWER_BYTES)
+export function encodeReplies(replies: readonly AppendReply[]): Buffer {
+  const bytes = Buffer.allocUnsafe(replies.length * REPLY_BYTES)
   let at = 0
-  for (const { log, number, outcome } of answers) {
+  for (const { log, number, outcome } of replies) {
     bytes.writeUInt32BE(log, at)
     writeUint64(bytes, number, at + 4)
     bytes[at + 12] = OUTCOMES.findIndex((one) => isSame(one, outcome))
     writeUint64(bytes, outcome.kind === 'appended' ? outcome.basePosition : 0, at + 13)
-    at += ANSWER_BYTES
+    at += REPLY_BYTES
   }
   return bytes
 }
 
 /** Throws dataDamaged. */
-export function decodeAnswers(frame: Buffer): readonly AppendAnswer[] {
-  if (frame.length % ANSWER_BYTES !== 0) throw damaged()
-  const answers: AppendAnswer[] = []
-  for (let at = 0; at < frame.length; at += ANSWER_BYTES) {
+export function decodeReplies(frame: Buffer): readonly AppendReply[] {
+  if (frame.length % REPLY_BYTES !== 0) throw malformed()
+  const replies: AppendReply[] = []
+  for (let at = 0; at < frame.length; at += REPLY_BYTES) {
     const kind = frame[at + 12] as number
     const outcome = OUTCOMES[kind]
-    if (outcome === undefined) throw damaged()
-    answers.push({
+    if (outcome === undefined) throw malformed()
+    replies.push({
       log: frame.readUInt32BE(at),
       number: readNumber(frame, at + 4),
       outcome: kind === APPENDED ? { kind: 'appended', basePosition: readNumber(frame, at + 13) } : outcome,
     })
   }
-  return answers
+  return replies
 }
 
 function readNumber(frame: Buffer, at: number): number {
   const value = readUint64(frame, at)
-  if (Number.isNaN(value)) throw damaged()
+  if (Number.isNaN(value)) throw malformed()
   return value
 }
 
 const isSame = (one: NumberedOutcome, other: NumberedOutcome): boolean =>
   one.kind === other.kind && ('reason' in one ? one.reason : '') === ('reason' in other ? other.reason : '')
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed append frame')
+const malformed = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed append frame')

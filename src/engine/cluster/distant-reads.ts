@@ -9,7 +9,7 @@ import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { EngineClient, KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { WholeReplica } from '../log/replica/filling.ts'
+import type { FullReplica } from '../log/replica/filling.ts'
 import type { Range } from '../log/search/last-match.ts'
 import { LOG_SERVICE } from './append-stream.ts'
 import {
@@ -29,7 +29,7 @@ import {
   READ_CALL,
 } from './read-wire.ts'
 
-export type LogReads = Pick<EngineClient, 'read' | 'readKey' | 'fetch' | 'positionAt'> & WholeReplica
+export type LogReads = Pick<EngineClient, 'read' | 'readKey' | 'fetch' | 'positionAt'> & FullReplica
 
 /** Searches that need all records of a log. */
 export interface LogSearches extends Pick<PartitionClient, 'packedAt'> {
@@ -38,11 +38,11 @@ export interface LogSearches extends Pick<PartitionClient, 'packedAt'> {
 }
 
 /** Timeout per node, after which the next one is tried. */
-const ANSWER_MS = 5_000
+const CALL_TIMEOUT_MS = 5_000
 const RETRY_MS = 100
-const PATIENCE_MS = 10_000
+const READ_TIMEOUT_MS = 10_000
 /** Errors after which another node may succeed. */
-const PASSING: ReadonlySet<ErrorCode> = new Set([
+const RETRIABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   ERROR_CODES.unreachable,
   ERROR_CODES.outcomeUnknown,
   ERROR_CODES.notReady,
@@ -51,19 +51,19 @@ const PASSING: ReadonlySet<ErrorCode> = new Set([
   ERROR_CODES.dataDamaged,
 ])
 
-export interface DistantReadsOptions {
+export interface RemoteReadsOptions {
   /** Returns 0 if no leader is known. */
   readonly leaderOf: (log: LogId) => NodeId
   /** Nodes that may have the records. */
-  readonly keepers: () => readonly NodeId[]
+  readonly storageNodes: () => readonly NodeId[]
 }
 
-export class DistantReads implements LogReads, LogSearches {
+export class RemoteReads implements LogReads, LogSearches {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #clock: Clock
-  readonly #options: DistantReadsOptions
+  readonly #options: RemoteReadsOptions
 
-  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, options: DistantReadsOptions) {
+  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, options: RemoteReadsOptions) {
     this.#client = client
     this.#clock = clock
     this.#options = options
@@ -71,55 +71,55 @@ export class DistantReads implements LogReads, LogSearches {
 
   /** Never reports `atEnd`: only the local replica decides where the log ends. */
   async read(request: ReadRequest): Promise<ReadResult> {
-    const page = decodePage(await this.#ask(request.log, READ_CALL.page, encodeReadRequest(request)))
+    const page = decodePage(await this.#request(request.log, READ_CALL.page, encodeReadRequest(request)))
     // The other replica was behind.
     if (page.next <= request.from) await sleep(this.#clock, RETRY_MS)
     return { ...page, atEnd: false }
   }
 
   async readKey(request: KeyReadRequest): Promise<ReadResult> {
-    return decodePage(await this.#ask(request.log, READ_CALL.key, encodeKeyRequest(request)))
+    return decodePage(await this.#request(request.log, READ_CALL.key, encodeKeyRequest(request)))
   }
 
   async readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult> {
-    const page = decodePage(await this.#ask(log, READ_CALL.all, encodeReadRequest({ log, from, bytesMax })))
+    const page = decodePage(await this.#request(log, READ_CALL.all, encodeReadRequest({ log, from, bytesMax })))
     if (page.next <= from) await sleep(this.#clock, RETRY_MS)
     return page
   }
 
   async fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
-    return decodeBatches(await this.#ask(log, READ_CALL.exactly, encodeReadRequest({ log, positions }))).batches
+    return decodeBatches(await this.#request(log, READ_CALL.exactly, encodeReadRequest({ log, positions }))).batches
   }
 
   async positionAt(log: LogId, timeMs: number): Promise<Position> {
-    return decodeBatches(await this.#ask(log, READ_CALL.time, encodeReadRequest({ log, timeMs }))).value as Position
+    return decodeBatches(await this.#request(log, READ_CALL.time, encodeReadRequest({ log, timeMs }))).value as Position
   }
 
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
-    return decodeBatches(await this.#ask(log, READ_CALL.packed, encodeReadRequest({ log, timeMs }))).value as Position | undefined
+    return decodeBatches(await this.#request(log, READ_CALL.packed, encodeReadRequest({ log, timeMs }))).value as Position | undefined
   }
 
   async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
-    return decodeBatches(await this.#ask(log, READ_CALL.match, encodeReadRequest({ log, filter, range }))).value as Position | undefined
+    return decodeBatches(await this.#request(log, READ_CALL.match, encodeReadRequest({ log, filter, range }))).value as Position | undefined
   }
 
   /** Rejects with notReady when no node has answered in time. */
-  async #ask(log: LogId, call: string, request: Buffer): Promise<Buffer> {
-    const giveUpAtMs = this.#clock.monotonic() + PATIENCE_MS
+  async #request(log: LogId, call: string, request: Buffer): Promise<Buffer> {
+    const deadlineMs = this.#clock.monotonic() + READ_TIMEOUT_MS
     for (;;) {
       const leader = this.#options.leaderOf(log)
-      const keepers = this.#options.keepers()
+      const storageNodes = this.#options.storageNodes()
       let reason = 'the cluster has no other node'
-      for (const node of leader === 0 ? keepers : [leader, ...keepers.filter((keeper) => keeper !== leader)]) {
+      for (const node of leader === 0 ? storageNodes : [leader, ...storageNodes.filter((other) => other !== leader)]) {
         try {
-          return await this.#client.unary(node, `${LOG_SERVICE}/${call}`, request, ANSWER_MS)
+          return await this.#client.unary(node, `${LOG_SERVICE}/${call}`, request, CALL_TIMEOUT_MS)
         } catch (error) {
-          if (!isPlatformError(error) || !PASSING.has(error.code)) throw error
+          if (!isPlatformError(error) || !RETRIABLE_CODES.has(error.code)) throw error
           reason = error.message
         }
-        if (this.#clock.monotonic() >= giveUpAtMs) break
+        if (this.#clock.monotonic() >= deadlineMs) break
       }
-      if (this.#clock.monotonic() >= giveUpAtMs)
+      if (this.#clock.monotonic() >= deadlineMs)
         throw new PlatformError(ERROR_CODES.notReady, `no other node could serve the records of log ${log}: ${reason}`)
       await sleep(this.#clock, RETRY_MS)
     }

@@ -12,22 +12,22 @@ import type { Ports } from '#base/port/ports'
 import type { LogDirectory, LogReplication } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
-import type { LogPlace } from '#contract/client/partition-client'
+import type { LogReplicaSet } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers } from '#raft'
-import { AppendLanes, NOBODY } from './append-lanes.ts'
+import { AppendLanes, NO_LEADER } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
-import { DistantReads, type LogReads, type LogSearches } from './distant-reads.ts'
-import { type BrokerLives, encodeFences, FENCE_CALL, Fences } from './fences.ts'
-import { createLogService, encodePlace, fenceHere, type LedLogs, RETAINED_CALL } from './log-service.ts'
-import { type MemoryLogs, Passing } from './passing.ts'
+import { type LogReads, type LogSearches, RemoteReads } from './distant-reads.ts'
+import { type BrokerIncarnations, encodeFences, FENCE_CALL, Fences } from './fences.ts'
+import { createLogService, encodeLogPosition, fenceLocally, type LedLogs, RETAINED_CALL } from './log-service.ts'
+import { Forwarding, type MemoryLogs } from './passing.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
 
 export interface EngineClusterOptions {
   readonly node: NodeId
   /** Increases with every start of this node. */
   readonly boot: number
-  readonly lives: BrokerLives
+  readonly incarnations: BrokerIncarnations
   readonly server: RpcServer
   readonly client: RpcClient
   /** The other nodes of the cluster, as of now. */
@@ -41,13 +41,13 @@ export interface EngineClusterOptions {
   /** The replication factor of each topic. */
   readonly replicas: { ofTopic(topic: string): number }
   /** Whether every member's version supports partitions and packed records. */
-  readonly knowsPartitions: () => boolean
+  readonly supportsPartitions: () => boolean
   /** Whether every member's version supports probes on forwarding streams. */
-  readonly knowsPassingProbes: () => boolean
+  readonly supportsForwardingProbes: () => boolean
 }
 
 /** The local logs, as exposed to other nodes. */
-export interface LogsHere extends LedLogs {
+export interface LocalLogs extends LedLogs {
   readonly inMemory: MemoryLogs
 }
 
@@ -63,7 +63,7 @@ const REACH_MS_MAX = 5_000
 /** How long a linearizable read waits for leaders. */
 const CAUGHT_UP_MS_MAX = 3_000
 /** Polling interval for membership changes. */
-const LOOK_MS = 1_000
+const POLL_MS = 1_000
 
 /** Leaderless logs listed individually in warnings. */
 const LEADERLESS_SHOWN = 16
@@ -80,8 +80,8 @@ export class EngineCluster {
   readonly #groups = new Map<LogId, ReplicaGroup>()
   readonly #fences: Fences
   readonly #lanes: AppendLanes
-  readonly #logs: LogsHere
-  readonly passing: Passing
+  readonly #logs: LocalLogs
+  readonly forwarding: Forwarding
   /** Remote reads of records that the local replicas lack. */
   readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
@@ -90,35 +90,35 @@ export class EngineCluster {
   /** The barrier that calls of `subscribed` can still join. */
   #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LogsHere) {
-    const { node, boot, lives, client, server } = options
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LocalLogs) {
+    const { node, boot, incarnations, client, server } = options
     this.#clock = clock
     this.#options = options
     this.#logs = logs
     this.#replicas = new Replicas(clock)
     this.#catalogue = new Replicas(clock)
-    this.#catalogue.add(CATALOGUE, { leader: NOBODY, readIndex: () => options.directory.upToDate() })
+    this.#catalogue.add(CATALOGUE, { leader: NO_LEADER, readIndex: () => options.directory.upToDate() })
     this.#fences = new Fences({
       processBoot: boot,
-      lives,
+      incarnations,
       members: () => [node, ...options.others()],
       send: async (leader, log, fences) => {
-        if (leader === node) await fenceHere(logs, log, fences)
+        if (leader === node) await fenceLocally(logs, log, fences)
         else await client.unary(leader, `${LOG_SERVICE}/${FENCE_CALL}`, encodeFences(log, fences), FENCE_MS_MAX)
       },
-      onMore: () => this.#lanes.fenced(),
+      onChange: () => this.#lanes.fenced(),
     })
     this.#lanes = new AppendLanes(client, clock, {
       node,
       fences: this.#fences,
       leaderOf: (log) => this.#replicas.leaderOf(log),
       replicaOf: (log) => must(logs.replicaOf(log), 'only logs with a replica here are appended to'),
-      whenPassed: (topics, done) => this.passing.whenPassed(topics, done),
+      whenForwarded: (topics, done) => this.forwarding.whenForwarded(topics, done),
     })
-    this.passing = new Passing({ clock, metrics }, client, logs.inMemory, options.knowsPassingProbes)
-    const keepers = (): readonly NodeId[] => options.others().filter((other) => !isBrokerNode(other))
-    this.reads = new DistantReads(client, clock, { leaderOf: (log) => this.#replicas.leaderOf(log), keepers })
-    server.register(LOG_SERVICE, createLogService(logs, this.passing.serve))
+    this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory, options.supportsForwardingProbes)
+    const storageNodes = (): readonly NodeId[] => options.others().filter((other) => !isBrokerNode(other))
+    this.reads = new RemoteReads(client, clock, { leaderOf: (log) => this.#replicas.leaderOf(log), storageNodes })
+    server.register(LOG_SERVICE, createLogService(logs, this.forwarding.serve))
   }
 
   get directory(): LogDirectory {
@@ -150,10 +150,10 @@ export class EngineCluster {
     const { voters, learners } = logHosts()
     if (voters.length === 0) throw new PlatformError(ERROR_CODES.notReady, 'the cluster has no engine to store a new log yet')
     const ascending = [...voters].sort((a, b) => a - b)
-    const able = ascending.filter((voter) => voter === node || this.passing.answers(voter))
-    const first = isLedHere && able.includes(node) ? able.indexOf(node) : this.#placed++ % Math.max(1, able.length)
-    const inTurn = [...able.slice(first), ...able.slice(0, first), ...ascending.filter((voter) => !able.includes(voter))]
-    return { replicas, voters: inTurn.slice(0, replicas), learners: [...inTurn.slice(replicas), ...learners] }
+    const reachable = ascending.filter((voter) => voter === node || this.forwarding.isResponsive(voter))
+    const first = isLedHere && reachable.includes(node) ? reachable.indexOf(node) : this.#placed++ % Math.max(1, reachable.length)
+    const ordered = [...reachable.slice(first), ...reachable.slice(0, first), ...ascending.filter((voter) => !reachable.includes(voter))]
+    return { replicas, voters: ordered.slice(0, replicas), learners: [...ordered.slice(replicas), ...learners] }
   }
 
   /** Initial members of a log created on a standalone node. That node is the only voter; the others learn the membership from it. */
@@ -167,14 +167,14 @@ export class EngineCluster {
     return this.#replicas.has(log)
   }
 
-  placeOf(log: LogId): LogPlace {
+  placeOf(log: LogId): LogReplicaSet {
     const group = must(this.#groups.get(log), 'only logs with replicas have a place in the cluster')
-    return { leader: group.leader === NOBODY ? undefined : group.leader, replicas: group.status().conf.voters }
+    return { leader: group.leader === NO_LEADER ? undefined : group.leader, replicas: group.status().conf.voters }
   }
 
   /** Throws notReady while a member runs a version that would crash on a packed record. */
   requirePartitions(): void {
-    if (this.#options.knowsPartitions()) return
+    if (this.#options.supportsPartitions()) return
     throw new PlatformError(
       ERROR_CODES.notReady,
       'no partition can be created before all members of the cluster run a version that knows partitions; upgrade the nodes that are behind',
@@ -189,28 +189,28 @@ export class EngineCluster {
   }
 
   start(): void {
-    this.#look()
+    this.#pollMembers()
   }
 
   /** Resolves when the local replicas have caught up, or on timeout. */
   async caughtUp(logs: readonly LogId[]): Promise<void> {
-    const giveUpAtMs = this.#clock.monotonic() + START_MS_MAX
-    for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < giveUpAtMs; ) behind = await this.#replicas.catchUp(behind)
+    const deadlineMs = this.#clock.monotonic() + START_MS_MAX
+    for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < deadlineMs; ) behind = await this.#replicas.catchUp(behind)
   }
 
   stop(): void {
     this.#timer?.cancel()
-    this.passing.stop()
+    this.forwarding.stop()
     this.#lanes.stop()
   }
 
   /** Asks all nodes to forward messages that match the filter. Reference counted. */
-  want(filter: string): void {
-    this.passing.add(filter)
+  addInterest(filter: string): void {
+    this.forwarding.add(filter)
   }
 
-  unwant(filter: string): void {
-    this.passing.drop(filter)
+  removeInterest(filter: string): void {
+    this.forwarding.drop(filter)
   }
 
   abandonAppends(): void {
@@ -231,13 +231,16 @@ export class EngineCluster {
    * unreachable.
    */
   async requireCaughtUp(logs: readonly LogId[]): Promise<void> {
-    const giveUpAtMs = this.#clock.monotonic() + CAUGHT_UP_MS_MAX
-    const insist = async (replicas: Replicas, asked: readonly LogId[], nameOf: (log: LogId) => string): Promise<void> => {
-      for (let behind = await replicas.catchUp(asked); behind[0] !== undefined; behind = await replicas.catchUp(behind))
-        if (this.#clock.monotonic() >= giveUpAtMs)
+    const deadlineMs = this.#clock.monotonic() + CAUGHT_UP_MS_MAX
+    const catchUpOrThrow = async (replicas: Replicas, requested: readonly LogId[], nameOf: (log: LogId) => string): Promise<void> => {
+      for (let behind = await replicas.catchUp(requested); behind[0] !== undefined; behind = await replicas.catchUp(behind))
+        if (this.#clock.monotonic() >= deadlineMs)
           throw new PlatformError(ERROR_CODES.notReady, `this node does not reach a leader of ${nameOf(behind[0])}; try again`)
     }
-    await Promise.all([insist(this.#catalogue, [CATALOGUE], () => 'the metadata'), insist(this.#replicas, logs, (log) => `log ${log}`)])
+    await Promise.all([
+      catchUpOrThrow(this.#catalogue, [CATALOGUE], () => 'the metadata'),
+      catchUpOrThrow(this.#replicas, logs, (log) => `log ${log}`),
+    ])
   }
 
   /**
@@ -245,10 +248,10 @@ export class EngineCluster {
    * client may have seen the record on another node, so it must not be reported as lost.
    */
   async reach(log: LogId, end: () => Position, position: Position): Promise<void> {
-    const giveUpAtMs = this.#clock.monotonic() + REACH_MS_MAX
+    const deadlineMs = this.#clock.monotonic() + REACH_MS_MAX
     while (end() <= position && this.#replicas.has(log)) {
       if ((await this.#replicas.catchUp([log])).length === 0) return
-      if (this.#clock.monotonic() >= giveUpAtMs)
+      if (this.#clock.monotonic() >= deadlineMs)
         throw new PlatformError(
           ERROR_CODES.notReady,
           `this node lacks messages of log ${log}, and does not reach its leader; try another node`,
@@ -272,7 +275,7 @@ export class EngineCluster {
   async #settleSubscribing(logs: ReadonlySet<LogId>): Promise<void> {
     await undefined
     this.#subscribing = undefined
-    await Promise.all([this.#replicas.catchUp([...logs]), this.passing.known(), this.#catalogue.catchUp([CATALOGUE])])
+    await Promise.all([this.#replicas.catchUp([...logs]), this.forwarding.confirmed(), this.#catalogue.catchUp([CATALOGUE])])
   }
 
   /**
@@ -280,26 +283,26 @@ export class EngineCluster {
    * messages are in the metadata regardless.
    */
   async retainedUpTo(log: LogId, position: Position): Promise<boolean> {
-    const giveUpAtMs = this.#clock.monotonic() + RETAINED_MS_MAX
+    const deadlineMs = this.#clock.monotonic() + RETAINED_MS_MAX
     while (this.#replicas.has(log)) {
       const leader = this.#replicas.leaderOf(log)
       try {
         if (leader === this.#options.node) await this.#logs.retainedUpTo(log, position)
-        else if (leader !== NOBODY)
-          await this.#options.client.unary(leader, `${LOG_SERVICE}/${RETAINED_CALL}`, encodePlace(log, position), RETAINED_MS_MAX)
-        if (leader !== NOBODY) return true
+        else if (leader !== NO_LEADER)
+          await this.#options.client.unary(leader, `${LOG_SERVICE}/${RETAINED_CALL}`, encodeLogPosition(log, position), RETAINED_MS_MAX)
+        if (leader !== NO_LEADER) return true
       } catch (error) {
         // Retry if a remote leader is stopping, because another will take over.
         if (!isPlatformError(error) || (error.code === ERROR_CODES.stopping && leader === this.#options.node)) throw error
       }
-      if (this.#clock.monotonic() >= giveUpAtMs) break
+      if (this.#clock.monotonic() >= deadlineMs) break
       await sleep(this.#clock, RETRY_MS)
     }
     return false
   }
 
-  readonly #look = (): void => {
-    this.passing.setNodes(this.#options.others())
-    this.#timer = this.#clock.after(LOOK_MS, this.#look)
+  readonly #pollMembers = (): void => {
+    this.forwarding.setNodes(this.#options.others())
+    this.#timer = this.#clock.after(POLL_MS, this.#pollMembers)
   }
 }

@@ -17,11 +17,11 @@ export const FENCE_CALL = 'fence'
  * Boot numbers derived from incarnations start here. Process boot numbers are millisecond timestamps and lower, so the number still
  * rises on upgrade.
  */
-const LIFE_BOOTS_FROM = 2 ** 48
+const INCARNATION_BOOTS_FROM = 2 ** 48
 const FENCE_BYTES = 12
 
 /** Broker incarnations, as recorded in the metadata. */
-export interface BrokerLives {
+export interface BrokerIncarnations {
   /** False while a member's version still writes under its process boot number, which a fence would lock out permanently. */
   areFencedInLogs(): boolean
   /** Boot epoch of this node's current incarnation. */
@@ -29,19 +29,19 @@ export interface BrokerLives {
   /** A node's latest fenced incarnation, or 0. */
   lastFenced(node: NodeId): number
   /** Calls `fenced` whenever another incarnation is fenced. */
-  follow(fenced: () => void): void
+  watch(fenced: () => void): void
 }
 
 export interface FencesOptions {
   /** Increases with every start of this node. */
   readonly processBoot: number
-  readonly lives: BrokerLives
+  readonly incarnations: BrokerIncarnations
   /** All nodes that can append, including this one. */
   readonly members: () => readonly NodeId[]
   /** Resolves when the leader enforces the fences. */
   readonly send: (leader: NodeId, log: LogId, fences: readonly Fence[]) => Promise<void>
   /** Called when there are new fences to distribute. */
-  readonly onMore: () => void
+  readonly onChange: () => void
 }
 
 export class Fences {
@@ -49,57 +49,57 @@ export class Fences {
   /** Replaced on every change, so its identity serves as a version. */
   #fences: readonly Fence[] = []
   /** Logs that have accepted the current fences. */
-  readonly #taken = new Set<LogId>()
+  readonly #accepted = new Set<LogId>()
   /** The leader with a request in flight, by log. */
-  readonly #asked = new Map<LogId, NodeId>()
+  readonly #inFlight = new Map<LogId, NodeId>()
 
   constructor(options: FencesOptions) {
     this.#options = options
-    options.lives.follow(() => this.#review())
+    options.incarnations.watch(() => this.#refresh())
   }
 
   /** The boot number for this node's new appends. */
   get boot(): number {
-    const { lives, processBoot } = this.#options
-    return lives.areFencedInLogs() ? LIFE_BOOTS_FROM + lives.own() : processBoot
+    const { incarnations, processBoot } = this.#options
+    return incarnations.areFencedInLogs() ? INCARNATION_BOOTS_FROM + incarnations.own() : processBoot
   }
 
   /** Whether the log has accepted every fence known to this node. */
-  areTakenBy(log: LogId): boolean {
-    return this.#fences.length === 0 || this.#taken.has(log) || !this.#options.lives.areFencedInLogs()
+  areAcceptedBy(log: LogId): boolean {
+    return this.#fences.length === 0 || this.#accepted.has(log) || !this.#options.incarnations.areFencedInLogs()
   }
 
   /** Sends the fences to a leader, unless a request is in flight. Calls `onAccepted` only on success. */
-  hand(log: LogId, leader: NodeId, taken: () => void): void {
-    if (this.#asked.get(log) === leader) return
-    this.#asked.set(log, leader)
+  sendTo(log: LogId, leader: NodeId, onAccepted: () => void): void {
+    if (this.#inFlight.get(log) === leader) return
+    this.#inFlight.set(log, leader)
     const fences = this.#fences
-    const over = (): void => {
-      if (this.#asked.get(log) === leader) this.#asked.delete(log)
+    const settle = (): void => {
+      if (this.#inFlight.get(log) === leader) this.#inFlight.delete(log)
     }
     void this.#options.send(leader, log, fences).then(
       () => {
-        over()
-        if (fences === this.#fences) this.#taken.add(log)
-        taken()
+        settle()
+        if (fences === this.#fences) this.#accepted.add(log)
+        onAccepted()
       },
       (error: unknown) => {
-        over()
+        settle()
         if (!isPlatformError(error)) throw error
       },
     )
   }
 
   remove(log: LogId): void {
-    this.#taken.delete(log)
+    this.#accepted.delete(log)
   }
 
-  #review(): void {
-    const { lives, members } = this.#options
-    const concerned = members().filter((node) => lives.lastFenced(node) > 0)
-    this.#fences = concerned.map((node) => ({ node, boot: LIFE_BOOTS_FROM + lives.lastFenced(node) + 1 }))
-    this.#taken.clear()
-    this.#options.onMore()
+  #refresh(): void {
+    const { incarnations, members } = this.#options
+    const fencedNodes = members().filter((node) => incarnations.lastFenced(node) > 0)
+    this.#fences = fencedNodes.map((node) => ({ node, boot: INCARNATION_BOOTS_FROM + incarnations.lastFenced(node) + 1 }))
+    this.#accepted.clear()
+    this.#options.onChange()
   }
 }
 

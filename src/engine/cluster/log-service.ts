@@ -6,18 +6,18 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, DuplexListener, RpcDuplex, RpcPeer, RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Fence } from '../log/append/append-number.ts'
-import type { ReplicaHere } from './append-lanes.ts'
+import type { LocalReplica } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
-import { type AppendAnswer, decodeRequest, encodeAnswers } from './append-wire.ts'
+import { type AppendReply, decodeRequest, encodeReplies } from './append-wire.ts'
 import { type LogReads, type LogSearches, serveReads, serveSearches } from './distant-reads.ts'
 import { decodeFences, FENCE_CALL } from './fences.ts'
-import { PASSING_STREAM } from './passing-source.ts'
+import { FORWARDING_STREAM } from './passing-source.ts'
 
 export const RETAINED_CALL = 'retainedUpTo'
 
 export interface LedLogs {
   /** Undefined when there is no such log. */
-  replicaOf(log: LogId): ReplicaHere | undefined
+  replicaOf(log: LogId): LocalReplica | undefined
   /** Rejects with notLeader on a follower. */
   retainedUpTo(log: LogId, position: Position): Promise<void>
   /** Undefined on a node that keeps no records. */
@@ -26,14 +26,14 @@ export interface LedLogs {
 }
 
 /** `forward` handles the streams that forward unstored messages. */
-export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService => ({
+export const createLogService = (logs: LedLogs, forward: DuplexHandler): RpcService => ({
   unary: new Map<string, UnaryHandler>([
     ...(logs.reads === undefined ? [] : serveReads(logs.reads)),
     ...(logs.searches === undefined ? [] : serveSearches(logs.searches)),
     [
       RETAINED_CALL,
       async (request) => {
-        const { log, position } = decodePlace(request)
+        const { log, position } = decodeLogPosition(request)
         await logs.retainedUpTo(log, position)
         return NOTHING
       },
@@ -42,34 +42,34 @@ export const createLogService = (logs: LedLogs, pass: DuplexHandler): RpcService
       FENCE_CALL,
       async (request) => {
         const { log, fences } = decodeFences(request)
-        await fenceHere(logs, log, fences)
+        await fenceLocally(logs, log, fences)
         return NOTHING
       },
     ],
   ]),
   serverStream: new Map(),
   duplex: new Map<string, DuplexHandler>([
-    [WRITE_STREAM, (stream, peer) => new Writer(stream, peer, logs)],
-    [PASSING_STREAM, pass],
+    [WRITE_STREAM, (stream, peer) => new PeerWriter(stream, peer, logs)],
+    [FORWARDING_STREAM, forward],
   ]),
 })
 
 const NOTHING = Buffer.alloc(0)
 
 /** Rejects with notLeader on a follower, or if the log is not known yet. */
-export async function fenceHere(logs: LedLogs, log: LogId, fences: readonly Fence[]): Promise<void> {
+export async function fenceLocally(logs: LedLogs, log: LogId, fences: readonly Fence[]): Promise<void> {
   const replica = logs.replicaOf(log)
   if (replica === undefined) throw new PlatformError(ERROR_CODES.notLeader, `log ${log} is not known to this node`)
   await replica.fence(fences)
 }
 
 /** Serves the append stream of one peer. */
-class Writer implements DuplexListener {
+class PeerWriter implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #peer: RpcPeer
   readonly #logs: LedLogs
-  #answers: AppendAnswer[] = []
-  #isOver = false
+  #replies: AppendReply[] = []
+  #isEnded = false
 
   constructor(stream: RpcDuplex, peer: RpcPeer, logs: LedLogs) {
     this.#stream = stream
@@ -81,37 +81,37 @@ class Writer implements DuplexListener {
     const { log, boot, number, lowest, batch } = decodeRequest(frame)
     const replica = this.#logs.replicaOf(log)
     // A node that just started may not know the log yet. If the log was removed, the writer learns that from the catalogue.
-    if (replica === undefined) this.#answer({ log, number, outcome: { kind: 'refused', reason: 'notLeader' } })
+    if (replica === undefined) this.#reply({ log, number, outcome: { kind: 'refused', reason: 'notLeader' } })
     else
-      replica.appendNumbered({ node: this.#peer.nodeId, boot, number, lowest }, batch, (outcome) => this.#answer({ log, number, outcome }))
+      replica.appendNumbered({ node: this.#peer.nodeId, boot, number, lowest }, batch, (outcome) => this.#reply({ log, number, outcome }))
   }
 
   onDrain(): void {}
 
   onEnd(): void {
-    this.#isOver = true
+    this.#isEnded = true
   }
 
   /** Replies in the same tick share a frame. */
-  #answer(answer: AppendAnswer): void {
-    this.#answers.push(answer)
-    if (this.#answers.length > 1) return
+  #reply(reply: AppendReply): void {
+    this.#replies.push(reply)
+    if (this.#replies.length > 1) return
     queueMicrotask(() => {
-      const answers = this.#answers
-      this.#answers = []
-      if (!this.#isOver) this.#stream.write(encodeAnswers(answers))
+      const replies = this.#replies
+      this.#replies = []
+      if (!this.#isEnded) this.#stream.write(encodeReplies(replies))
     })
   }
 }
 
-export function encodePlace(log: LogId, position: Position): Buffer {
+export function encodeLogPosition(log: LogId, position: Position): Buffer {
   const bytes = Buffer.allocUnsafe(12)
   bytes.writeUInt32BE(log, 0)
   writeUint64(bytes, position, 4)
   return bytes
 }
 
-function decodePlace(bytes: Buffer): { readonly log: LogId; readonly position: Position } {
+function decodeLogPosition(bytes: Buffer): { readonly log: LogId; readonly position: Position } {
   if (bytes.length !== 12) throw new PlatformError(ERROR_CODES.dataDamaged, 'a log position must have 12 bytes')
   return { log: bytes.readUInt32BE(0), position: readUint64(bytes, 4) }
 }

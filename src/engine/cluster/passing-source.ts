@@ -8,13 +8,13 @@ import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/clus
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { LOG_SERVICE } from './append-stream.ts'
-import { decodePassed, encodeChange, encodeProbing, type FilterChange } from './passing-wire.ts'
+import { decodeForwarderFrame, encodeChange, encodeProbing, type FilterChange } from './passing-wire.ts'
 
-export const PASSING_STREAM = 'pass'
+export const FORWARDING_STREAM = 'pass'
 
 const REOPEN_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 /** How long a new subscription waits for an unresponsive peer. */
-const PATIENCE_MS = 1_000
+const CONFIRM_TIMEOUT_MS = 1_000
 /** Bounds the work that one frame causes in an event loop turn. */
 const FRAME_FILTERS_MAX = 1_000
 
@@ -23,25 +23,25 @@ interface Waiter {
   readonly done: () => void
 }
 
-export interface PassingSink {
+export interface ForwardingSink {
   /** The filters with local subscribers. */
   wanted(): Iterable<string>
-  take(source: PassingSource, log: LogId, batch: RecordBatch): void
+  take(source: ForwardingSource, log: LogId, batch: RecordBatch): void
   /** Calls `done` when every batch received so far is committed. */
   whenCommitted(done: () => void): void
 }
 
-export class PassingSource implements DuplexListener {
+export class ForwardingSource implements DuplexListener {
   readonly #client: RpcClient
   readonly #node: NodeId
   readonly #clock: Clock
-  readonly #sink: PassingSink
+  readonly #sink: ForwardingSink
   #stream: RpcDuplex | undefined
   #timer: Timer | undefined
   readonly #backoff = new Backoff(REOPEN_BACKOFF)
   #change = 0
   /** The last change that the node has confirmed. */
-  #knownChange = 0
+  #confirmedChange = 0
   #waiters: Waiter[] = []
   /** Undefined while the peer is responsive. */
   #silentSinceMs: number | undefined
@@ -50,7 +50,7 @@ export class PassingSource implements DuplexListener {
   /** For each topic, the probe whose echo marks the end of its overtaken messages. */
   readonly #overtaken = new Map<string, number>()
 
-  constructor(client: RpcClient, node: NodeId, clock: Clock, sink: PassingSink) {
+  constructor(client: RpcClient, node: NodeId, clock: Clock, sink: ForwardingSink) {
     this.#client = client
     this.#node = node
     this.#clock = clock
@@ -59,7 +59,7 @@ export class PassingSource implements DuplexListener {
     this.#open()
   }
 
-  get answers(): boolean {
+  get isResponsive(): boolean {
     return this.#silentSinceMs === undefined
   }
 
@@ -76,7 +76,7 @@ export class PassingSource implements DuplexListener {
     else this.#stream.write(encodeProbing('probe', probe))
   }
 
-  tell(kind: FilterChange['kind'], filters: readonly string[]): void {
+  sendFilters(kind: FilterChange['kind'], filters: readonly string[]): void {
     if (this.#stream === undefined) return
     for (let from = 0; from < filters.length; from += FRAME_FILTERS_MAX) {
       this.#change++
@@ -85,17 +85,17 @@ export class PassingSource implements DuplexListener {
   }
 
   /** Resolves when the peer has confirmed all filter changes, or on timeout. */
-  known(): Promise<void> {
-    if (this.answers && this.#knownChange === this.#change) return Promise.resolve()
+  confirmed(): Promise<void> {
+    if (this.isResponsive && this.#confirmedChange === this.#change) return Promise.resolve()
     const silentMs = this.#silentSinceMs === undefined ? 0 : this.#clock.monotonic() - this.#silentSinceMs
-    if (silentMs >= PATIENCE_MS) return Promise.resolve()
+    if (silentMs >= CONFIRM_TIMEOUT_MS) return Promise.resolve()
     return new Promise((resolve) => {
       const done = (): void => {
-        late.cancel()
+        timeout.cancel()
         resolve()
       }
       const waiter: Waiter = { change: this.#change, done }
-      const late = this.#clock.after(PATIENCE_MS - silentMs, () => {
+      const timeout = this.#clock.after(CONFIRM_TIMEOUT_MS - silentMs, () => {
         this.#waiters = this.#waiters.filter((other) => other !== waiter)
         resolve()
       })
@@ -111,11 +111,11 @@ export class PassingSource implements DuplexListener {
   }
 
   onMessage(frame: Buffer): void {
-    const passed = decodePassed(frame)
-    if (passed.kind === 'batch') this.#sink.take(this, passed.log, passed.batch)
-    else if (passed.kind === 'wanted') this.#onWanted(passed.change)
-    else if (passed.kind === 'probe') this.#echo(passed.number)
-    else this.#forgetOvertaken(passed.number)
+    const message = decodeForwarderFrame(frame)
+    if (message.kind === 'batch') this.#sink.take(this, message.log, message.batch)
+    else if (message.kind === 'wanted') this.#onConfirmed(message.change)
+    else if (message.kind === 'probe') this.#echo(message.number)
+    else this.#forgetOvertaken(message.number)
   }
 
   onDrain(): void {}
@@ -128,13 +128,13 @@ export class PassingSource implements DuplexListener {
     this.#timer = this.#clock.after(this.#backoff.next(), () => this.#open())
   }
 
-  #onWanted(upToChange: number): void {
-    this.#knownChange = upToChange
+  #onConfirmed(upToChange: number): void {
+    this.#confirmedChange = upToChange
     this.#silentSinceMs = undefined
     this.#backoff.reset()
-    const known = this.#waiters.filter(({ change }) => change <= upToChange)
+    const confirmed = this.#waiters.filter(({ change }) => change <= upToChange)
     this.#waiters = this.#waiters.filter(({ change }) => change > upToChange)
-    for (const { done } of known) done()
+    for (const { done } of confirmed) done()
   }
 
   #echo(probe: number): void {
@@ -154,9 +154,9 @@ export class PassingSource implements DuplexListener {
   /** Waiters carry over to the new stream, whose first frames contain all filters. */
   #open(): void {
     this.#change = 0
-    this.#stream = this.#client.duplex(this.#node, `${LOG_SERVICE}/${PASSING_STREAM}`, this)
+    this.#stream = this.#client.duplex(this.#node, `${LOG_SERVICE}/${FORWARDING_STREAM}`, this)
     const filters = [...this.#sink.wanted()]
-    this.tell('adds', filters)
+    this.sendFilters('adds', filters)
     // A confirmation is needed even without filters.
     if (filters.length === 0) this.#stream.write(encodeChange({ kind: 'adds', change: ++this.#change, filters }))
     this.#waiters = this.#waiters.map(({ done }) => ({ change: this.#change, done }))

@@ -7,8 +7,8 @@ import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { InterestTable } from '../interest/interest-table.ts'
-import { decodeWants, encodeBatch, encodeProbing, encodeWanted, type FilterChange } from './passing-wire.ts'
-import { WantedPart } from './wanted-part.ts'
+import { decodeSubscriberFrame, encodeBatch, encodeConfirmation, encodeProbing, type FilterChange } from './passing-wire.ts'
+import { BatchFilter } from './wanted-part.ts'
 
 /** Queue limit for a slow peer. Further messages are dropped, because forwarding is best effort. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024
@@ -17,31 +17,31 @@ const ECHO_MS_MAX = 500
 
 interface Waiter {
   readonly probe: number
-  readonly late: Timer
+  readonly timeout: Timer
   readonly done: () => void
 }
 
-export class PassingTarget implements DuplexListener {
+export class ForwardingTarget implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #clock: Clock
   /** Deduplicates filters, which may arrive twice when a stream opens. */
   readonly #filters = new Set<string>()
   readonly #interest = new InterestTable()
-  readonly #wanted = new WantedPart()
+  readonly #batchFilter = new BatchFilter()
   readonly #dropped: Counter
-  readonly #onEnd: (target: PassingTarget) => void
+  readonly #onEnd: (target: ForwardingTarget) => void
   #queue: Gathered[] = []
   #queueBytes = 0
   #isFull = false
   /** A batch was forwarded since the last probe. */
-  #hasPassed = false
+  #hasForwarded = false
   #probe = 0
   #echo = 0
   #waiters: Waiter[] = []
   /** An echo timed out. Nothing waits for the peer until it has answered all probes. */
   #isLate = false
 
-  constructor(stream: RpcDuplex, clock: Clock, dropped: Counter, onEnd: (target: PassingTarget) => void) {
+  constructor(stream: RpcDuplex, clock: Clock, dropped: Counter, onEnd: (target: ForwardingTarget) => void) {
     this.#stream = stream
     this.#clock = clock
     this.#dropped = dropped
@@ -50,34 +50,34 @@ export class PassingTarget implements DuplexListener {
 
   /** Forwards the records that match the peer's filters. */
   offer(log: LogId, committed: RecordBatch): void {
-    const batch = this.#wanted.of(committed, this.#interest)
+    const batch = this.#batchFilter.of(committed, this.#interest)
     if (batch === undefined) return
-    this.#hasPassed = true
+    this.#hasForwarded = true
     if (this.#isFull && this.#queueBytes + batch.bytes.length > QUEUE_BYTES_MAX) this.#dropped.add(batch.recordCount)
     else this.#send(encodeBatch(log, batch))
   }
 
   /** Resolves when the peer has committed the forwarded messages of these topics, or on timeout. Undefined if none are pending. */
-  taken(topics: readonly string[]): Promise<void> | undefined {
+  whenCommitted(topics: readonly string[]): Promise<void> | undefined {
     if (!this.#interest.wantsAny(topics)) return undefined
-    if (this.#hasPassed) this.#send(encodeProbing('probe', ++this.#probe))
-    this.#hasPassed = false
+    if (this.#hasForwarded) this.#send(encodeProbing('probe', ++this.#probe))
+    this.#hasForwarded = false
     if (this.#isLate || this.#echo === this.#probe) return undefined
     return new Promise((done) => {
-      const late = this.#clock.after(ECHO_MS_MAX, () => {
+      const timeout = this.#clock.after(ECHO_MS_MAX, () => {
         this.#isLate = true
         this.#release(this.#probe)
       })
-      this.#waiters.push({ probe: this.#probe, late, done })
+      this.#waiters.push({ probe: this.#probe, timeout, done })
     })
   }
 
   onMessage(frame: Buffer): void {
-    const wants = decodeWants(frame)
-    if ('filters' in wants) this.#change(wants)
-    else if (wants.kind === 'probe') this.#send(encodeProbing('echo', wants.number))
+    const message = decodeSubscriberFrame(frame)
+    if ('filters' in message) this.#change(message)
+    else if (message.kind === 'probe') this.#send(encodeProbing('echo', message.number))
     else {
-      this.#echo = wants.number
+      this.#echo = message.number
       if (this.#echo === this.#probe) this.#isLate = false
       this.#release(this.#echo)
     }
@@ -93,7 +93,7 @@ export class PassingTarget implements DuplexListener {
       }
     }
     // The confirmation may bypass the queue, whose messages predate the subscription.
-    this.#stream.write(encodeWanted(change))
+    this.#stream.write(encodeConfirmation(change))
   }
 
   onDrain(): void {
@@ -124,8 +124,8 @@ export class PassingTarget implements DuplexListener {
   #release(upToProbe: number): void {
     const released = this.#waiters.filter(({ probe }) => probe <= upToProbe)
     this.#waiters = this.#waiters.slice(released.length)
-    for (const { late, done } of released) {
-      late.cancel()
+    for (const { timeout, done } of released) {
+      timeout.cancel()
       done()
     }
   }

@@ -11,7 +11,7 @@
 //
 // The forwarding node queues its probes and echoes behind earlier batches. The subscribing node echoes a probe after committing those
 // batches. Integers are big-endian.
-import { behindHeader, type Gathered } from '#base/binary/gathered'
+import { type Gathered, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
@@ -32,7 +32,7 @@ export interface Probing {
   readonly number: number
 }
 
-export type Passed =
+export type ForwarderFrame =
   | Probing
   | { readonly kind: 'wanted'; readonly change: number }
   | { readonly kind: 'batch'; readonly log: LogId; readonly batch: RecordBatch }
@@ -49,22 +49,22 @@ export function encodeChange({ kind, change, filters }: FilterChange): Buffer {
 }
 
 /** Throws dataDamaged. */
-export const decodeWants = (frame: Buffer): FilterChange | Probing => decodeProbing(frame) ?? decodeChange(frame)
+export const decodeSubscriberFrame = (frame: Buffer): FilterChange | Probing => decodeProbing(frame) ?? decodeChange(frame)
 
 function decodeChange(frame: Buffer): FilterChange {
   const kind = frame[0] === KIND.adds ? 'adds' : 'drops'
-  if (frame.length < HEADER_BYTES || (frame[0] !== KIND.adds && frame[0] !== KIND.drops)) throw damaged()
+  if (frame.length < HEADER_BYTES || (frame[0] !== KIND.adds && frame[0] !== KIND.drops)) throw malformed()
   const filters: string[] = []
   for (let at = HEADER_BYTES; at < frame.length; ) {
     const end = at + 2 <= frame.length ? at + 2 + frame.readUInt16BE(at) : Number.POSITIVE_INFINITY
-    if (end > frame.length) throw damaged()
+    if (end > frame.length) throw malformed()
     filters.push(frame.toString('utf8', at + 2, end))
     at = end
   }
   return { kind, change: frame.readUInt32BE(1), filters }
 }
 
-export function encodeWanted(change: number): Buffer {
+export function encodeConfirmation(change: number): Buffer {
   const bytes = Buffer.allocUnsafe(HEADER_BYTES)
   writeHeader(bytes, KIND.wanted, change)
   return bytes
@@ -84,19 +84,19 @@ function decodeProbing(frame: Buffer): Probing | undefined {
 }
 
 export function encodeBatch(log: LogId, batch: RecordBatch): Gathered {
-  const writer = behindHeader(HEADER_BYTES, batch.seal().bytes)
+  const writer = withHeaderSpace(HEADER_BYTES, batch.seal().bytes)
   writeHeader(writer.small, KIND.batch, log)
   return writer.finish()
 }
 
 /** A QoS 0 batch is a view of the frame; others are copied, because their log retains them. Throws dataDamaged and dataVersion. */
-export function decodePassed(frame: Buffer): Passed {
+export function decodeForwarderFrame(frame: Buffer): ForwarderFrame {
   const probing = decodeProbing(frame)
   if (probing !== undefined) return probing
-  if (frame.length < HEADER_BYTES) throw damaged()
+  if (frame.length < HEADER_BYTES) throw malformed()
   const number = frame.readUInt32BE(1)
   if (frame[0] === KIND.wanted) return { kind: 'wanted', change: number }
-  if (frame[0] !== KIND.batch) throw damaged()
+  if (frame[0] !== KIND.batch) throw malformed()
   const batch = RecordBatch.parseForAppend(frame.subarray(HEADER_BYTES))
   return { kind: 'batch', log: number, batch: batch.qosMax > 0 ? batch.copy() : batch }
 }
@@ -107,4 +107,4 @@ function writeHeader(bytes: Buffer, kind: number, number: number): number {
   return HEADER_BYTES
 }
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed forwarding frame')
+const malformed = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed forwarding frame')

@@ -13,44 +13,44 @@ import type { DuplexHandler, RpcClient } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { type PassingSink, PassingSource } from './passing-source.ts'
-import { PassingTarget } from './passing-target.ts'
+import { type ForwardingSink, ForwardingSource } from './passing-source.ts'
+import { ForwardingTarget } from './passing-target.ts'
 
 /** The logs that this node has in memory. */
 export interface MemoryLogs {
   /** Appends a forwarded batch. Calls `done` when it is committed or has failed. */
-  takePassed(log: LogId, batch: RecordBatch, done: () => void): void
+  appendForwarded(log: LogId, batch: RecordBatch, done: () => void): void
   /** Calls `done` when all earlier appends have settled, synchronously if none are in flight. */
   whenCommitted(done: () => void): void
 }
 
-export class Passing {
+export class Forwarding {
   readonly #clock: Clock
   readonly #client: RpcClient
   readonly #logs: MemoryLogs
-  readonly #knowsProbes: () => boolean
+  readonly #supportsProbes: () => boolean
   readonly #dropped: Counter
   /** The source of each uncommitted forwarded batch. */
-  readonly #taken = new Map<RecordBatch, PassingSource>()
-  readonly #sources = new Map<NodeId, PassingSource>()
-  readonly #targets = new Set<PassingTarget>()
+  readonly #uncommitted = new Map<RecordBatch, ForwardingSource>()
+  readonly #sources = new Map<NodeId, ForwardingSource>()
+  readonly #targets = new Set<ForwardingTarget>()
   /** Reference counts of local filters. */
   readonly #wanted = new Map<string, number>()
   /** Filters that were added or dropped in this turn. */
   #changed = new Set<string>()
   readonly serve: DuplexHandler
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs, knowsProbes: () => boolean) {
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs, supportsProbes: () => boolean) {
     this.#clock = clock
     this.#client = client
     this.#logs = logs
-    this.#knowsProbes = knowsProbes
+    this.#supportsProbes = supportsProbes
     this.#dropped = metrics.counter(
       'robustmq_engine_passing_dropped_total',
       'Unstored messages dropped between nodes because the receiver was too slow or they arrived out of order.',
     )
     this.serve = (stream) => {
-      const target = new PassingTarget(stream, clock, this.#dropped, (ended) => this.#targets.delete(ended))
+      const target = new ForwardingTarget(stream, clock, this.#dropped, (ended) => this.#targets.delete(ended))
       this.#targets.add(target)
       return target
     }
@@ -63,32 +63,32 @@ export class Passing {
       source.close()
       this.#sources.delete(node)
     }
-    const sink: PassingSink = {
+    const sink: ForwardingSink = {
       wanted: () => this.#wanted.keys(),
       take: (source, log, batch) => {
-        this.#taken.set(batch, source)
-        this.#logs.takePassed(log, batch, () => this.#taken.delete(batch))
+        this.#uncommitted.set(batch, source)
+        this.#logs.appendForwarded(log, batch, () => this.#uncommitted.delete(batch))
       },
       whenCommitted: (done) => this.#logs.whenCommitted(done),
     }
     for (const node of nodes) {
-      if (!this.#sources.has(node)) this.#sources.set(node, new PassingSource(this.#client, node, this.#clock, sink))
+      if (!this.#sources.has(node)) this.#sources.set(node, new ForwardingSource(this.#client, node, this.#clock, sink))
     }
   }
 
-  answers(node: NodeId): boolean {
-    return this.#sources.get(node)?.answers === true
+  isResponsive(node: NodeId): boolean {
+    return this.#sources.get(node)?.isResponsive === true
   }
 
   /** Forwards a locally published batch that was committed to an in-memory log. */
-  passOn(log: LogId, batch: RecordBatch): void {
+  forward(log: LogId, batch: RecordBatch): void {
     for (const target of this.#targets) target.offer(log, batch)
   }
 
   /** Calls `done` when peers have committed the forwarded messages of these topics, or on timeout. */
-  whenPassed(topics: readonly string[], done: () => void): void {
+  whenForwarded(topics: readonly string[], done: () => void): void {
     this.#logs.whenCommitted(() => {
-      const waits = this.#knowsProbes() ? [...this.#targets].flatMap((target) => target.taken(topics) ?? []) : []
+      const waits = this.#supportsProbes() ? [...this.#targets].flatMap((target) => target.whenCommitted(topics) ?? []) : []
       if (waits.length === 0) done()
       else void Promise.all(waits).then(done)
     })
@@ -101,7 +101,7 @@ export class Passing {
 
   /** Removes the records that a stored message has overtaken from a just-committed batch. Undefined if none remain. */
   inOrder(batch: RecordBatch): RecordBatch | undefined {
-    const overtaken = this.#taken.get(batch)?.overtaken
+    const overtaken = this.#uncommitted.get(batch)?.overtaken
     if (overtaken === undefined || overtaken.size === 0 || !batch.topics.some((topic) => overtaken.has(topic))) return batch
     const rest = withoutTopics(batch, overtaken)
     this.#dropped.add(batch.recordCount - (rest?.recordCount ?? 0))
@@ -122,11 +122,11 @@ export class Passing {
   }
 
   /** Resolves when all responsive peers have confirmed the current filters. */
-  async known(): Promise<void> {
+  async confirmed(): Promise<void> {
     // Batches the filter changes of one tick.
     await null
-    this.#tell()
-    await Promise.all([...this.#sources.values()].map((source) => source.known()))
+    this.#flushChanges()
+    await Promise.all([...this.#sources.values()].map((source) => source.confirmed()))
   }
 
   stop(): void {
@@ -134,19 +134,19 @@ export class Passing {
   }
 
   #change(filter: string): void {
-    if (this.#changed.size === 0) queueMicrotask(() => this.#tell())
+    if (this.#changed.size === 0) queueMicrotask(() => this.#flushChanges())
     this.#changed.add(filter)
   }
 
-  #tell(): void {
+  #flushChanges(): void {
     if (this.#changed.size === 0) return
     const changed = [...this.#changed]
     this.#changed = new Set()
     const adds = changed.filter((filter) => this.#wanted.has(filter))
     const drops = changed.filter((filter) => !this.#wanted.has(filter))
     for (const source of this.#sources.values()) {
-      source.tell('adds', adds)
-      source.tell('drops', drops)
+      source.sendFilters('adds', adds)
+      source.sendFilters('drops', drops)
     }
   }
 }

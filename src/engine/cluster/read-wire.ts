@@ -54,7 +54,7 @@ export const encodePage = ({ batches, ...rest }: ReadResult): Buffer => encodeBa
 
 export function decodePage(bytes: Buffer): ReadResult {
   const { batches, value } = decodeBatches(bytes)
-  if (!isPage(value)) throw damaged()
+  if (!isPage(value)) throw malformed()
   return { ...(value as Omit<ReadResult, 'batches'>), batches }
 }
 
@@ -67,10 +67,10 @@ export function encodeBatches(batches: readonly RecordBatch[], value?: unknown):
 
 /** Throws dataDamaged and dataVersion. */
 export function decodeBatches(bytes: Buffer): { readonly batches: readonly RecordBatch[]; readonly value?: unknown } {
-  if (bytes.length < 4) throw damaged()
+  if (bytes.length < 4) throw malformed()
   const headEnd = 4 + bytes.readUInt32BE()
   const { value, sizes } = parse(bytes.subarray(4, headEnd)) as { readonly value?: unknown; readonly sizes: readonly number[] }
-  if (!Array.isArray(sizes) || !sizes.every(Number.isSafeInteger)) throw damaged()
+  if (!Array.isArray(sizes) || !sizes.every(Number.isSafeInteger)) throw malformed()
   let end = headEnd
   const batches = sizes.map((size) => {
     end += size
@@ -85,12 +85,12 @@ function parse(bytes: Buffer): unknown {
   try {
     parsed = JSON.parse(bytes.toString())
   } catch {
-    throw damaged()
+    throw malformed()
   }
-  if (typeof parsed !== 'object' || parsed === null) throw damaged()
+  if (typeof parsed !== 'object' || parsed === null) throw malformed()
   return parsed
 }
 
 const isPage = objectOf({ from: isCount, next: isCount })
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed remote read frame')
+const malformed = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'malformed remote read frame')

@@ -2,7 +2,7 @@
 // Tracks the leader of each replicated log, and lets callers wait for the local replica to catch up.
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
-import { SharedCall } from '#base/pace/shared-call'
+import { CoalescedCall } from '#base/pace/shared-call'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
@@ -18,13 +18,13 @@ export interface ReplicaGroup extends Proposer {
 }
 
 /** A leaderless log stops blocking subscribers after this long. They still get everything published later. */
-const PATIENCE_MS = 1_000
+const CATCH_UP_TIMEOUT_MS = 1_000
 const RETRY_MS = 20
 
 interface Replica {
   readonly group: Pick<ReplicaGroup, 'leader' | 'readIndex'>
   /** Resolves with whether the replica has caught up. */
-  readonly catchingUp: SharedCall<boolean>
+  readonly catchingUp: CoalescedCall<boolean>
 }
 
 export class Replicas {
@@ -40,7 +40,7 @@ export class Replicas {
   }
 
   add(log: LogId, group: Replica['group']): void {
-    this.#replicas.set(log, { group, catchingUp: new SharedCall(() => this.#read(group)) })
+    this.#replicas.set(log, { group, catchingUp: new CoalescedCall(() => this.#read(group)) })
   }
 
   remove(log: LogId): void {
@@ -65,23 +65,23 @@ export class Replicas {
 
   #read(group: Replica['group']): Promise<boolean> {
     return new Promise((resolve) => {
-      let isOver = false
+      let isSettled = false
       const end = (reached: boolean): void => {
-        isOver = true
-        late.cancel()
+        isSettled = true
+        timeout.cancel()
         resolve(reached)
       }
-      const late = this.#clock.after(PATIENCE_MS, () => end(false))
-      const ask = (): void => {
+      const timeout = this.#clock.after(CATCH_UP_TIMEOUT_MS, () => end(false))
+      const attempt = (): void => {
         group.readIndex().then(
           () => end(true),
           (error: unknown) => {
             if (!isPlatformError(error)) throw error
-            if (!isOver) this.#clock.after(RETRY_MS, () => isOver || ask())
+            if (!isSettled) this.#clock.after(RETRY_MS, () => isSettled || attempt())
           },
         )
       }
-      ask()
+      attempt()
     })
   }
 }

@@ -5,21 +5,21 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 /** Smaller batches are cheaper to send whole than to filter. */
-const CUT_BYTES_MIN = 4096
+const FILTER_BYTES_MIN = 4096
 
 export interface TopicInterest {
   wants(topic: string): boolean
   wantsAny(topics: readonly string[]): boolean
 }
 
-export class WantedPart {
+export class BatchFilter {
   readonly #builder = new RecordBatchBuilder()
   readonly #cursor = new RecordCursor()
 
   /** Returns a batch with at least the matching records, in order and with dense positions. Undefined if none match. */
   of(batch: RecordBatch, interest: TopicInterest): RecordBatch | undefined {
     if (!interest.wantsAny(batch.topics)) return undefined
-    if (batch.bytes.length < CUT_BYTES_MIN) return batch
+    if (batch.bytes.length < FILTER_BYTES_MIN) return batch
     const wanted = batch.topics.map((topic) => interest.wants(topic))
     if (!wanted.includes(false)) return batch
     const builder = this.#builder

@@ -3,11 +3,11 @@
 // in a trie.
 
 import { FilterTrie } from '#base/collection/filter-trie'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { Claims } from '../log/care/clearing.ts'
+import type { RetentionHolds } from '../log/care/clearing.ts'
 
-const NOTHING = Number.POSITIVE_INFINITY
+const NOT_HELD = Number.POSITIVE_INFINITY
 
 /** The lowest positions that the subscribers of one filter still need. */
 class FilterHolds {
@@ -17,10 +17,10 @@ class FilterHolds {
   away: Map<LogId, Position> | undefined
 }
 
-export class ClaimTable implements ClaimSink, Claims {
+export class RetentionHoldTable implements RetentionHoldSink, RetentionHolds {
   readonly #filters = new FilterTrie<FilterHolds>()
   readonly #inFlight = new Map<LogId, Position[]>()
-  readonly #answers = new Map<LogId, Map<string, Position>>()
+  readonly #cache = new Map<LogId, Map<string, Position>>()
   /** Log ends at the time of the snapshot. Holds on later records are unknown. */
   readonly #ends: ReadonlyMap<LogId, Position>
 
@@ -31,10 +31,10 @@ export class ClaimTable implements ClaimSink, Claims {
   behind(filter: string, log: LogId, from: Position): void {
     const holds = this.#holdsOf(filter)
     holds.behind ??= new Map()
-    holds.behind.set(log, Math.min(from, holds.behind.get(log) ?? NOTHING))
+    holds.behind.set(log, Math.min(from, holds.behind.get(log) ?? NOT_HELD))
   }
 
-  away(filter: string, reached: ReadonlyMap<LogId, Position>): void {
+  offline(filter: string, reached: ReadonlyMap<LogId, Position>): void {
     const holds = this.#holdsOf(filter)
     if (holds.away === undefined) {
       holds.away = new Map(reached)
@@ -57,16 +57,16 @@ export class ClaimTable implements ClaimSink, Claims {
     return this.#ends.get(log) ?? 0
   }
 
-  owedFrom(log: LogId, topic: string): Position {
-    let answers = this.#answers.get(log)
-    if (answers === undefined) {
-      answers = new Map()
-      this.#answers.set(log, answers)
+  heldFrom(log: LogId, topic: string): Position {
+    let cache = this.#cache.get(log)
+    if (cache === undefined) {
+      cache = new Map()
+      this.#cache.set(log, cache)
     }
-    let from = answers.get(topic)
+    let from = cache.get(topic)
     if (from === undefined) {
-      from = this.#filters.matching(topic).reduce((lowest, holds) => Math.min(lowest, heldFrom(holds, log)), NOTHING)
-      answers.set(topic, from)
+      from = this.#filters.matching(topic).reduce((lowest, holds) => Math.min(lowest, heldFrom(holds, log)), NOT_HELD)
+      cache.set(topic, from)
     }
     return from
   }
@@ -81,4 +81,4 @@ export class ClaimTable implements ClaimSink, Claims {
 }
 
 const heldFrom = ({ behind, away }: FilterHolds, log: LogId): Position =>
-  Math.min(behind?.get(log) ?? NOTHING, away === undefined ? NOTHING : (away.get(log) ?? 0))
+  Math.min(behind?.get(log) ?? NOT_HELD, away === undefined ? NOT_HELD : (away.get(log) ?? 0))

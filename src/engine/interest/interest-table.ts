@@ -5,13 +5,13 @@ import { FilterTrie } from '#base/collection/filter-trie'
 import { hasWildcard } from '#base/topic-filter'
 
 /** The cache is cleared when it reaches this size, or when a wildcard filter changes. */
-const ANSWERS_MAX = 65_536
+const CACHE_MAX = 65_536
 
 export class InterestTable {
   readonly #exact = new Map<string, number>()
   /** Reference counts of the filters with wildcards. */
   readonly #wildcards = new FilterTrie<number>()
-  readonly #answers = new Map<string, boolean>()
+  readonly #cache = new Map<string, boolean>()
   #wildcardCount = 0
 
   /** Number of different filters. */
@@ -23,12 +23,12 @@ export class InterestTable {
     if (!hasWildcard(filter)) {
       const count = this.#exact.get(filter) ?? 0
       this.#exact.set(filter, count + 1)
-      if (count === 0) this.#answers.set(filter, true)
+      if (count === 0) this.#cache.set(filter, true)
       return
     }
     if (this.#wildcards.update(filter, (count = 0) => count + 1) > 1) return
     this.#wildcardCount++
-    this.#answers.clear()
+    this.#cache.clear()
   }
 
   /** Removes one registration. False when there was none. */
@@ -41,7 +41,7 @@ export class InterestTable {
       })
       if (before !== 1) return before > 1
       this.#wildcardCount--
-      this.#answers.clear()
+      this.#cache.clear()
       return true
     }
     const count = this.#exact.get(filter)
@@ -49,13 +49,13 @@ export class InterestTable {
     if (count > 1) this.#exact.set(filter, count - 1)
     else {
       this.#exact.delete(filter)
-      this.#answers.delete(filter)
+      this.#cache.delete(filter)
     }
     return true
   }
 
   wants(topic: string): boolean {
-    return this.#answers.get(topic) ?? this.#answer(topic)
+    return this.#cache.get(topic) ?? this.#match(topic)
   }
 
   /** Whether any topic of a batch is wanted. */
@@ -64,10 +64,10 @@ export class InterestTable {
     return false
   }
 
-  #answer(topic: string): boolean {
-    const answer = this.#exact.has(topic) || (this.#wildcardCount > 0 && this.#wildcards.matches(topic))
-    if (this.#answers.size >= ANSWERS_MAX) this.#answers.clear()
-    this.#answers.set(topic, answer)
-    return answer
+  #match(topic: string): boolean {
+    const isMatch = this.#exact.has(topic) || (this.#wildcardCount > 0 && this.#wildcards.matches(topic))
+    if (this.#cache.size >= CACHE_MAX) this.#cache.clear()
+    this.#cache.set(topic, isMatch)
+    return isMatch
   }
 }

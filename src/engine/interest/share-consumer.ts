@@ -12,7 +12,7 @@ import { ShareCursor } from './share-cursor.ts'
 export interface ShareLog {
   readonly log: LogId
   /** A stored, dedicated log. Such a log can be created while a subscription moves between brokers. */
-  readonly isOwn?: boolean
+  readonly isDedicated?: boolean
   /** Position after the last committed record. */
   readonly end: Position
   readonly catchUp: {
@@ -28,18 +28,18 @@ export interface ShareFeed {
   remove(consumer: SharedConsumer): void
 }
 
-interface Follower {
+interface LogState {
   readonly source: ShareLog
   readonly cursor: ShareCursor
   reading: boolean
   /** `resume` was called while reading. */
-  called: boolean
+  isWoken: boolean
   /** The log was removed. */
-  gone: boolean
+  isRemoved: boolean
 }
 
 /** Requeued records fetched per read. */
-const RETURNED_MAX = 64
+const REQUEUED_MAX = 64
 
 export class SharedConsumer implements ShareConsumer {
   readonly filter: string
@@ -47,7 +47,7 @@ export class SharedConsumer implements ShareConsumer {
   readonly #sink: ShareSink
   readonly #feed: ShareFeed
   /** By log. */
-  readonly #followers = new Map<LogId, Follower>()
+  readonly #logs = new Map<LogId, LogState>()
   /** At least one log may need catching up. */
   #behind = true
   #closed = false
@@ -59,85 +59,85 @@ export class SharedConsumer implements ShareConsumer {
     this.#feed = feed
     for (const source of logs) {
       const saved = progress.find(({ log }) => log === source.log)
-      if (saved !== undefined) this.#follow(source, new ShareCursor(saved.next, saved.open, false))
+      if (saved !== undefined) this.#addLog(source, new ShareCursor(saved.next, saved.open, false))
       // Saved progress covers all logs that existed, so this log is newer and nothing of it was dispatched.
-      else if (source.isOwn === true && progress.length > 0) this.#follow(source, new ShareCursor(0, [], false))
+      else if (source.isDedicated === true && progress.length > 0) this.#addLog(source, new ShareCursor(0, [], false))
       else this.include(source)
     }
   }
 
   /** Consumes a log from its current end. */
   include(source: ShareLog): void {
-    this.#follow(source, new ShareCursor(source.end, [], true))
+    this.#addLog(source, new ShareCursor(source.end, [], true))
   }
 
   /** Drops a removed log and reports its undelivered records as missed. Late acknowledgements are ignored. */
   exclude(log: LogId): void {
-    const follower = this.#followers.get(log)
-    if (follower === undefined) return
-    const { source, cursor } = follower
-    const next = this.#nextOf(follower)
-    follower.gone = true
-    this.#followers.delete(log)
-    for (const position of cursor.returned(Number.POSITIVE_INFINITY)) this.#sink.missed(log, position, position + 1, exactly(1))
+    const state = this.#logs.get(log)
+    if (state === undefined) return
+    const { source, cursor } = state
+    const next = this.#nextOf(state)
+    state.isRemoved = true
+    this.#logs.delete(log)
+    for (const position of cursor.requeued(Number.POSITIVE_INFINITY)) this.#sink.missed(log, position, position + 1, exactly(1))
     if (next < source.end) this.#sink.missed(log, next, source.end, atMost(source.end - next))
   }
 
-  #follow(source: ShareLog, cursor: ShareCursor): void {
-    this.#followers.set(source.log, { source, cursor, reading: false, called: false, gone: false })
+  #addLog(source: ShareLog, cursor: ShareCursor): void {
+    this.#logs.set(source.log, { source, cursor, reading: false, isWoken: false, isRemoved: false })
   }
 
   /** Handles a newly committed record that matches the filter. */
   live(log: LogId, batch: RecordBatch, record: RecordCursor): void {
-    const cursor = this.#followers.get(log)?.cursor
+    const cursor = this.#logs.get(log)?.cursor
     // A previous owner with a more current replica may already have dispatched the record.
     if (cursor === undefined || record.position < cursor.next || this.#closed) return
     if (record.qos === 0) this.#sink.offer(log, batch, record)
-    else if (cursor.live) this.#handOut(log, cursor, batch, record)
+    else if (cursor.live) this.#dispatch(log, cursor, batch, record)
   }
 
   /** Switches to catch-up reads, because the live feed skipped the records starting at `from`. */
   skipped(log: LogId, from: Position): void {
-    const follower = this.#followers.get(log)
-    if (follower === undefined || !follower.cursor.live || this.#closed) return
-    follower.cursor.next = Math.max(follower.cursor.next, from)
-    follower.cursor.live = false
+    const state = this.#logs.get(log)
+    if (state === undefined || !state.cursor.live || this.#closed) return
+    state.cursor.next = Math.max(state.cursor.next, from)
+    state.cursor.live = false
     this.#behind = true
-    this.#wake(follower)
+    this.#wake(state)
   }
 
   finish(log: LogId, position: Position): void {
-    this.#followers.get(log)?.cursor.finish(position)
+    this.#logs.get(log)?.cursor.finish(position)
   }
 
-  handBack(log: LogId, positions: readonly Position[]): void {
-    const follower = this.#followers.get(log)
-    if (follower === undefined || this.#closed) return
-    const { cursor } = follower
-    const next = this.#nextOf(follower)
-    cursor.handBack(positions)
-    if (!cursor.hasReturned) return
+  requeue(log: LogId, positions: readonly Position[]): void {
+    const state = this.#logs.get(log)
+    if (state === undefined || this.#closed) return
+    const { cursor } = state
+    const next = this.#nextOf(state)
+    cursor.requeue(positions)
+    if (!cursor.hasRequeued) return
     cursor.next = next
     cursor.live = false
     this.#behind = true
-    this.#wake(follower)
+    this.#wake(state)
   }
 
   resume(): void {
     if (this.#closed || !this.#behind) return
     this.#behind = false
-    for (const follower of this.#followers.values()) {
-      if (follower.cursor.live) continue
+    for (const state of this.#logs.values()) {
+      if (state.cursor.live) continue
       this.#behind = true
-      this.#wake(follower)
+      this.#wake(state)
     }
   }
 
-  progress(logs: Iterable<LogId> = this.#followers.keys()): readonly ShareProgress[] {
+  progress(logs: Iterable<LogId> = this.#logs.keys()): readonly ShareProgress[] {
     const progress: ShareProgress[] = []
     for (const log of logs) {
-      const follower = this.#followers.get(log)
-      if (follower !== undefined) progress.push({ log, next: this.#nextOf(follower), open: follower.cursor.open() })
+      const state = this.#logs.get(log)
+      if (state !== undefined) progress.push({ log, next: this.#nextOf(state), open: state.cursor.open() })
     }
     return progress
   }
@@ -147,62 +147,62 @@ export class SharedConsumer implements ShareConsumer {
     this.#feed.remove(this)
   }
 
-  #isOver({ gone }: Follower): boolean {
-    return this.#closed || gone
+  #isEnded({ isRemoved }: LogState): boolean {
+    return this.#closed || isRemoved
   }
 
-  #nextOf({ source, cursor }: Follower): Position {
+  #nextOf({ source, cursor }: LogState): Position {
     return cursor.live ? Math.max(cursor.next, this.#feed.offeredUpTo(source.log) ?? source.end) : cursor.next
   }
 
   /** False if no member has capacity. */
-  #handOut(log: LogId, cursor: ShareCursor, batch: RecordBatch, record: RecordCursor): boolean {
+  #dispatch(log: LogId, cursor: ShareCursor, batch: RecordBatch, record: RecordCursor): boolean {
     const { position } = record
-    cursor.begin(position)
+    cursor.startDispatch(position)
     if (this.#sink.offer(log, batch, record)) return true
     cursor.refused(position)
     this.#behind = true
     return false
   }
 
-  #wake(follower: Follower): void {
-    follower.called = true
-    if (!follower.reading) void this.#catchUp(follower)
+  #wake(state: LogState): void {
+    state.isWoken = true
+    if (!state.reading) void this.#catchUp(state)
   }
 
-  async #catchUp(follower: Follower): Promise<void> {
-    const { cursor } = follower
-    follower.reading = true
+  async #catchUp(state: LogState): Promise<void> {
+    const { cursor } = state
+    state.reading = true
     try {
-      while (!this.#isOver(follower) && !cursor.live && follower.called) {
-        follower.called = false
-        while (!this.#isOver(follower) && !cursor.live) {
-          const goesOn = cursor.hasReturned ? await this.#handOutAgain(follower) : await this.#readOn(follower)
-          if (!goesOn) break
+      while (!this.#isEnded(state) && !cursor.live && state.isWoken) {
+        state.isWoken = false
+        while (!this.#isEnded(state) && !cursor.live) {
+          const canContinue = cursor.hasRequeued ? await this.#redeliver(state) : await this.#readPage(state)
+          if (!canContinue) break
         }
       }
     } catch (error) {
-      if (!follower.gone) this.#sink.failed(error)
+      if (!state.isRemoved) this.#sink.failed(error)
     } finally {
-      follower.reading = false
+      state.reading = false
     }
   }
 
   /** False if no member has capacity. */
-  async #handOutAgain(follower: Follower): Promise<boolean> {
-    const { source, cursor } = follower
-    const positions = cursor.returned(RETURNED_MAX)
+  async #redeliver(state: LogState): Promise<boolean> {
+    const { source, cursor } = state
+    const positions = cursor.requeued(REQUEUED_MAX)
     const batches = await source.catchUp.fetch(positions)
-    if (this.#isOver(follower)) return false
+    if (this.#isEnded(state)) return false
     const taken = new Set<Position>()
     const page = new PageReader(batches)
-    let hasRoom = true
-    while (hasRoom && page.next()) {
+    let hasCapacity = true
+    while (hasCapacity && page.next()) {
       const { batch, record } = page
-      if (cursor.isOpen(record.position)) hasRoom = this.#sink.offer(source.log, batch, record)
-      if (hasRoom) taken.add(record.position)
+      if (cursor.isOpen(record.position)) hasCapacity = this.#sink.offer(source.log, batch, record)
+      if (hasCapacity) taken.add(record.position)
     }
-    if (hasRoom) {
+    if (hasCapacity) {
       for (const position of positions) {
         if (taken.has(position)) continue
         taken.add(position)
@@ -210,30 +210,30 @@ export class SharedConsumer implements ShareConsumer {
         this.#sink.missed(source.log, position, position + 1, exactly(1))
       }
     }
-    cursor.took(taken)
-    return hasRoom
+    cursor.dequeue(taken)
+    return hasCapacity
   }
 
   /** False if no member has capacity. */
-  async #readOn(follower: Follower): Promise<boolean> {
-    const { source, cursor } = follower
+  async #readPage(state: LogState): Promise<boolean> {
+    const { source, cursor } = state
     const { next: from } = cursor
     const { log } = source
     const result = await source.catchUp.read({
       from,
       filters: this.#filters,
-      bytesMax: this.#sink.appetiteBytes(),
+      bytesMax: this.#sink.creditBytes(),
       reader: this.#sink.reader,
     })
-    if (this.#isOver(follower)) return false
+    if (this.#isEnded(state)) return false
     const loss = lossBefore(result, from)
     if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
     const page = new PageReader(result.batches)
     // Records that were requeued in the meantime go first.
-    while (!cursor.hasReturned && page.next(cursor.next)) {
-      if (page.record.qos > 0 && !this.#handOut(log, cursor, page.batch, page.record)) return false
+    while (!cursor.hasRequeued && page.next(cursor.next)) {
+      if (page.record.qos > 0 && !this.#dispatch(log, cursor, page.batch, page.record)) return false
     }
-    if (cursor.hasReturned) return true
+    if (cursor.hasRequeued) return true
     cursor.next = Math.max(cursor.next, result.next)
     // Everything committed up to here was offered, and what comes next will be.
     if (cursor.next >= source.end) cursor.goLive(source.end)

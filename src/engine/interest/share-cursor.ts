@@ -12,7 +12,7 @@ export class ShareCursor {
   /** Positions that are unacknowledged or requeued. */
   readonly #open: Set<Position>
   /** Requeued positions. Those acknowledged since then stay until `requeued` reaches them. */
-  readonly #returned = new Set<Position>()
+  readonly #requeued = new Set<Position>()
   /**
    * Orders `#requeued`, so that the cost of requeueing hardly depends on the backlog. Stale and repeated entries are dropped when they
    * surface.
@@ -25,8 +25,8 @@ export class ShareCursor {
     this.#open = new Set(open)
   }
 
-  get hasReturned(): boolean {
-    return this.#returned.size > 0
+  get hasRequeued(): boolean {
+    return this.#requeued.size > 0
   }
 
   isOpen(position: Position): boolean {
@@ -34,7 +34,7 @@ export class ShareCursor {
   }
 
   /** Must be called before dispatching, because the receiver may acknowledge synchronously. */
-  begin(position: Position): void {
+  startDispatch(position: Position): void {
     this.#open.add(position)
     this.next = position + 1
   }
@@ -50,36 +50,36 @@ export class ShareCursor {
     this.#open.delete(position)
   }
 
-  handBack(positions: readonly Position[]): void {
+  requeue(positions: readonly Position[]): void {
     for (const position of positions) {
-      if (!this.#open.has(position) || this.#returned.has(position)) continue
-      this.#returned.add(position)
+      if (!this.#open.has(position) || this.#requeued.has(position)) continue
+      this.#requeued.add(position)
       this.#order.push(position)
     }
   }
 
   /** The lowest requeued positions. They stay queued until passed to `dequeue`. */
-  returned(count: number): readonly Position[] {
+  requeued(count: number): readonly Position[] {
     const first: Position[] = []
     while (first.length < count) {
       const position = this.#order.pop()
       if (position === undefined) break
-      if (!this.#open.has(position)) this.#returned.delete(position)
-      else if (this.#returned.has(position) && position !== first.at(-1)) first.push(position)
+      if (!this.#open.has(position)) this.#requeued.delete(position)
+      else if (this.#requeued.has(position) && position !== first.at(-1)) first.push(position)
     }
     for (const position of first) this.#order.push(position)
     return first
   }
 
   /** Removes positions that were redelivered or no longer exist. */
-  took(positions: ReadonlySet<Position>): void {
-    for (const position of positions) this.#returned.delete(position)
-    while (this.#order.size > 0 && !this.#returned.has(this.#order.peek() as Position)) this.#order.pop()
+  dequeue(positions: ReadonlySet<Position>): void {
+    for (const position of positions) this.#requeued.delete(position)
+    while (this.#order.size > 0 && !this.#requeued.has(this.#order.peek() as Position)) this.#order.pop()
   }
 
   /** Called when the subscription has caught up with the log. */
   goLive(end: Position): void {
-    assert(this.#returned.size === 0 && this.next >= end, 'a group is fed live when nothing is left to be read')
+    assert(this.#requeued.size === 0 && this.next >= end, 'a group is fed live when nothing is left to be read')
     this.live = true
   }
 

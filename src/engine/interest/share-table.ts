@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes committed batches to shared subscriptions. Routes are cached by topic until a subscription is added or removed.
 import { hasWildcard, matches } from '#base/topic-filter'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ShareProgress, ShareSink } from '#contract/client/share-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -10,7 +10,7 @@ import { SharedConsumer, type ShareFeed, type ShareLog } from './share-consumer.
 
 type Route = readonly SharedConsumer[]
 
-const NOBODY: Route = Object.freeze([])
+const EMPTY_ROUTE: Route = Object.freeze([])
 const ROUTES_MAX = 65_536
 /** The scratch array is released if a batch grows it beyond this size. */
 const SCRATCH_MAX = 1024
@@ -52,12 +52,12 @@ export class ShareTable implements CommitListener, ShareFeed {
 
   /** Adds a new log to the subscriptions that match its topic, or to all of them for a stripe. */
   include(source: ShareLog, topic: string | undefined): void {
-    const concerned = topic === undefined ? [...this.#exact.values(), ...this.#wildcards.values()].flat() : this.#route(topic)
-    for (const consumer of concerned) consumer.include(source)
+    const matching = topic === undefined ? [...this.#exact.values(), ...this.#wildcards.values()].flat() : this.#route(topic)
+    for (const consumer of matching) consumer.include(source)
   }
 
   /** Reports the records that shared subscriptions still need. */
-  tellClaims(sink: ClaimSink): void {
+  reportHolds(sink: RetentionHoldSink): void {
     for (const consumers of [...this.#exact.values(), ...this.#wildcards.values()]) {
       for (const consumer of consumers) {
         for (const { log, next, open } of consumer.progress()) {
@@ -126,12 +126,12 @@ export class ShareTable implements CommitListener, ShareFeed {
   }
 
   #route(topic: string): Route {
-    const known = this.#routes.get(topic)
-    if (known !== undefined) return known
+    const cached = this.#routes.get(topic)
+    if (cached !== undefined) return cached
     if (this.#routes.size >= ROUTES_MAX) this.#routes.clear()
     const found = [...(this.#exact.get(topic) ?? [])]
     for (const [filter, consumers] of this.#wildcards) if (matches(filter, topic)) found.push(...consumers)
-    const route = found.length === 0 ? NOBODY : found
+    const route = found.length === 0 ? EMPTY_ROUTE : found
     this.#routes.set(topic, route)
     return route
   }

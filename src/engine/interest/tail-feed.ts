@@ -33,14 +33,14 @@ export class TailFeed implements CommitListener {
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
-    if (!batch.hasPacked) this.#hand(log, batch)
-    else if (this.interest.wantsAny(batch.topics) || this.shares.wantsAny(batch.topics)) this.#handPacked(log, batch)
+    if (!batch.hasPacked) this.#deliver(log, batch)
+    else if (this.interest.wantsAny(batch.topics) || this.shares.wantsAny(batch.topics)) this.#deliverPacked(log, batch)
   }
 
-  #handPacked(log: LogId, batch: RecordBatch): void {
+  #deliverPacked(log: LogId, batch: RecordBatch): void {
     const stoppedAt = this.#sink?.hasDeferred?.(log)
       ? batch.basePosition
-      : this.unpacker.feed(log, batch, this.#hasTime, (messages) => this.#hand(log, messages))
+      : this.unpacker.feed(log, batch, this.#hasTime, (messages) => this.#deliver(log, messages))
     if (stoppedAt === undefined) return
     this.#sink?.onDeferred?.(log, stoppedAt, batch.topics)
     this.shares.onSkipped(log, stoppedAt)
@@ -57,7 +57,7 @@ export class TailFeed implements CommitListener {
     return nowMs < this.#deadlineMs
   }
 
-  #hand(log: LogId, batch: RecordBatch): void {
+  #deliver(log: LogId, batch: RecordBatch): void {
     if (this.#sink !== undefined && this.interest.wantsAny(batch.topics)) this.#sink.onCommitted(log, batch)
     this.shares.onCommitted(log, batch)
   }

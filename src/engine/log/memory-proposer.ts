@@ -3,7 +3,7 @@
 // as soon as its proposer has returned, and is kept nowhere (D-407).
 import { assert } from '#base/assert'
 import { errorOf } from '#base/error'
-import type { LoneInput } from '#base/pace/lone-input'
+import type { IdleFastPath } from '#base/pace/lone-input'
 import { soon } from '#base/pace/soon'
 import type { Entry, StateMachine } from '#raft'
 import type { ProposalWaiter, Proposer } from './append/append.ts'
@@ -14,14 +14,14 @@ const TERM = 1
 export class MemoryProposer implements Proposer {
   readonly #machine: StateMachine
   readonly #crash: (reason: Error) => void
-  readonly #lone: LoneInput | undefined
+  readonly #lone: IdleFastPath | undefined
   /** `#waiters[i]` waits for `#entries[i]`. */
   #entries: Entry[] = []
   #waiters: ProposalWaiter[] = []
   #proposed = 0
   #applied = 0
 
-  constructor(machine: StateMachine, crash: (reason: Error) => void, lone?: LoneInput) {
+  constructor(machine: StateMachine, crash: (reason: Error) => void, lone?: IdleFastPath) {
     this.#machine = machine
     this.#crash = crash
     this.#lone = lone
@@ -38,7 +38,7 @@ export class MemoryProposer implements Proposer {
 
   propose(data: Buffer, waiter: ProposalWaiter): void {
     this.#entries.push({ index: ++this.#proposed, term: TERM, kind: 'normal', data })
-    if (this.#waiters.push(waiter) === 1 && this.#lone?.takes(this.#commit) !== true) soon(this.#commit)
+    if (this.#waiters.push(waiter) === 1 && this.#lone?.tryDefer(this.#commit) !== true) soon(this.#commit)
   }
 
   readonly #commit = (): void => {

@@ -5,17 +5,17 @@
 import type { Position } from '#contract/client/engine-client'
 
 /** Resolves with false when no leader has answered in time. */
-export type AskLeader = (position: Position) => Promise<boolean>
+export type LeaderQuery = (position: Position) => Promise<boolean>
 
 export class RetainedConfirmations {
   /** No record from here to the end of the replica is retained. */
   #retainedEnd: Position = 0
   /** All retained messages before this position are in the metadata. */
   #confirmed: Position = 0
-  #asking: { readonly position: Position; readonly answered: Promise<void> } | undefined
+  #inFlight: { readonly position: Position; readonly answered: Promise<void> } | undefined
 
   /** Records before `end` may be retained. */
-  suspect(end: Position): void {
+  markUnconfirmed(end: Position): void {
     this.#retainedEnd = Math.max(this.#retainedEnd, end)
   }
 
@@ -24,18 +24,19 @@ export class RetainedConfirmations {
   }
 
   /** Resolves when the retained messages before `position` are confirmed, or the query has failed. `end` is this replica's log end. */
-  async until(position: Position, end: Position, ask: AskLeader): Promise<void> {
+  async until(position: Position, end: Position, query: LeaderQuery): Promise<void> {
     const wanted = position > end ? position : Math.min(position, this.#retainedEnd)
     if (wanted <= this.#confirmed) return
-    if (this.#asking === undefined || this.#asking.position < wanted) this.#asking = { position: wanted, answered: this.#ask(wanted, ask) }
-    await this.#asking.answered
+    if (this.#inFlight === undefined || this.#inFlight.position < wanted)
+      this.#inFlight = { position: wanted, answered: this.#query(wanted, query) }
+    await this.#inFlight.answered
   }
 
-  async #ask(position: Position, ask: AskLeader): Promise<void> {
+  async #query(position: Position, query: LeaderQuery): Promise<void> {
     try {
-      if (await ask(position)) this.confirm(position)
+      if (await query(position)) this.confirm(position)
     } finally {
-      if (this.#asking?.position === position) this.#asking = undefined
+      if (this.#inFlight?.position === position) this.#inFlight = undefined
     }
   }
 }

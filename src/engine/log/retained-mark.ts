@@ -29,11 +29,11 @@ export class RetainedMark {
   }
 
   /** Call when the log grows or this replica becomes leader. */
-  touch(): void {
+  schedule(): void {
     this.#timer ??= this.#clock.after(INTERVAL_MS, () => {
       this.#timer = undefined
       this.write()
-      if (this.#written < this.#log.end) this.touch()
+      if (this.#written < this.#log.end) this.schedule()
     })
   }
 
@@ -48,7 +48,7 @@ export class RetainedMark {
   }
 
   /** Call when this replica stops leading. */
-  rest(): void {
+  pause(): void {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#written = 0

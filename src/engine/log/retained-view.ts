@@ -23,7 +23,7 @@ export interface RetainedViewPorts {
 }
 
 /** Reads stored batches for a replay, in order, with the position to resume from. */
-export type ReadAgain = (from: Position, to: Position) => Promise<{ readonly batches: readonly RecordBatch[]; readonly next: Position }>
+export type ReplayReader = (from: Position, to: Position) => Promise<{ readonly batches: readonly RecordBatch[]; readonly next: Position }>
 
 /** 'refused': the meta service permanently rejected a message. 'abandoned': the next leader or the next start will write them. */
 export type RetainedOutcome = 'stored' | 'refused' | 'abandoned'
@@ -34,7 +34,7 @@ interface Pending {
   readonly base: Position
   readonly writes: readonly RetainedWrite[]
   readonly sizeBytes: number
-  readonly readAgainTo: Position | undefined
+  readonly replayTo: Position | undefined
 }
 
 export class RetainedView {
@@ -42,7 +42,7 @@ export class RetainedView {
   readonly #log: LogId
   readonly #meta: Pick<MetaClient, 'retain'>
   readonly #ports: RetainedViewPorts
-  readonly #readAgain: ReadAgain
+  readonly #readForReplay: ReplayReader
   readonly #cursor = new RecordCursor()
   #pending: Pending[] = []
   #waiters: { readonly position: Position; readonly settled: Settled }[] = []
@@ -52,61 +52,61 @@ export class RetainedView {
   /** Used while this replica is not the leader. */
   #watermark: Position = 0
 
-  constructor(log: LogId, meta: Pick<MetaClient, 'retain'>, ports: RetainedViewPorts, readAgain: ReadAgain) {
+  constructor(log: LogId, meta: Pick<MetaClient, 'retain'>, ports: RetainedViewPorts, readForReplay: ReplayReader) {
     this.#log = log
     this.#meta = meta
     this.#ports = ports
-    this.#readAgain = readAgain
+    this.#readForReplay = readForReplay
   }
 
   /** Resumes from the stored watermark of a log that ends at `end`. */
-  begin(watermark: Position, end: Position): void {
+  restore(watermark: Position, end: Position): void {
     this.#watermark = watermark
-    this.confirmations.suspect(end)
+    this.confirmations.markUnconfirmed(end)
     this.confirmations.confirm(watermark)
   }
 
   /** Applies the leader's mark: all retained messages before `position` are in the metadata. */
-  told(position: Position): void {
+  applyMark(position: Position): void {
     this.confirmations.confirm(position)
     if (!this.#leading) this.#watermark = Math.max(this.#watermark, position)
   }
 
   /** Takes over writing, starting with a replay from the watermark to the log's `end`. */
-  lead(end: Position): void {
+  onLeader(end: Position): void {
     this.#leading = true
     if (this.#watermark >= end) return
-    this.#pending = [{ base: this.#watermark, writes: [], sizeBytes: 0, readAgainTo: end }]
+    this.#pending = [{ base: this.#watermark, writes: [], sizeBytes: 0, replayTo: end }]
     this.#run()
   }
 
   /** Stops writing and leaves the pending messages to the new leader. */
-  follow(end: Position): void {
+  onFollower(end: Position): void {
     this.#watermark = this.upTo(end)
     this.#leading = false
     this.#pending = []
-    this.#giveUp()
+    this.#abandonWaiters()
   }
 
   /** Pending messages are replayed at the next start. */
   stop(): void {
     this.#stopped = true
-    this.#giveUp()
+    this.#abandonWaiters()
   }
 
-  #giveUp(): void {
+  #abandonWaiters(): void {
     for (const waiter of this.#waiters.splice(0)) waiter.settled('abandoned')
   }
 
   /** Takes the retained records of a committed batch. */
   add(batch: RecordBatch): void {
-    this.confirmations.suspect(batch.basePosition + batch.recordCount)
+    this.confirmations.markUnconfirmed(batch.basePosition + batch.recordCount)
     if (!this.#leading) return
     this.#pending.push({
       base: batch.basePosition,
       writes: this.#writesOf(batch, false),
       sizeBytes: batch.bytes.length,
-      readAgainTo: undefined,
+      replayTo: undefined,
     })
     this.#run()
   }
@@ -136,7 +136,7 @@ export class RetainedView {
 
   async #drain(): Promise<void> {
     for (let first = this.#pending[0]; first !== undefined && !this.#stopped; first = this.#pending[0]) {
-      if (first.readAgainTo !== undefined) await this.#writeAgain(first, first.readAgainTo)
+      if (first.replayTo !== undefined) await this.#replay(first, first.replayTo)
       else await this.#writeNext()
     }
     this.#running = false
@@ -150,7 +150,7 @@ export class RetainedView {
     for (const item of this.#pending) {
       bytes += item.sizeBytes
       const full = writes.length + item.writes.length > CALL_WRITES_MAX || bytes > CALL_BYTES_MAX
-      if (item.readAgainTo !== undefined || (full && taken.length > 0)) break
+      if (item.replayTo !== undefined || (full && taken.length > 0)) break
       taken.push(item)
       for (const write of item.writes) writes.push(write)
     }
@@ -161,8 +161,8 @@ export class RetainedView {
     this.#settle(outcome)
   }
 
-  async #writeAgain(item: Pending, to: Position): Promise<void> {
-    const { batches, next } = await this.#readAgain(item.base, to)
+  async #replay(item: Pending, to: Position): Promise<void> {
+    const { batches, next } = await this.#readForReplay(item.base, to)
     const writes = batches.flatMap((batch) => (batch.hasRetained ? this.#writesOf(batch, true) : []))
     const outcome = writes.length === 0 ? 'stored' : await this.#retain(writes)
     if (outcome === 'abandoned' || this.#pending[0] !== item) return
@@ -241,12 +241,12 @@ export class RetainedView {
   }
 }
 
-const FLEETING_FIRST = 0x8000_0000
-const FLEETING_STEP = 1_000_003
+const EPHEMERAL_ID_FIRST = 0x8000_0000
+const EPHEMERAL_ID_STEP = 1_000_003
 
 /**
  * A per-process log id for the retained messages of an in-memory log. Positions restart with each process and are compared only within
  * a log, so under the real id a new message would lose to one from an earlier incarnation.
  */
-export const fleetingLog = (log: LogId, nowMs: number): LogId =>
-  FLEETING_FIRST + ((Math.floor(nowMs) + log * FLEETING_STEP) % FLEETING_FIRST)
+export const ephemeralLogId = (log: LogId, nowMs: number): LogId =>
+  EPHEMERAL_ID_FIRST + ((Math.floor(nowMs) + log * EPHEMERAL_ID_STEP) % EPHEMERAL_ID_FIRST)

@@ -17,15 +17,15 @@ import type { AppendReserve } from './append/append.ts'
 import { batchBytesOf, entryNumberOf } from './append/append-number.ts'
 import type { ArchiveTable } from './archived/archive-table.ts'
 import { RemovedRecords } from './care/removed-records.ts'
-import { CatchUp, type ReadableLog } from './read/catch-up.ts'
+import { CatchUpReader, type ReadableLog } from './read/catch-up.ts'
 import { FilterSet } from './read/filter-set.ts'
 import { KeyReads } from './read/key-reads.ts'
 import type { Unpacker } from './read/unpacker.ts'
-import { EntryChain } from './replica/entry-chain.ts'
+import { AppliedHash } from './replica/entry-chain.ts'
 import { installLogSnapshot, LOG_SNAPSHOT_FORMAT, takeLogSnapshot, validateLogSnapshot } from './replica/log-snapshot.ts'
 import { Replacement } from './replica/replacement.ts'
 import { RETAINED_MARK } from './retained-mark.ts'
-import { fleetingLog, RetainedView } from './retained-view.ts'
+import { ephemeralLogId, RetainedView } from './retained-view.ts'
 import { decodeControl, decodePositionCommand, isBatch } from './state/control-record.ts'
 import type { CommandContext, SnapshotContent, WrittenEntry } from './state/replicated-table.ts'
 import { TableSet, type Tables, type TableTypes } from './state/table-set.ts'
@@ -42,7 +42,7 @@ import type { Topic } from './topic/topic.ts'
 import { TopicDictionary } from './topic/topic-dictionary.ts'
 
 /** Bytes read per step when retained messages are replayed. */
-const READ_AGAIN_BYTES = 1024 * 1024
+const REPLAY_BYTES = 1024 * 1024
 
 export type StripePorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'crash' | 'probe'>
 
@@ -66,7 +66,7 @@ export interface Proposals {
 }
 
 /** The dependencies that all logs of a storage type share. */
-export interface StripeShare {
+export interface StripeDeps {
   readonly ports: StripePorts
   readonly meta: Pick<MetaClient, 'retain'>
   readonly listener: CommitListener
@@ -100,7 +100,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly tables: Tables
   readonly tail: Tail
   readonly retained: RetainedView
-  readonly catchUp: CatchUp
+  readonly catchUp: CatchUpReader
   readonly keyReads: KeyReads
   /** Undefined for an in-memory log and on a broker-only node. */
   readonly stored: StripeStore | undefined
@@ -114,7 +114,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly #listener: CommitListener
   readonly #metrics: StripeMetrics
   readonly #tableSet: TableSet
-  readonly #chain = new EntryChain()
+  readonly #hash = new AppliedHash()
   #appliedIndex = 0
   /** After a snapshot, the tables can be ahead of the applied index, up to this entry. */
   #tablesIndex = 0
@@ -126,20 +126,20 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   #lastAppendTimeMs = 0
   #isAbandoned = false
 
-  constructor(log: LogId, storage: StorageType, share: StripeShare, proposals: Proposals) {
-    const { kv, clock, crash } = share.ports
+  constructor(log: LogId, storage: StorageType, deps: StripeDeps, proposals: Proposals) {
+    const { kv, clock, crash } = deps.ports
     this.log = log
     this.storage = storage
     this.#kv = kv
     this.#proposals = proposals
-    this.#listener = share.listener
-    this.#metrics = share.metrics
-    const isStored = storage !== 'memory' && share.keepsRecords
+    this.#listener = deps.listener
+    this.#metrics = deps.metrics
+    const isStored = storage !== 'memory' && deps.keepsRecords
     const mayStoreTopic = (topic: string): boolean => isStored && (this.isPartial || this.stored?.dictionary.byName(topic) !== undefined)
-    this.#tableSet = new TableSet(log, { node: share.node, isStored, mayStoreTopic }, share.tableTypes)
+    this.#tableSet = new TableSet(log, { node: deps.node, isStored, mayStoreTopic }, deps.tableTypes)
     this.tables = this.#tableSet.byName
-    this.tail = new Tail(share.budget, 0, !isStored)
-    this.entries = isStored && storage === 'segment' ? new EntryBatches(share.entryCache) : undefined
+    this.tail = new Tail(deps.budget, 0, !isStored)
+    this.entries = isStored && storage === 'segment' ? new EntryBatches(deps.entryCache) : undefined
     this.#storedLog = storage === 'memory' ? undefined : new StoredLog(log, kv, storage === 'segment')
     if (isStored) {
       const stored = must(this.#storedLog, 'a stored log has a store')
@@ -149,13 +149,13 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
         this.entries === undefined
           ? new RunRecords(stored, start)
           : new EntryRecords(stored, dictionary, this.entries, () => this.#neededFrom)
-      const writer = new StateWriter(kv, clock, crash, stored.keys, share.chunkBuilder, dictionary, this, share.backlog)
+      const writer = new StateWriter(kv, clock, crash, stored.keys, deps.chunkBuilder, dictionary, this, deps.backlog)
       this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords() }
     }
-    this.catchUp = new CatchUp(this, share.metrics.plans, share.unpacker)
+    this.catchUp = new CatchUpReader(this, deps.metrics.plans, deps.unpacker)
     this.keyReads = new KeyReads(this, this.catchUp)
-    const viewed = storage === 'memory' ? fleetingLog(log, share.ports.clock.realtime()) : log
-    this.retained = new RetainedView(viewed, share.meta, share.ports, (from, to) => this.#readAgain(from, to))
+    const retainedLogId = storage === 'memory' ? ephemeralLogId(log, deps.ports.clock.realtime()) : log
+    this.retained = new RetainedView(retainedLogId, deps.meta, deps.ports, (from, to) => this.#readForReplay(from, to))
   }
 
   get archive(): ArchiveTable {
@@ -197,13 +197,13 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   /** The position from which a partial replica can serve reads locally. */
-  get heldFrom(): Position {
+  get localFrom(): Position {
     const { own } = this.tables.holdings
     return own?.holding === 'filling' ? Math.min(own.from, this.tail.first) : this.tail.first
   }
 
-  requireHeld(from: Position): void {
-    if (!this.isPartial || from >= this.heldFrom) return
+  requireLocal(from: Position): void {
+    if (!this.isPartial || from >= this.localFrom) return
     throw new PlatformError(ERROR_CODES.notReady, `this node does not keep the older records of log ${this.log}; another one does`)
   }
 
@@ -220,17 +220,17 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#tableSet.load(await this.#tableSet.read(this.#storedLog))
     this.stored?.dictionary.restore(state.nextTopicId, topics)
     this.#lastAppendTimeMs = lastAppendTimeMs
-    this.stored?.writer.begin(state)
-    this.tail.begin(state.end)
+    this.stored?.writer.restore(state)
+    this.tail.reset(state.end)
     if (this.stored === undefined) this.tail.storedTo(Number.POSITIVE_INFINITY)
-    this.retained.begin(state.retainedUpTo, state.end)
-    this.#chain.breakOff()
+    this.retained.restore(state.retainedUpTo, state.end)
+    this.#hash.reset()
     this.#appliedIndex = state.appliedIndex
     this.#tablesIndex = state.tablesIndex ?? 0
     this.#end = state.end
     this.#start = state.start
     this.#missedBefore = state.missedBefore
-    this.stored?.removed.begin(state.start)
+    this.stored?.removed.startAt(state.start)
     return state.appliedIndex
   }
 
@@ -240,8 +240,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
       replies[at] = this.#applyEntry(entries[at] as Entry)
       if (replies[at] === CONFLICTING_ENTRY) return replies.slice(0, at + 1)
     }
-    const room = this.stored?.writer.room()
-    return room === undefined ? replies : room.then(() => replies)
+    const backpressure = this.stored?.writer.backpressure()
+    return backpressure === undefined ? replies : backpressure.then(() => replies)
   }
 
   /** Only control records are forwarded: a batch gets its positions from the leader. */
@@ -252,7 +252,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   async persist(): Promise<number> {
-    if (this.replacement.underWay !== undefined) await this.replacement.underWay
+    if (this.replacement.inProgress !== undefined) await this.replacement.inProgress
     return this.stored === undefined ? this.#appliedIndex : await this.stored.writer.persist()
   }
 
@@ -288,20 +288,20 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   async install({ index, formatVersion, chunks }: InstalledSnapshot): Promise<void> {
     const log = must(this.#storedLog, 'a log in memory has one replica')
     this.#requireFormat(formatVersion)
-    const toldUpTo = this.#end
+    const notifiedUpTo = this.#end
     await this.replacement.replace(async () => {
       // Drain the write queue, so that no old write lands on the new state.
       await this.stored?.writer.persist()
       await installLogSnapshot(this.#kv, log, chunks)
       assert((await this.open()) === index, 'a snapshot has its announced index')
-      this.catchUp.forget()
+      this.catchUp.clearCache()
       if (this.entries !== undefined) this.releaseBefore(index + 1)
     })
-    if (this.#end > toldUpTo) this.#listener.onSkipped?.(this.log, toldUpTo)
+    if (this.#end > notifiedUpTo) this.#listener.onSkipped?.(this.log, notifiedUpTo)
   }
 
   stateHash(index: number): number | undefined {
-    return this.#chain.hashAt(index)
+    return this.#hash.hashAt(index)
   }
 
   /** The log was deleted. The results and errors of reads in flight are discarded. */
@@ -316,10 +316,10 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   /** Raft must keep the entries from this index on, because they hold the log's records. */
   get neededFrom(): number {
-    return this.entries === undefined || this.#isPassing() ? Number.POSITIVE_INFINITY : this.#neededFrom
+    return this.entries === undefined || this.#skipsRecords() ? Number.POSITIVE_INFINITY : this.#neededFrom
   }
 
-  #isPassing(): boolean {
+  #skipsRecords(): boolean {
     return this.tables.holdings.own?.holding === 'newest'
   }
 
@@ -331,12 +331,12 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
 
   onLeader(term: number): void {
     this.#proposals.onLeader(term)
-    this.retained.lead(this.#end)
+    this.retained.onLeader(this.#end)
   }
 
   onFollower(): void {
     this.#proposals.onFollower()
-    this.retained.follow(this.#end)
+    this.retained.onFollower(this.#end)
   }
 
   writeTables(entries: readonly WrittenEntry[], operations: KvOperation[]): void {
@@ -369,7 +369,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#appliedIndex = entry.index
     const reply = this.#applyContent(entry, batch)
     // While the tables are ahead of the entries, a release can have another result than on other replicas, so nothing is compared.
-    this.#chain.endEntry(entry.index, !this.tables.writers.isEmpty && entry.index >= this.#tablesIndex)
+    this.#hash.endEntry(entry.index, !this.tables.writers.isEmpty && entry.index >= this.#tablesIndex)
     return reply
   }
 
@@ -387,14 +387,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     assert(base === this.#end, 'positions of a log have no gap')
     const end = base + batch.recordCount
     this.#end = end
-    this.#chain.add(data, 0, BATCH_HEADER_BYTES)
+    this.#hash.add(data, 0, BATCH_HEADER_BYTES)
     this.#lastAppendTimeMs = batch.appendTimeMs
     const number = entryNumberOf(data, batch.bytes.length)
     const operations = this.#tableSet.applyBatch(batch, number)
     if (this.stored !== undefined) {
       const topics = this.#touch(this.stored.dictionary, batch, end - 1)
       this.tail.append(batch, base, end)
-      this.stored.writer.enqueue({ index, end, batch, topics, operations, writer: number?.node, isPassing: this.#isPassing() })
+      this.stored.writer.enqueue({ index, end, batch, topics, operations, writer: number?.node, skipsRecords: this.#skipsRecords() })
     } else if (this.isPartial || batch.qosMax > 0) this.tail.append(batch, base, end)
     else this.tail.skip(end)
     this.#metrics.appendedRecords.add(batch.recordCount)
@@ -417,13 +417,13 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const context: CommandContext = { index, end, isReplay, operations: [], deferredOperations: 0, endsChunk: false, digest: undefined }
     const { own } = this.tables.holdings
     let reply: unknown
-    if (record.kind === RETAINED_MARK) this.retained.told(decodePositionCommand(record))
+    if (record.kind === RETAINED_MARK) this.retained.applyMark(decodePositionCommand(record))
     else reply = this.#tableSet.applyCommand(record, context)
     if (this.tables.holdings.own !== own) this.#onHoldingChanged(index)
     const { operations, deferredOperations, endsChunk, digest } = context
     this.stored?.writer.enqueue({ index, end, batch: undefined, topics: [], operations, writer: undefined, deferredOperations, endsChunk })
-    this.#chain.add(data)
-    if (digest !== undefined) this.#chain.add(digest)
+    this.#hash.add(data)
+    if (digest !== undefined) this.#hash.add(digest)
     return reply
   }
 
@@ -435,8 +435,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   }
 
   /** Reads [from, to) for the retained view. Retention only removes records that the view already has. */
-  async #readAgain(from: Position, to: Position): Promise<{ readonly batches: readonly RecordBatch[]; readonly next: Position }> {
-    const { batches, next } = await this.catchUp.readMatching(new FilterSet('all'), from, READ_AGAIN_BYTES)
+  async #readForReplay(from: Position, to: Position): Promise<{ readonly batches: readonly RecordBatch[]; readonly next: Position }> {
+    const { batches, next } = await this.catchUp.readMatching(new FilterSet('all'), from, REPLAY_BYTES)
     return { batches, next: Math.min(next, to) }
   }
 }

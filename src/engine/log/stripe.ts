@@ -14,14 +14,14 @@ import {
   type AppendDone,
   type AppendOwner,
   type AppendReserve,
-  later,
+  deferCallback,
   type ProposalWaiter,
   type Proposer,
 } from './append/append.ts'
 import { type AppendNumber, type Fence, NOT_LEADER, numberedEntry } from './append/append-number.ts'
 import { AppendsInFlight } from './append/appends-in-flight.ts'
 import { ControlProposals } from './append/control-proposals.ts'
-import { NumberedAppends, type NumberedDone } from './append/numbered-appends.ts'
+import { NumberedAppends, type NumberedCallback } from './append/numbered-appends.ts'
 import { ProducerAppends } from './append/producer-appends.ts'
 import { WaitingAppends } from './append/waiting-appends.ts'
 import { encodeArchiveChange } from './archived/archive-table.ts'
@@ -31,16 +31,16 @@ import { encodePositionCommand } from './state/control-record.ts'
 import type { PartialReplica } from './state/holding-table.ts'
 import type { SequenceTable } from './state/sequence-table.ts'
 import { encodeRemove } from './state/topic-deletion-table.ts'
-import { encodeWritten, outcomeAt, type Place } from './state/writer-table.ts'
+import { type BatchRange, encodeWritten, outcomeAt } from './state/writer-table.ts'
 import type { EntryReader } from './store/entry-batches.ts'
-import { type Proposals, StripeMachine, type StripePorts, type StripeShare, VOID } from './stripe-machine.ts'
+import { type Proposals, type StripeDeps, StripeMachine, type StripePorts, VOID } from './stripe-machine.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 
 /** Delays a refusal for lack of disk space, because the writer retries immediately. */
-const NO_ROOM_MS = 250
+const DISK_FULL_DELAY_MS = 250
 
 /** Why a log accepts no writes. Only 'busy' is temporary. */
-type Closed = 'busy' | 'stopping' | 'removed'
+type CloseReason = 'busy' | 'stopping' | 'removed'
 
 export class Stripe implements Proposals, AppendOwner {
   readonly machine: StripeMachine
@@ -49,9 +49,9 @@ export class Stripe implements Proposals, AppendOwner {
   readonly #reserve: AppendReserve | undefined
   readonly #cursor = new RecordCursor()
   #proposer: Proposer | undefined
-  #isShared = false
+  #isReplicated = false
   #leading = false
-  #closed: Closed | undefined
+  #closed: CloseReason | undefined
   /** Batches that arrived while the log is being created. */
   #waiting: WaitingAppends | undefined
   #onWaiting: () => void = () => {}
@@ -59,7 +59,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** Position of the next record to be proposed. */
   #assigned: Position = 0
   /** A failed proposal left a gap in the positions. Nothing is proposed until the later proposals have failed too. */
-  #holed = false
+  #hasGap = false
   readonly #inFlight = new AppendsInFlight()
   /** The number of appends in flight that were proposed in the current term. */
   #inFlightOfTerm = 0
@@ -73,25 +73,25 @@ export class Stripe implements Proposals, AppendOwner {
   readonly #control: ControlProposals
   #leadingWaiters: (() => void)[] = []
 
-  constructor(log: LogId, storage: StorageType, share: StripeShare) {
-    this.#ports = share.ports
-    this.#metrics = share.metrics
-    this.#reserve = share.reserve
+  constructor(log: LogId, storage: StorageType, deps: StripeDeps) {
+    this.#ports = deps.ports
+    this.#metrics = deps.metrics
+    this.#reserve = deps.reserve
     const submit = (data: Buffer, waiter: ProposalWaiter): void => this.#submit(data, waiter)
-    this.#control = new ControlProposals(share.ports.clock, submit, () => this.#isShared)
-    this.machine = new StripeMachine(log, storage, share, this)
+    this.#control = new ControlProposals(deps.ports.clock, submit, () => this.#isReplicated)
+    this.machine = new StripeMachine(log, storage, deps, this)
     this.#numbered = new NumberedAppends(this.machine.tables.writers)
-    const repeated = (count: number): void => {
-      share.ports.probe.reached('engine.append.producer-duplicate')
-      share.metrics.duplicates.add(count)
+    const onDuplicates = (count: number): void => {
+      deps.ports.probe.reached('engine.append.producer-duplicate')
+      deps.metrics.duplicates.add(count)
     }
-    this.#producers = new ProducerAppends(share.ports.clock, {
+    this.#producers = new ProducerAppends(deps.ports.clock, {
       table: this.machine.tables.producers,
       numbered: this.#numbered,
       submit,
-      repeated,
+      onDuplicates,
     })
-    this.#mark = new RetainedMark(share.ports.clock, this.machine, (mark, failed) =>
+    this.#mark = new RetainedMark(deps.ports.clock, this.machine, (mark, failed) =>
       this.#control.propose(encodePositionCommand(RETAINED_MARK, mark), () => {}, failed),
     )
   }
@@ -101,10 +101,10 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** Attaches the log to its Raft group. A segment log needs `entries` to read its records. */
-  connect(proposer: Proposer, entries?: EntryReader, isShared = false): void {
+  connect(proposer: Proposer, entries?: EntryReader, isReplicated = false): void {
     assert(!this.#leading, 'a log is connected to its group before it is led')
     this.#proposer = proposer
-    this.#isShared = isShared
+    this.#isReplicated = isReplicated
     if (this.machine.entries !== undefined) this.machine.entries.connect(must(entries, 'a log of type segment is given its entries'))
   }
 
@@ -132,22 +132,22 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** Rejects the queued batches when the log could not be created. Later batches are queued again. */
-  giveUp(reason: 'busy' | 'stopping' | 'removed'): void {
+  rejectWaiting(reason: 'busy' | 'stopping' | 'removed'): void {
     for (const { batch, done } of this.#waiting?.take() ?? []) this.#reject(batch, done, reason)
   }
 
   /** Closes the log for shutdown. A leader first proposes its retained mark. */
   stop(): void {
-    if (this.#isShared && this.#leading) this.#mark.write()
-    this.#mark.rest()
+    if (this.#isReplicated && this.#leading) this.#mark.write()
+    this.#mark.pause()
     this.close('stopping')
     this.machine.retained.stop()
   }
 
   /** Refuses new writes. Appends in flight continue. */
-  close(reason: Closed): void {
+  close(reason: CloseReason): void {
     this.#closed = reason
-    this.giveUp(reason)
+    this.rejectWaiting(reason)
   }
 
   /** After `close`, resolves when all accepted appends have settled, including their retained messages. */
@@ -186,32 +186,32 @@ export class Stripe implements Proposals, AppendOwner {
     const refusal = this.#refusal()
     if (refusal !== undefined) this.#reject(batch, done, refusal)
     else if (this.#waiting !== undefined) this.#wait(this.#waiting, batch, done)
-    else this.#appendNew(batch, done as NumberedDone, undefined)
+    else this.#appendNew(batch, done as NumberedCallback, undefined)
   }
 
   /**
    * Appends a batch from a cluster node. A retry gets the outcome of the original, once that is committed and its retained messages
    * are in the metadata. `done` is called once, asynchronously. A refused batch was not stored and may be resent.
    */
-  appendNumbered(number: AppendNumber, batch: RecordBatch, done: NumberedDone): void {
+  appendNumbered(number: AppendNumber, batch: RecordBatch, done: NumberedCallback): void {
     const isClosed = this.#closed === 'removed' || this.#closed === 'busy'
-    if (isClosed) later(done, { kind: 'rejected', reason: this.#closed as Closed })
-    else if (this.#refusal() !== undefined || this.isHeld) later(done, NOT_LEADER)
+    if (isClosed) deferCallback(done, { kind: 'rejected', reason: this.#closed as CloseReason })
+    else if (this.#refusal() !== undefined || this.isHeld) deferCallback(done, NOT_LEADER)
     else {
-      const verdict = this.#numbered.judge(number)
-      if ((verdict === 'next' || verdict === 'outOfOrder') && !this.#hasRoom(batch))
-        this.#ports.clock.after(NO_ROOM_MS, () => done(NOT_LEADER))
-      else if (verdict === 'next' && this.#mayBeReleased(number, batch)) later(done, NOT_LEADER)
+      const verdict = this.#numbered.classify(number)
+      if ((verdict === 'next' || verdict === 'outOfOrder') && !this.#hasDiskSpace(batch))
+        this.#ports.clock.after(DISK_FULL_DELAY_MS, () => done(NOT_LEADER))
+      else if (verdict === 'next' && this.#mayBeReleased(number, batch)) deferCallback(done, NOT_LEADER)
       else if (verdict === 'next' && isLateForWill(batch, this.#cursor, this.machine.tables.sequences)) this.#reject(batch, done, 'busy')
-      else if (verdict === 'next') this.#appendNew(batch, this.#numbered.begin(number, done).settle, number)
-      else if (typeof verdict === 'string') later(done, { kind: 'refused', reason: verdict })
-      else if (verdict.kind === 'inFlight') verdict.append.follow(done)
-      else this.#answerStored(verdict.place, done)
+      else if (verdict === 'next') this.#appendNew(batch, this.#numbered.start(number, done).settle, number)
+      else if (typeof verdict === 'string') deferCallback(done, { kind: 'refused', reason: verdict })
+      else if (verdict.kind === 'inFlight') verdict.append.addWaiter(done)
+      else this.#respondToRetry(verdict.place, done)
     }
   }
 
-  #hasRoom({ bytes }: RecordBatch): boolean {
-    return !this.machine.archive.holdsAppends && this.#reserve?.takesNew(bytes.length) !== false
+  #hasDiskSpace({ bytes }: RecordBatch): boolean {
+    return !this.machine.archive.blocksAppends && this.#reserve?.tryReserve(bytes.length) !== false
   }
 
   /**
@@ -231,24 +231,26 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** `number` is undefined on a standalone node, where a batch can be rejected but never refused. */
-  #appendNew(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): void {
-    if (batch.hasSequences) this.#appendOnce(batch, done, number)
-    else if (!this.#producers.answers(batch, done, number)) this.#propose(batch, done, number)
+  #appendNew(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): void {
+    if (batch.hasSequences) this.#appendDeduplicated(batch, done, number)
+    else if (!this.#producers.intercept(batch, done, number)) this.#propose(batch, done, number)
   }
 
-  #answerStored(place: Place, done: NumberedDone): void {
+  #respondToRetry(range: BatchRange, done: NumberedCallback): void {
     this.#ports.probe.reached('engine.append.again')
-    this.machine.retained.whenSettled(place.end, (retained) => later(done, retained === 'stored' ? outcomeAt(place) : { kind: 'unknown' }))
+    this.machine.retained.whenSettled(range.end, (retained) =>
+      deferCallback(done, retained === 'stored' ? outcomeAt(range) : { kind: 'unknown' }),
+    )
   }
 
-  #reject(batch: RecordBatch, done: AppendDone, reason: Closed): void {
-    this.#producers.missed(batch)
-    later(done, { kind: 'rejected', reason })
+  #reject(batch: RecordBatch, done: AppendDone, reason: CloseReason): void {
+    this.#producers.onRefused(batch)
+    deferCallback(done, { kind: 'rejected', reason })
   }
 
-  #refusal(): Closed | undefined {
+  #refusal(): CloseReason | undefined {
     if (this.#closed !== undefined) return this.#closed
-    return (this.#leading && !this.#holed) || this.#waiting !== undefined ? undefined : 'busy'
+    return (this.#leading && !this.#hasGap) || this.#waiting !== undefined ? undefined : 'busy'
   }
 
   #wait(waiting: WaitingAppends, batch: RecordBatch, done: AppendDone): void {
@@ -301,7 +303,7 @@ export class Stripe implements Proposals, AppendOwner {
   async changeArchive(change: ArchiveChange): Promise<boolean> {
     this.#requireOpen()
     // Followers remove nothing beyond the retained mark. At its usual interval, they would keep a minute of archived records on disk.
-    if (change.kind === 'extend' && this.#isShared && this.#leading) this.#mark.write()
+    if (change.kind === 'extend' && this.#isReplicated && this.#leading) this.#mark.write()
     const [hasChanged] = await this.execute<[boolean]>(encodeArchiveChange(change))
     return hasChanged
   }
@@ -309,7 +311,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** Makes a node's replica partial, or starts its backfill. Leader only; resolves when applied locally. */
   async setHolding(node: NodeId, holding: 'newest' | 'filling'): Promise<void> {
     this.#requireOpen(true)
-    await this.#control.hold({ node, holding, since: 0 }, this.#term)
+    await this.#control.setHolding({ node, holding, since: 0 }, this.#term)
   }
 
   /** Resolves when no fenced batch can be proposed any more. Leader only: a follower may apply a fence before the leader enforces it. */
@@ -320,9 +322,9 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** Reports that this replica has completed its backfill. */
-  async tellWhole({ node, since }: PartialReplica): Promise<void> {
+  async completeBackfill({ node, since }: PartialReplica): Promise<void> {
     this.#requireOpen()
-    await this.#control.hold({ node, holding: 'whole', since })
+    await this.#control.setHolding({ node, holding: 'whole', since })
   }
 
   batchOf(data: Buffer): RecordBatch | undefined {
@@ -331,32 +333,32 @@ export class Stripe implements Proposals, AppendOwner {
 
   onLeader(term: number): void {
     this.#leading = true
-    this.#holed = false
+    this.#hasGap = false
     this.#term = term
     this.#inFlightOfTerm = 0
     this.#numbered.clear()
-    this.#producers.lead(term)
+    this.#producers.startTerm(term)
     this.#assigned = this.machine.end
     // Append times must never decrease, even if the previous leader's clock was ahead.
     this.#lastAppendTimeMs = Math.max(this.#lastAppendTimeMs, this.machine.lastAppendTimeMs)
-    if (this.#isShared && this.#closed === undefined) this.#mark.touch()
+    if (this.#isReplicated && this.#closed === undefined) this.#mark.schedule()
     for (const resolve of this.#leadingWaiters.splice(0)) resolve()
   }
 
   onFollower(): void {
     this.#leading = false
-    this.#mark.rest()
+    this.#mark.pause()
     // The next leader reassigns the positions in flight. Sequences that do get committed are recorded again when applied.
     this.machine.tables.sequences.withdrawAll(this.machine.end)
   }
 
   appendCommitted(append: Append, reply: unknown): void {
-    this.#landed(append)
+    this.#onSettled(append)
     if (reply === VOID) {
       append.settle(append.number === undefined ? { kind: 'rejected', reason: 'busy' } : NOT_LEADER)
       return
     }
-    if (this.#isShared && this.#closed === undefined) this.#mark.touch()
+    if (this.#isReplicated && this.#closed === undefined) this.#mark.schedule()
     this.#metrics.appendSeconds.observe((this.#ports.clock.monotonic() - append.proposedAtMs) / 1000)
     this.#metrics.batchRecords.observe(append.batch.recordCount)
     this.#metrics.batchBytes.observe(append.batch.bytes.length)
@@ -369,31 +371,31 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   appendFailed(append: Append, error: PlatformError): void {
-    this.#landed(append)
-    if (this.#leading && append.term === this.#term) this.#giveBack(append)
+    this.#onSettled(append)
+    if (this.#leading && append.term === this.#term) this.#freePositions(append)
     if (append.number !== undefined) this.#numbered.withdraw(append.number)
-    if (error.code !== ERROR_CODES.tooLarge) this.#producers.missed(append.batch)
+    if (error.code !== ERROR_CODES.tooLarge) this.#producers.onRefused(append.batch)
     queueMicrotask(() => append.settle(append.outcomeOf(error)))
   }
 
-  #landed(append: Append): void {
+  #onSettled(append: Append): void {
     this.#inFlight.remove(append)
-    this.#producers.landed(append)
+    this.#producers.onSettled(append)
     if (append.term === this.#term) this.#inFlightOfTerm--
     if (this.#inFlight.all.length === 0) this.#onDrained()
   }
 
   /** Frees the positions of a failed proposal. */
-  #giveBack(append: Append): void {
+  #freePositions(append: Append): void {
     if (append.batch.hasSequences) this.#withdraw(append.batch)
     if (append.end === this.#assigned) this.#assigned = append.base
-    else this.#holed = true
+    else this.#hasGap = true
     if (this.#inFlightOfTerm > 0) return
     this.#assigned = this.machine.end
-    this.#holed = false
+    this.#hasGap = false
   }
 
-  #propose(given: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): void {
+  #propose(given: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): void {
     const { batch, data } = number === undefined ? { batch: given, data: given.bytes } : numberedEntry(given, number)
     const base = this.#assigned
     this.#lastAppendTimeMs = Math.max(this.#lastAppendTimeMs, this.#ports.clock.realtime())
@@ -402,7 +404,7 @@ export class Stripe implements Proposals, AppendOwner {
     this.#assigned = append.end
     this.#inFlight.add(append)
     this.#inFlightOfTerm++
-    this.#producers.proposed(append)
+    this.#producers.onProposed(append)
     this.#submit(data, append)
   }
 
@@ -417,8 +419,8 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** Appends a batch without the records whose sequence is known. */
-  #appendOnce(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): void {
-    const originals = this.#claim(batch)
+  #appendDeduplicated(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): void {
+    const originals = this.#reserveSequences(batch)
     if (originals.length === 0) {
       this.#propose(batch, done, number)
       return
@@ -427,14 +429,14 @@ export class Stripe implements Proposals, AppendOwner {
     this.#metrics.duplicates.add(originals.length)
     const base = this.#assigned
     const rest = withoutDuplicates(batch, base, this.machine.tables.sequences)
-    this.#answerAll(rest, originals, base, done, number)
+    this.#proposeRemainder(rest, originals, base, done, number)
   }
 
   /**
    * Reserves the batch's new sequences at their future positions, and returns the positions of the originals of its duplicates. A
    * record from a superseded connection has been resent since, and counts as a duplicate of position 0.
    */
-  #claim(batch: RecordBatch): Position[] {
+  #reserveSequences(batch: RecordBatch): Position[] {
     const { sequences } = this.machine.tables
     const cursor = this.#cursor
     const originals: Position[] = []
@@ -443,7 +445,7 @@ export class Stripe implements Proposals, AppendOwner {
     while (cursor.next()) {
       const { publisher, sequence, epoch } = cursor
       const known =
-        sequence < 0 ? undefined : (sequences.position(publisher, sequence) ?? (sequences.isLate(publisher, epoch) ? 0 : undefined))
+        sequence < 0 ? undefined : (sequences.position(publisher, sequence) ?? (sequences.isStaleEpoch(publisher, epoch) ? 0 : undefined))
       if (known !== undefined) originals.push(known)
       else {
         if (sequence >= 0) sequences.set(publisher, sequence, next)
@@ -453,18 +455,18 @@ export class Stripe implements Proposals, AppendOwner {
     return originals
   }
 
-  /** Proposes `rest`; answers once it and the originals of all duplicates are settled. */
-  #answerAll(
+  /** Proposes `pause`; answers once it and the originals of all duplicates are settled. */
+  #proposeRemainder(
     rest: RecordBatch | undefined,
     originals: readonly Position[],
     base: Position,
-    done: NumberedDone,
+    done: NumberedCallback,
     number: AppendNumber | undefined,
   ): void {
     const basePosition = rest === undefined ? must(originals[0], 'a batch without new records has duplicates') : base
     let outcome: AppendOutcome = { kind: 'appended', basePosition }
     let left = 1
-    const settle: NumberedDone = (one) => {
+    const settle: NumberedCallback = (one) => {
       if (one.kind !== 'appended') outcome = { kind: 'unknown' }
       if (--left === 0) done(outcome)
     }
@@ -480,14 +482,14 @@ export class Stripe implements Proposals, AppendOwner {
       this.machine.retained.whenSettled(last + 1, (retained) => settle(retained === 'stored' ? outcome : { kind: 'unknown' }))
     }
     if (rest !== undefined) this.#propose(rest, settle, number)
-    else if (number === undefined) later(settle, outcome)
+    else if (number === undefined) deferCallback(settle, outcome)
     else {
       // Record the number, or a later leader would see a gap in the writer's numbers.
       const written = encodeWritten({ ...number, base: basePosition, end: Math.max(...originals) + 1 })
       this.#control.propose(
         written,
         () => settle(outcome),
-        () => later(settle, { kind: 'unknown' }),
+        () => deferCallback(settle, { kind: 'unknown' }),
       )
     }
   }
@@ -500,7 +502,7 @@ export class Stripe implements Proposals, AppendOwner {
   }
 
   /** Throws notReady, stopping or notFound for a closed log, and notLeader when `mustLead` is not met. */
-  #requireOpen(mustLead = !this.#isShared): void {
+  #requireOpen(mustLead = !this.#isReplicated): void {
     if (this.#closed !== undefined) throw new PlatformError(CLOSED_CODES[this.#closed], `log ${this.machine.log} is not accepting writes`)
     if (mustLead && !this.#leading) throw new PlatformError(ERROR_CODES.notLeader, `log ${this.machine.log} is not led by this node`)
   }
@@ -526,7 +528,7 @@ function isLateForWill(batch: RecordBatch, cursor: RecordCursor, sequences: Sequ
 function withoutDuplicates(batch: RecordBatch, base: Position, sequences: SequenceTable): RecordBatch | undefined {
   const cursor = new RecordCursor()
   const builder = new RecordBatchBuilder()
-  builder.followsPassed = batch.followsPassed
+  builder.followsForwarded = batch.followsForwarded
   cursor.reset(batch)
   while (cursor.next()) {
     const index = builder.recordCount

@@ -120,7 +120,7 @@ export class Tail {
   }
 
   /** Empties the tail and restarts it at the stored end. */
-  begin(position: Position): void {
+  reset(position: Position): void {
     this.#budget.release(this.#sizeBytes)
     this.#entries.clear()
     this.#sizeBytes = 0

@@ -3,22 +3,26 @@
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { Stripe } from '../log/stripe.ts'
 
-type Cluster = Pick<EngineCluster, 'want' | 'unwant' | 'subscribed' | 'catchUp'>
+type Cluster = Pick<EngineCluster, 'addInterest' | 'removeInterest' | 'subscribed' | 'catchUp'>
 
 /**
  * Registers a filter until `cluster.removeInterest`, or not at all on failure. Resolves with the logs that may match, including any
  * discovered while catching up. `matching` returns the currently known ones.
  */
-export async function wantFromCluster(cluster: Cluster, filter: string, concerned: () => readonly Stripe[]): Promise<readonly Stripe[]> {
-  const known = new Set(logsOf(concerned()))
-  cluster.want(filter)
+export async function registerClusterInterest(
+  cluster: Cluster,
+  filter: string,
+  matching: () => readonly Stripe[],
+): Promise<readonly Stripe[]> {
+  const known = new Set(logsOf(matching()))
+  cluster.addInterest(filter)
   try {
     await cluster.subscribed([...known])
-    const later = logsOf(concerned()).filter((log) => !known.has(log))
+    const later = logsOf(matching()).filter((log) => !known.has(log))
     if (later.length > 0) await cluster.catchUp(later)
-    return concerned()
+    return matching()
   } catch (error) {
-    cluster.unwant(filter)
+    cluster.removeInterest(filter)
     throw error
   }
 }

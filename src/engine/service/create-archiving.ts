@@ -5,15 +5,15 @@ import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
-import type { Upkeep } from './care/upkeep.ts'
+import type { Maintenance } from './care/upkeep.ts'
 import type { EngineMeta } from './engine-options.ts'
 import type { LogTable } from './log-table.ts'
-import type { PartitionCare } from './partition/partition-care.ts'
+import type { PartitionRegistry } from './partition/partition-care.ts'
 
-export interface ArchivingParts {
+export interface ArchivingWiring {
   readonly table: LogTable
   readonly meta: EngineMeta
-  readonly partitions: PartitionCare
+  readonly partitions: PartitionRegistry
   readonly unpacker: Unpacker
   readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
@@ -21,26 +21,26 @@ export interface ArchivingParts {
 export function createArchiving(
   ports: ArchivingPorts,
   options: ArchiveOptions,
-  parts: ArchivingParts,
-  { scrubber }: Upkeep,
+  deps: ArchivingWiring,
+  { scrubber }: Maintenance,
   cluster: () => EngineCluster | undefined,
 ): Archiving {
-  const { table, meta, partitions, unpacker, metricsOf } = parts
+  const { table, meta, partitions, unpacker, metricsOf } = deps
   return new Archiving({ ...ports, logger: ports.logger.scope('archive') }, options, {
     logs: table,
     unpacker,
-    onDamage: (log, from) => scrubber.examine(log, from),
+    onCorruption: (log, from) => scrubber.examine(log, from),
     catchUp: async (log) => cluster()?.requireCaughtUp([log]),
     metricsOf: ({ storage }) => metricsOf(storage),
     isCompacted: (log) => {
       if (table.describe(log)?.partition === undefined) return false
-      const keeping = partitions.keepingOf(log)
-      return keeping && keeping.compaction !== undefined
+      const policy = partitions.policyOf(log)
+      return policy && policy.compaction !== undefined
     },
-    goneLogs: async () => {
+    removedLogs: async () => {
       const { logs, nextId } = await meta.logs()
       const known = new Set(logs.map(({ id }) => id))
-      return (log) => log >= table.firstIndependent && log < nextId && !known.has(log)
+      return (log) => log >= table.firstDynamicId && log < nextId && !known.has(log)
     },
   })
 }

@@ -67,13 +67,13 @@ export const createScrubberMetrics = (metrics: Metrics): ScrubberMetrics => ({
   rounds: metrics.counter('robustmq_engine_scrub_rounds_total', 'Completed scrubs of all stored records.'),
 })
 
-export interface DamageGauges {
+export interface CorruptionGauges {
   ranges(): number
   places(): number
   blocked(): number
 }
 
-export function registerDamageGauges(metrics: Metrics, gauges: DamageGauges): void {
+export function registerCorruptionGauges(metrics: Metrics, gauges: CorruptionGauges): void {
   metrics.gauge('robustmq_engine_damaged_ranges', 'Ranges of stored records found damaged, which are not served.', () => gauges.ranges())
   metrics.gauge('robustmq_engine_damaged_places', 'Corrupt regions found in log files and stored values.', () => gauges.places())
   metrics.gauge('robustmq_engine_blocked_readers', 'Sessions and shared subscriptions blocked by a corrupt record.', () => gauges.blocked())

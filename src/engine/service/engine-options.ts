@@ -7,10 +7,10 @@ import type { MetaClient } from '#contract/client/meta-client'
 import type { StateMachine } from '#raft'
 import type { ArchiveOptions } from '../archive/archiving.ts'
 import type { AppendReserve } from '../log/append/append.ts'
-import type { ScrubbedPlaces } from '../log/care/scrubber.ts'
+import type { ScrubTargets } from '../log/care/scrubber.ts'
 import type { TopicLimits } from '../log/care/topic-retention.ts'
-import type { PlaceLog } from './care/replica-care.ts'
-import type { RoomOptions } from './care/room-keeper.ts'
+import type { RelocateLog } from './care/replica-care.ts'
+import type { DiskSpaceOptions } from './care/room-keeper.ts'
 
 export interface EngineOptions {
   readonly node: NodeId
@@ -33,15 +33,15 @@ export interface EngineOptions {
   /** Maximum number of dedicated topic logs. */
   readonly independentLogsMax: number
   /** Enables purging when disk space is low. */
-  readonly room?: RoomOptions
+  readonly diskSpace?: DiskSpaceOptions
   /** Disk admission, for an engine that stores records and accepts appends from peers. */
   readonly reserve?: AppendReserve | undefined
   /** Absent on a node without data. */
   readonly archives?: ArchiveOptions
   /** Absent on a standalone node. */
-  readonly placeLog?: PlaceLog
+  readonly relocateLog?: RelocateLog
   /** Additional files and key ranges to scrub. */
-  readonly scrubbed?: ScrubbedPlaces
+  readonly scrubbed?: ScrubTargets
 }
 
 export interface EngineRetention {

@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
-import type { ClaimSource } from '#contract/client/claims'
+import type { RetentionHoldSource } from '#contract/client/claims'
 import type {
   AppendOutcome,
   EngineClient,
@@ -34,7 +34,7 @@ import type { ReplicaGroup } from '../cluster/replicas.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append/append.ts'
-import type { ScrubbedPlaces } from '../log/care/scrubber.ts'
+import type { ScrubTargets } from '../log/care/scrubber.ts'
 import type { SegmentStore } from '../log/care/segment-retention.ts'
 import type { TopicLimits } from '../log/care/topic-retention.ts'
 import type { Holding } from '../log/state/holding-table.ts'
@@ -43,28 +43,28 @@ import { Stripe } from '../log/stripe.ts'
 import type { CommitListener, StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import { AppendGate } from './care/append-gate.ts'
-import { createRoomKeeper } from './care/create-room-keeper.ts'
-import { ReplicaCare } from './care/replica-care.ts'
+import { createSpaceReclaimer } from './care/create-room-keeper.ts'
+import { ReplicaReconciler } from './care/replica-care.ts'
 import { RetentionPlan } from './care/retention-plan.ts'
-import type { RoomKeeper, RoomOptions } from './care/room-keeper.ts'
-import { Upkeep } from './care/upkeep.ts'
-import { wantFromCluster } from './cluster-interest.ts'
+import type { DiskSpaceOptions, SpaceReclaimer } from './care/room-keeper.ts'
+import { Maintenance } from './care/upkeep.ts'
+import { registerClusterInterest } from './cluster-interest.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
-import { LogReader, requireLed, retainedForOthers, retainedHere } from './log-reader.ts'
+import { awaitRetained, awaitRetainedForPeer, LogReader, requireLeader } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
-import { memoryLogsOf, withPassing } from './memory-logs.ts'
-import { createOwnLogs } from './own/create-own-logs.ts'
-import type { LogCare, LogGroups, OwnLogs } from './own/own-logs.ts'
+import { memoryLogsOf, withForwarding } from './memory-logs.ts'
+import { createDynamicLogs } from './own/create-own-logs.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from './own/own-logs.ts'
 import { Compactor } from './partition/compactor.ts'
 import { LogGrowth } from './partition/log-growth.ts'
-import { SearchesHere } from './partition/log-searches.ts'
-import { PartitionCare } from './partition/partition-care.ts'
+import { LocalSearches } from './partition/log-searches.ts'
+import { PartitionRegistry } from './partition/partition-care.ts'
 import { Partitions } from './partition/partitions.ts'
 import { PublisherSequences } from './publisher-sequences.ts'
 import { type LogReport, reportLog } from './storage-report.ts'
-import { createStripeShares } from './stripe-shares.ts'
+import { createStripeDeps } from './stripe-shares.ts'
 import { TopicList } from './topic-list.ts'
 
 export class EngineService implements EngineClient, ShareClient, Component {
@@ -77,23 +77,23 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly partitions: Partitions
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
-  readonly #partitionCare: PartitionCare
+  readonly #partitionRegistry: PartitionRegistry
   readonly #compactor: Compactor
   readonly #growth = new LogGrowth()
-  readonly #independent: OwnLogs
+  readonly #dynamicLogs: DynamicLogs
   readonly #retention: RetentionPlan
-  readonly #upkeep: Upkeep
+  readonly #maintenance: Maintenance
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Undefined if disk space is not monitored. */
-  readonly #room: RoomKeeper | undefined
+  readonly #diskSpace: SpaceReclaimer | undefined
   readonly #gate = new AppendGate()
   /** Undefined on a standalone node. */
   readonly #cluster: EngineCluster | undefined
   readonly #sequences: PublisherSequences
   readonly #reader: LogReader
   /** Undefined on standalone and broker-only nodes, where replica modes never change. */
-  readonly #replicas: ReplicaCare | undefined
-  #readers: ClaimSource = async () => {}
+  readonly #replicas: ReplicaReconciler | undefined
+  #holdSource: RetentionHoldSource = async () => {}
   #retentionIntervalMs: number
   #retentionTimer: Timer | undefined
   #stopping = false
@@ -111,12 +111,12 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#options = options
     this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
-    this.#partitionCare = new PartitionCare(ports.kv)
-    const stored = this.#growth.after(this.#feed, this.#partitionCare)
-    const alone = { stored, inMemory: this.#feed }
-    const listeners = cluster === undefined ? alone : withPassing(alone, () => this.#cluster?.passing)
+    this.#partitionRegistry = new PartitionRegistry(ports.kv)
+    const stored = this.#growth.after(this.#feed, this.#partitionRegistry)
+    const standalone = { stored, inMemory: this.#feed }
+    const listeners = cluster === undefined ? standalone : withForwarding(standalone, () => this.#cluster?.forwarding)
     const listenerOf = (storage: StorageType): CommitListener => (storage === 'memory' ? listeners.inMemory : listeners.stored)
-    const shares = createStripeShares({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
+    const shares = createStripeDeps({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
     const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
@@ -127,22 +127,28 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#retention = new RetentionPlan({ maxAgeMs, maxBytes }, topics, metricsOf)
     const machines = this.#table.all.map(({ machine }) => machine)
     const rounds = this.#retention.rounds(machines, segments)
-    this.#upkeep = new Upkeep(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_PLACES)
-    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionCare, this.#upkeep, this.#feed.unpacker)
-    const lent = { table: this.#table, meta, partitions: this.#partitionCare, unpacker: this.#feed.unpacker, metricsOf }
-    this.archives = options.archives && createArchiving(ports, options.archives, lent, this.#upkeep, () => this.#cluster)
-    this.#room = options.room && this.#keepRoom(options.room, logger, segments)
-    const searches = new SearchesHere(ports.clock, this.#table, this.#partitionCare, this.archives?.searches)
+    this.#maintenance = new Maintenance(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_SCRUB_TARGETS)
+    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#feed.unpacker)
+    const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#feed.unpacker, metricsOf }
+    this.archives = options.archives && createArchiving(ports, options.archives, wiring, this.#maintenance, () => this.#cluster)
+    this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
+    const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
     this.#cluster = cluster && this.#joinCluster(cluster, searches)
-    this.#reader = new LogReader(this.#table, this.#upkeep, this.archives, () => this.#cluster, true)
+    this.#reader = new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, true)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
-      this.#replicas = new ReplicaCare({ ...ports, logger }, this.#table, this.#cluster.reads, options.placeLog)
-    this.#independent = this.#createOwnLogs(meta, groups, segments, create)
-    const parts = { table: this.#table, logs: this.#independent, cluster: this.#cluster, growth: this.#growth, care: this.#partitionCare }
-    this.partitions = new Partitions({ ...parts, clock: ports.clock, node: options.node, searches })
+      this.#replicas = new ReplicaReconciler({ ...ports, logger }, this.#table, this.#cluster.reads, options.relocateLog)
+    this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create)
+    const deps = {
+      table: this.#table,
+      logs: this.#dynamicLogs,
+      cluster: this.#cluster,
+      growth: this.#growth,
+      registry: this.#partitionRegistry,
+    }
+    this.partitions = new Partitions({ ...deps, clock: ports.clock, node: options.node, searches })
     this.#sequences = new PublisherSequences({
       get: (log) => this.#table.get(log),
-      asked: () => this.#asked(),
+      caughtUp: () => this.#sequenceLogs(),
       catchUp: async (log) => {
         const own = this.#table.get(log)?.machine.log ?? log
         await this.#cluster?.catchUp([own])
@@ -159,9 +165,9 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   /** Attaches a stripe to its Raft group. Pass `entries` for a segment log, and `replica` if the group spans several nodes. */
-  connect(log: LogId, proposer: Proposer, entries?: EntryReader, shared?: ReplicaGroup): void {
-    must(this.#table.get(log), 'stripes are never removed').connect(proposer, entries, shared !== undefined)
-    if (shared !== undefined) must(this.#cluster, 'only a clustered engine replicates its logs').add(log, shared)
+  connect(log: LogId, proposer: Proposer, entries?: EntryReader, replica?: ReplicaGroup): void {
+    must(this.#table.get(log), 'stripes are never removed').connect(proposer, entries, replica !== undefined)
+    if (replica !== undefined) must(this.#cluster, 'only a clustered engine replicates its logs').add(log, replica)
   }
 
   /** Sets the decoder of packed records, without which readers skip them. Call on every node before the groups start. */
@@ -171,14 +177,14 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   /** Waits until every log is led here or has caught up. The meta service and the stripes' groups must be running. */
   async start(): Promise<void> {
-    await Promise.all(this.#own(this.#table.all).map((stripe) => stripe.whenLeading()))
+    await Promise.all(this.#unreplicated(this.#table.all).map((stripe) => stripe.whenLeading()))
     this.#cluster?.start()
-    await this.#independent.start()
+    await this.#dynamicLogs.start()
     await this.#cluster?.caughtUp(this.#table.descriptions.map(({ id }) => id))
     await this.archives?.start()
     this.#replicas?.start()
     this.#scheduleRetention()
-    this.#upkeep.scrubber.start(this.#options.scrubRate ?? 0)
+    this.#maintenance.scrubber.start(this.#options.scrubRate ?? 0)
   }
 
   async stop(): Promise<void> {
@@ -188,30 +194,30 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#cluster?.stop()
     for (const stripe of this.#table.all) stripe.stop()
     this.#openGate()
-    await this.#room?.stop()
+    await this.#diskSpace?.stop()
     await this.archives?.stop()
-    await this.#independent.stop()
-    await this.#upkeep.stop()
+    await this.#dynamicLogs.stop()
+    await this.#maintenance.stop()
     await Promise.all(this.#serving().map(({ machine }) => machine.persist()))
   }
 
   /** New retention limits apply from the next round. */
   reload({ engine, limits }: Config): void {
-    if (this.#room !== undefined) this.#room.freeMinBytes = limits.diskFreeMin
-    this.#upkeep.scrubber.setRate(engine.scrubRate)
+    if (this.#diskSpace !== undefined) this.#diskSpace.freeMinBytes = limits.diskFreeMin
+    this.#maintenance.scrubber.setRate(engine.scrubRate)
     this.#retentionIntervalMs = engine.retention.checkInterval
     this.#retention.setCluster({ maxAgeMs: engine.retention.maxAge, maxBytes: engine.retention.maxBytes })
-    this.#independent.setCountMax(engine.independentLogsMax)
+    this.#dynamicLogs.setCountMax(engine.independentLogsMax)
   }
 
   /** Applies from the next retention round. */
   setTopicLimits(limits: readonly TopicLimits[]): void {
-    this.#upkeep.setLimits(limits)
+    this.#maintenance.setLimits(limits)
     this.#retention.setTopics(limits)
   }
 
   unready(): string | undefined {
-    const waiting = this.#own(this.#serving())
+    const waiting = this.#unreplicated(this.#serving())
       .filter((stripe) => !stripe.leading)
       .map(({ machine }) => machine.log)
     return waiting.length === 0 ? undefined : `no leader yet for logs ${waiting.join(', ')}`
@@ -220,10 +226,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
   /** Problems that do not make the node unready. */
   warnings(): readonly string[] {
     return [
-      ...this.#upkeep.warnings(),
-      ...(this.#room?.warnings() ?? []),
+      ...this.#maintenance.warnings(),
+      ...(this.#diskSpace?.warnings() ?? []),
       ...(this.archives?.warnings() ?? []),
-      ...this.#independent.waiting.map((log) => `log ${log} could not be created yet`),
+      ...this.#dynamicLogs.waiting.map((log) => `log ${log} could not be created yet`),
       ...(this.#cluster?.warnings() ?? []),
     ]
   }
@@ -233,21 +239,21 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const kept = this.#serving().filter(({ machine }) => !machine.isPartial)
     return kept.map(({ machine }) => {
       const description = must(this.#table.describe(machine.log), 'a log of the table has a description')
-      const limits = this.#partitionCare.retentionOf(machine.log)?.limits ?? this.#retention.limitsOf(machine)
-      return reportLog(description, machine, this.#upkeep, limits)
+      const limits = this.#partitionRegistry.retentionOf(machine.log)?.limits ?? this.#retention.limitsOf(machine)
+      return reportLog(description, machine, this.#maintenance, limits)
     })
   }
 
   /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
-    let isRemoved = await this.#independent.remove(storage, topic)
+    let isRemoved = await this.#dynamicLogs.remove(storage, topic)
     for (const stripe of this.#table.stripesOf(storage, topic)) {
       const { log, stored } = stripe.machine
       isRemoved = (await this.archives?.removeTopic(stripe, topic)) || isRemoved
       if (stored?.dictionary.byName(topic) === undefined) continue
       // The other replicas remove it with their next round of retention.
       if (this.#cluster?.has(log) === true) await stripe.removeTopic(topic)
-      isRemoved = (await this.#upkeep.removeTopic(log, topic)) || isRemoved
+      isRemoved = (await this.#maintenance.removeTopic(log, topic)) || isRemoved
     }
     return isRemoved
   }
@@ -256,8 +262,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
    * Removes corrupt records in [from, to) to unblock readers, which see a loss as with retention. Resolves with the known number of
    * records lost.
    */
-  async removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
-    return (await this.#upkeep.removeDamaged(log, from, to)) + ((await this.archives?.removeDamaged(log, from, to)) ?? 0)
+  async removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
+    return (await this.#maintenance.removeCorrupt(log, from, to)) + ((await this.archives?.removeCorrupt(log, from, to)) ?? 0)
   }
 
   /** The mode of a node's replica. Authoritative only on the log's leader. */
@@ -284,33 +290,33 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   logOf(storage: StorageType, topic: string, model: StorageModel = 'shared'): LogId {
-    const own = model === 'shared' ? undefined : this.#independent.obtain(storage, topic)
-    return own ?? this.#independent.share(storage, topic)
+    const own = model === 'shared' ? undefined : this.#dynamicLogs.obtain(storage, topic)
+    return own ?? this.#dynamicLogs.share(storage, topic)
   }
 
   abandonAppends(): void {
     this.#cluster?.abandonAppends()
     this.#gate.abandon()
-    this.#independent.abandonAppends?.()
+    this.#dynamicLogs.abandonAppends?.()
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
     const stripe = this.#table.get(log)
     if (stripe === undefined) {
-      if (!this.#independent.wait(log, batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason: 'removed' }))
+      if (!this.#dynamicLogs.wait(log, batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason: 'removed' }))
     } else if (stripe.machine.storage === 'memory') stripe.append(batch, done)
-    else if (this.#gate.isShut) this.#gate.wait(log, batch, done)
+    else if (this.#gate.isPaused) this.#gate.enqueue(log, batch, done)
     else {
-      this.#room?.took(batch.bytes.length)
+      this.#diskSpace?.onAppend(batch.bytes.length)
       if (this.#cluster === undefined) stripe.append(batch, done)
       else this.#cluster.append(stripe.machine.log, batch, done)
     }
   }
 
   /** Sets the source of retention holds and starts the disk space manager. Nothing is purged before this call. */
-  followClaims(readers: ClaimSource): void {
-    this.#readers = readers
-    this.#room?.start()
+  setHoldSource(readers: RetentionHoldSource): void {
+    this.#holdSource = readers
+    this.#diskSpace?.start()
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean> {
@@ -332,8 +338,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
   async register(filter: string): Promise<readonly LogPosition[]> {
     this.#feed.interest.add(filter)
     try {
-      const concerned = await this.#want(filter)
-      return concerned.map(({ machine }) => ({ log: machine.log, position: machine.end }))
+      const matching = await this.#registerInterest(filter)
+      return matching.map(({ machine }) => ({ log: machine.log, position: machine.end }))
     } catch (error) {
       this.#feed.interest.remove(filter)
       throw error
@@ -342,13 +348,13 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   deregister(filter: string): void {
     this.#feed.interest.remove(filter)
-    this.#cluster?.unwant(filter)
+    this.#cluster?.removeInterest(filter)
   }
 
   async openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
-    const concerned = await this.#want(filter)
-    const logs = concerned.map(({ machine }) => this.#shareLog(machine))
-    return this.#feed.shares.open(filter, sink, logs, progress, () => this.#cluster?.unwant(filter))
+    const matching = await this.#registerInterest(filter)
+    const logs = matching.map(({ machine }) => this.#shareLog(machine))
+    return this.#feed.shares.open(filter, sink, logs, progress, () => this.#cluster?.removeInterest(filter))
   }
 
   read(request: ReadRequest): Promise<ReadResult> {
@@ -374,7 +380,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   retainedUpTo(log: LogId, position: Position): Promise<void> {
     const stripe = this.#table.get(log)
     const cluster = this.#cluster
-    if (stripe === undefined || cluster?.has(stripe.machine.log) !== true) return retainedHere(stripe, position)
+    if (stripe === undefined || cluster?.has(stripe.machine.log) !== true) return awaitRetained(stripe, position)
     const { log: own, end, retained } = stripe.machine
     return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted))
   }
@@ -382,7 +388,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   #shareLog(machine: StripeMachine): ShareLog {
     return {
       log: machine.log,
-      isOwn: machine.log >= this.#table.firstIndependent && machine.storage !== 'memory',
+      isDedicated: machine.log >= this.#table.firstDynamicId && machine.storage !== 'memory',
       get end() {
         return machine.end
       },
@@ -395,16 +401,16 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return this.#table.all.filter(({ isHeld }) => !isHeld)
   }
 
-  #own(stripes: readonly Stripe[]): readonly Stripe[] {
+  #unreplicated(stripes: readonly Stripe[]): readonly Stripe[] {
     const cluster = this.#cluster
     return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
   }
 
   /** The logs that can hold publisher sequences (all but partitions), once they have caught up. Rejects with notReady or stopping. */
-  async #asked(): Promise<readonly Stripe[]> {
+  async #sequenceLogs(): Promise<readonly Stripe[]> {
     if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the engine of this node is stopping')
     const stripes = this.#serving().filter(({ machine }) => this.describe(machine.log)?.partition === undefined)
-    requireLed(this.#own(stripes))
+    requireLeader(this.#unreplicated(stripes))
     await this.#catchUp(stripes)
     return stripes
   }
@@ -414,84 +420,86 @@ export class EngineService implements EngineClient, ShareClient, Component {
     if (this.#cluster !== undefined) await this.#cluster.catchUp(stripes.map(({ machine }) => machine.log))
   }
 
-  #joinCluster(options: EngineClusterOptions, searches: SearchesHere): EngineCluster {
+  #joinCluster(options: EngineClusterOptions, searches: LocalSearches): EngineCluster {
     return new EngineCluster(this.#ports, options, {
       searches,
       replicaOf: (log) => this.#table.get(log),
-      retainedUpTo: (log, position) => retainedForOthers(this.#table.get(log), position),
+      retainedUpTo: (log, position) => awaitRetainedForPeer(this.#table.get(log), position),
       reads:
         this.#options.keepsRecords === false
           ? undefined
-          : new LogReader(this.#table, this.#upkeep, this.archives, () => this.#cluster, false),
+          : new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false),
       inMemory: memoryLogsOf(this.#table),
     })
   }
 
-  #createOwnLogs(meta: EngineMeta, groups: LogGroups, segments: SegmentStore, create: LogCare['create']): OwnLogs {
+  #createDynamicLogs(meta: EngineMeta, groups: LogGroups, segments: SegmentStore, create: LogLifecycle['create']): DynamicLogs {
     const { logger, metrics } = this.#ports
     const append: EngineClient['append'] = (log, batch, done) => this.append(log, batch, done)
-    return createOwnLogs(
+    return createDynamicLogs(
       { ...this.#ports, logger: logger.scope('engine'), refused: createRefusalCounter(metrics) },
       { meta, groups, table: this.#table, cluster: this.#cluster, countMax: this.#options.independentLogsMax, append },
       {
         create,
-        upkeep: this.#upkeep,
+        maintenance: this.#maintenance,
         retention: this.#retention,
-        partitions: this.#partitionCare,
+        partitions: this.#partitionRegistry,
         growth: this.#growth,
         archiving: this.archives,
         shares: this.#feed.shares,
         shareLog: (machine) => this.#shareLog(machine),
-        room: this.#room,
+        diskSpace: this.#diskSpace,
         segments,
         metricsOf: this.#metricsOf,
       },
     )
   }
 
-  #keepRoom(options: RoomOptions, logger: Logger, segments: SegmentStore): RoomKeeper {
-    return createRoomKeeper({ ...this.#ports, logger }, options, {
+  #createSpaceReclaimer(options: DiskSpaceOptions, logger: Logger, segments: SegmentStore): SpaceReclaimer {
+    return createSpaceReclaimer({ ...this.#ports, logger }, options, {
       table: this.#table,
-      upkeep: this.#upkeep,
+      maintenance: this.#maintenance,
       segments,
       metricsOf: this.#metricsOf,
-      claims: (sink) => {
-        this.#feed.shares.tellClaims(sink)
-        return this.#readers(sink)
+      holds: (sink) => {
+        this.#feed.shares.reportHolds(sink)
+        return this.#holdSource(sink)
       },
-      relieve: async (missingBytes) => (await this.archives?.relieve(missingBytes)) ?? false,
-      shut: () => this.#gate.shut(),
-      open: () => this.#openGate(),
+      relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) ?? false,
+      pause: () => this.#gate.pause(),
+      resume: () => this.#openGate(),
     })
   }
 
   #openGate(): void {
-    this.#gate.open((log, batch, done) => this.append(log, batch, done))
+    this.#gate.resume((log, batch, done) => this.append(log, batch, done))
   }
 
   /** The logs that may hold a matching topic. Throws notReady if an unreplicated one has no leader yet. */
-  #concerned(filter: string): readonly Stripe[] {
-    const concerned = this.#table.concerned(filter)
-    requireLed(this.#own(concerned).filter(({ isHeld }) => !isHeld))
-    return concerned
+  #matchingLogs(filter: string): readonly Stripe[] {
+    const matching = this.#table.matching(filter)
+    requireLeader(this.#unreplicated(matching).filter(({ isHeld }) => !isHeld))
+    return matching
   }
 
   /** Resolves with the logs that may match, once they have caught up. */
-  async #want(filter: string): Promise<readonly Stripe[]> {
+  async #registerInterest(filter: string): Promise<readonly Stripe[]> {
     const cluster = this.#cluster
-    return cluster === undefined ? this.#concerned(filter) : await wantFromCluster(cluster, filter, () => this.#concerned(filter))
+    return cluster === undefined
+      ? this.#matchingLogs(filter)
+      : await registerClusterInterest(cluster, filter, () => this.#matchingLogs(filter))
   }
 
   #scheduleRetention(): void {
     if (this.#stopping) return
     this.#retentionTimer = this.#ports.clock.after(this.#retentionIntervalMs, () => {
-      this.#upkeep.retain(this.#ports.clock.realtime(), this.archives).then(
+      this.#maintenance.retain(this.#ports.clock.realtime(), this.archives).then(
         () => this.#scheduleRetention(),
         (error: Error) => this.#ports.crash(error),
       )
-      this.#compactor.begin()
+      this.#compactor.start()
     })
   }
 }
 
-const NO_PLACES: ScrubbedPlaces = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }
+const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }

@@ -7,34 +7,34 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { Archiving } from '../archive/archiving.ts'
 import type { LogReads } from '../cluster/distant-reads.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
-import { FilterSet, FilterSets } from '../log/read/filter-set.ts'
+import { FilterSet, FilterSetCache } from '../log/read/filter-set.ts'
 import { positionAt } from '../log/read/time-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
-import type { Upkeep } from './care/upkeep.ts'
+import type { Maintenance } from './care/upkeep.ts'
 import type { LogTable } from './log-table.ts'
 
 export class LogReader implements LogReads {
   readonly #table: LogTable
-  readonly #upkeep: Upkeep
+  readonly #maintenance: Maintenance
   readonly #clusterNow: () => EngineCluster | undefined
   readonly #archiving: Archiving | undefined
-  readonly #asksOthers: boolean
-  readonly #filterSets = new FilterSets()
+  readonly #readsRemotely: boolean
+  readonly #filterSets = new FilterSetCache()
 
   /** `readsRemotely` is false when serving peers: records that are not local are then refused with notReady. */
   constructor(
     table: LogTable,
-    upkeep: Upkeep,
+    maintenance: Maintenance,
     archiving: Archiving | undefined,
     cluster: () => EngineCluster | undefined,
-    asksOthers: boolean,
+    readsRemotely: boolean,
   ) {
     this.#archiving = archiving
     this.#table = table
-    this.#upkeep = upkeep
+    this.#maintenance = maintenance
     this.#clusterNow = cluster
-    this.#asksOthers = asksOthers
+    this.#readsRemotely = readsRemotely
   }
 
   get #cluster(): EngineCluster | undefined {
@@ -44,19 +44,19 @@ export class LogReader implements LogReads {
   // Returns the promise directly, because an extra `await` could make `atEnd` stale.
   read(request: ReadRequest): Promise<ReadResult> {
     const stripe = this.#stripeOf(request.log)
-    return stripe === undefined ? Promise.resolve(this.#nothingOf(request)) : this.readFrom(stripe.machine, request)
+    return stripe === undefined ? Promise.resolve(this.#emptyResult(request)) : this.readFrom(stripe.machine, request)
   }
 
-  readFrom(machine: StripeMachine, asked: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
-    const request = asked.from < machine.tables.trim.position ? { ...asked, from: machine.tables.trim.position } : asked
+  readFrom(machine: StripeMachine, requested: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+    const request = requested.from < machine.tables.trim.position ? { ...requested, from: machine.tables.trim.position } : requested
     const { log } = machine
-    const distant = this.#distant(machine, request.from)
-    const reading = distant?.read({ ...request, log }) ?? this.#readHere(machine, request)
-    this.#upkeep.watch({ ...request, log }, reading)
+    const remote = this.#remote(machine, request.from)
+    const reading = remote?.read({ ...request, log }) ?? this.#readLocal(machine, request)
+    this.#maintenance.watch({ ...request, log }, reading)
     return reading
   }
 
-  #readHere(machine: StripeMachine, request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+  #readLocal(machine: StripeMachine, request: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
     const filters = this.#filterSets.of(request.filters)
     return this.#archived(machine)?.reads.read(machine, request, filters) ?? machine.catchUp.read(request, filters)
   }
@@ -69,30 +69,30 @@ export class LogReader implements LogReads {
 
   readKey(request: KeyReadRequest): Promise<ReadResult> {
     const stripe = this.#stripeOf(request.log)
-    if (stripe === undefined) return Promise.resolve(this.#nothingOf(request))
+    if (stripe === undefined) return Promise.resolve(this.#emptyResult(request))
     const { machine } = stripe
-    const distant = this.#distant(machine, request.from)
+    const remote = this.#remote(machine, request.from)
     const isIndexed = this.#table.describe(machine.log)?.partition === undefined
     const reading =
-      distant?.readKey({ ...request, log: machine.log }) ??
+      remote?.readKey({ ...request, log: machine.log }) ??
       this.#archived(machine)?.reads.readKey(machine, request, isIndexed) ??
       machine.keyReads.read(request, isIndexed)
-    this.#upkeep.watch({ log: request.log, from: request.from }, reading)
+    this.#maintenance.watch({ log: request.log, from: request.from }, reading)
     return reading
   }
 
-  async fetch(log: LogId, asked: readonly Position[]): Promise<readonly RecordBatch[]> {
+  async fetch(log: LogId, requested: readonly Position[]): Promise<readonly RecordBatch[]> {
     const machine = this.#stripeOf(log)?.machine
-    const positions = asked.filter((position) => position >= (machine?.tables.trim.position ?? 0))
+    const positions = requested.filter((position) => position >= (machine?.tables.trim.position ?? 0))
     try {
       if (machine === undefined) return []
       await this.#cluster?.reach(machine.log, () => machine.end, positions.at(-1) ?? 0)
-      const distant = this.#distant(machine, positions[0] ?? 0)
-      if (distant !== undefined) return await distant.fetch(machine.log, positions)
+      const remote = this.#remote(machine, positions[0] ?? 0)
+      if (remote !== undefined) return await remote.fetch(machine.log, positions)
       return await (this.#archived(machine)?.reads.fetch(machine, positions) ?? machine.catchUp.fetch(positions))
     } catch (error) {
       if (machine?.isAbandoned === true) return []
-      if (isPlatformError(error, ERROR_CODES.dataDamaged)) this.#upkeep.scrubber.examine(log, positions[0] ?? 0)
+      if (isPlatformError(error, ERROR_CODES.dataDamaged)) this.#maintenance.scrubber.examine(log, positions[0] ?? 0)
       throw error
     }
   }
@@ -101,61 +101,61 @@ export class LogReader implements LogReads {
     const stripe = this.#stripeOf(log)
     if (stripe === undefined || stripe.isHeld) return 0
     const { machine } = stripe
-    if (this.#cluster?.has(machine.log) !== true) requireLed([stripe])
+    if (this.#cluster?.has(machine.log) !== true) requireLeader([stripe])
     try {
       const oldest = machine.tail.entry(0)
       const isNew = oldest !== undefined && oldest.batch.appendTimeMs < timeMs
-      const distant = isNew ? undefined : this.#distant(machine, machine.oldest)
-      const position = distant === undefined ? await this.#positionHere(machine, timeMs) : await distant.positionAt(machine.log, timeMs)
+      const remote = isNew ? undefined : this.#remote(machine, machine.oldest)
+      const position = remote === undefined ? await this.#localPosition(machine, timeMs) : await remote.positionAt(machine.log, timeMs)
       // A peer uses the result as its start position, which must be a chunk boundary.
-      return this.#asksOthers ? Math.max(position, machine.oldest) : position
+      return this.#readsRemotely ? Math.max(position, machine.oldest) : position
     } catch (error) {
       if (machine.isAbandoned) return 0
       throw error
     }
   }
 
-  async #positionHere(machine: StripeMachine, timeMs: number): Promise<Position> {
+  async #localPosition(machine: StripeMachine, timeMs: number): Promise<Position> {
     const local = await positionAt(machine, timeMs)
     return (await this.#archived(machine)?.searches.positionAt(machine, timeMs, local)) ?? local
   }
 
   #archived(machine: StripeMachine): Archiving | undefined {
-    return this.#archiving?.concerns(machine) === true ? this.#archiving : undefined
+    return this.#archiving?.isArchived(machine) === true ? this.#archiving : undefined
   }
 
   /** Undefined for a removed log. A peer gets notReady instead, because this node may just not know the log yet. */
   #stripeOf(log: LogId): Stripe | undefined {
     const stripe = this.#table.get(log)
-    if (stripe === undefined && !this.#asksOthers) throw new PlatformError(ERROR_CODES.notReady, `this node does not know log ${log}`)
+    if (stripe === undefined && !this.#readsRemotely) throw new PlatformError(ERROR_CODES.notReady, `this node does not know log ${log}`)
     return stripe
   }
 
   /** Returns the remote reader if the records at `from` are not local. */
-  #distant(machine: StripeMachine, from: Position): LogReads | undefined {
+  #remote(machine: StripeMachine, from: Position): LogReads | undefined {
     // The peer is ahead of this replica. The read would start at the local end and move its reader backwards.
-    if (!this.#asksOthers && from > machine.end)
+    if (!this.#readsRemotely && from > machine.end)
       throw new PlatformError(ERROR_CODES.notReady, `this node has log ${machine.log} only up to ${machine.end} yet`)
-    return this.#asksOthers && machine.isPartial && from < machine.heldFrom ? this.#cluster?.reads : undefined
+    return this.#readsRemotely && machine.isPartial && from < machine.localFrom ? this.#cluster?.reads : undefined
   }
 
   /** The result for a removed log, which reports unread records as lost. */
-  #nothingOf({ log, from: asked }: Pick<ReadRequest, 'log' | 'from'>): ReadResult {
-    const from = Math.max(asked, this.#table.extent(log).end)
+  #emptyResult({ log, from: requested }: Pick<ReadRequest, 'log' | 'from'>): ReadResult {
+    const from = Math.max(requested, this.#table.extent(log).end)
     return { batches: [], next: from, atEnd: true, from }
   }
 }
 
 /** Throws notReady until this node leads the logs, because their ends and sequences may be stale before that. */
-export function requireLed(stripes: readonly Stripe[]): void {
+export function requireLeader(stripes: readonly Stripe[]): void {
   const waiting = stripes.find((stripe) => !stripe.leading)
   if (waiting !== undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${waiting.machine.log} has no leader yet; try again`)
 }
 
 /** Implements `EngineClient.retainedUpTo` for a locally led or removed log. */
-export async function retainedHere(stripe: Stripe | undefined, position: Position): Promise<void> {
+export async function awaitRetained(stripe: Stripe | undefined, position: Position): Promise<void> {
   if (stripe === undefined || stripe.isHeld) return
-  requireLed([stripe])
+  requireLeader([stripe])
   const { log, retained } = stripe.machine
   await new Promise<void>((resolve, reject) =>
     retained.whenSettled(position, (outcome) => {
@@ -166,8 +166,8 @@ export async function retainedHere(stripe: Stripe | undefined, position: Positio
 }
 
 /** Serves `awaitRetained` for a peer. Rejects with notReady while the peer has applied more of the log than this leader. */
-export async function retainedForOthers(stripe: Stripe | undefined, position: Position): Promise<void> {
+export async function awaitRetainedForPeer(stripe: Stripe | undefined, position: Position): Promise<void> {
   if (stripe !== undefined && position > stripe.machine.end)
     throw new PlatformError(ERROR_CODES.notReady, `the leader of log ${stripe.machine.log} has not applied all of it yet; try again`)
-  await retainedHere(stripe, position)
+  await awaitRetained(stripe, position)
 }

@@ -22,9 +22,9 @@ export const STORAGE_TYPES = ['rocksdb', 'memory', 'segment'] as const satisfies
 const TENANT_PREFIX = 'default/'
 const TOPIC_BYTES_MAX = 0xffff
 /** Number of removed logs whose end is remembered. After eviction or a restart, their readers get no loss report. */
-const GONE_MAX = 65_536
+const REMOVED_MAX = 65_536
 
-interface Place {
+interface TableEntry {
   readonly stripe: Stripe
   readonly description: LogDescription
   /** Catalogue name of a dynamic log: its topic, or a stripe or partition name. */
@@ -34,18 +34,18 @@ interface Place {
 export class LogTable {
   readonly #stripeCount: number
   /** By id. */
-  readonly #places = new Map<LogId, Place>()
+  readonly #entries = new Map<LogId, TableEntry>()
   /** End positions of removed logs. */
-  readonly #gone = new Map<LogId, Position>()
+  readonly #removedEnds = new Map<LogId, Position>()
   /** Maps provisional ids to final ids. */
   readonly #aliases = new Map<LogId, LogId>()
   /** Dynamic logs by catalogue name. */
-  readonly #byName: Readonly<Record<StorageType, Map<string, Place>>> = { rocksdb: new Map(), memory: new Map(), segment: new Map() }
+  readonly #byName: Readonly<Record<StorageType, Map<string, TableEntry>>> = { rocksdb: new Map(), memory: new Map(), segment: new Map() }
   /** Partitions by topic. A recreated topic may briefly include its old partitions. */
   readonly #partitions = new Map<string, Set<Stripe>>()
   #partitionCount = 0
   /** Replication factors that have dynamic stripes. */
-  readonly #lateReplicas = new Set<number>()
+  readonly #replicationFactors = new Set<number>()
   /** Scratch buffer for hashing a topic with its tenant. */
   readonly #hashed = Buffer.alloc(TENANT_PREFIX.length + TOPIC_BYTES_MAX)
   /** Rebuilt lazily, because many logs may be added at once. */
@@ -60,12 +60,12 @@ export class LogTable {
     for (const [kind, storage] of STORAGE_TYPES.entries())
       for (let index = 0; index < stripeCount; index++) {
         const id = kind * stripeCount + index
-        this.#places.set(id, { stripe: create(id, storage), description: { id, storage, model: 'shared' } })
+        this.#entries.set(id, { stripe: create(id, storage), description: { id, storage, model: 'shared' } })
       }
   }
 
   /** The first id after the initial stripes. */
-  get firstIndependent(): LogId {
+  get firstDynamicId(): LogId {
     return STORAGE_TYPES.length * this.#stripeCount
   }
 
@@ -100,18 +100,18 @@ export class LogTable {
 
   /** Undefined for a removed log. */
   get(log: LogId): Stripe | undefined {
-    return this.#placeOf(log)?.stripe
+    return this.#entryOf(log)?.stripe
   }
 
   describe(log: LogId): LogDescription | undefined {
-    return this.#placeOf(log)?.description
+    return this.#entryOf(log)?.description
   }
 
   /** The readable range of a log. For a removed log, the empty range at its end. */
   extent(log: LogId): { readonly first: Position; readonly end: Position } {
     const machine = this.get(log)?.machine
     if (machine !== undefined) return { first: machine.oldest, end: machine.end }
-    const end = this.#gone.get(this.#aliases.get(log) ?? log) ?? 0
+    const end = this.#removedEnds.get(this.#aliases.get(log) ?? log) ?? 0
     return { first: end, end }
   }
 
@@ -121,14 +121,14 @@ export class LogTable {
   }
 
   /** Catalogue name of the topic's stripe for a replication factor. */
-  lateStripeOf(topic: string, replicas: number): string {
+  dynamicStripeOf(topic: string, replicas: number): string {
     return nameOfStripe({ replicas, index: this.#indexOf(topic) })
   }
 
   /** All stripes that may hold a topic, whose replication factor may have changed. */
   stripesOf(storage: StorageType, topic: string): readonly Stripe[] {
-    const late = [...this.#lateReplicas].flatMap((replicas) => this.named(storage, this.lateStripeOf(topic, replicas)) ?? [])
-    return [this.sharedOf(storage, topic), ...late]
+    const dynamic = [...this.#replicationFactors].flatMap((replicas) => this.named(storage, this.dynamicStripeOf(topic, replicas)) ?? [])
+    return [this.sharedOf(storage, topic), ...dynamic]
   }
 
   /** Finds a log by catalogue name. A dedicated log is named after its topic. */
@@ -137,12 +137,12 @@ export class LogTable {
   }
 
   /** The logs that may hold a matching topic. */
-  concerned(filter: string): readonly Stripe[] {
+  matching(filter: string): readonly Stripe[] {
     if (hasWildcard(filter)) return this.all.filter(({ machine }) => this.#mayHold(machine.log, filter))
     const logs = STORAGE_TYPES.flatMap((storage) => {
-      const own = this.named(storage, filter)
+      const dedicated = this.named(storage, filter)
       const shared = this.stripesOf(storage, filter)
-      return own === undefined ? shared : [...shared, own]
+      return dedicated === undefined ? shared : [...shared, dedicated]
     })
     const partitions = this.#partitions.get(filter)
     return partitions === undefined ? logs : [...logs, ...partitions]
@@ -151,17 +151,17 @@ export class LogTable {
   /** `name` is the catalogue name. */
   add(stripe: Stripe, name: string): void {
     const { log: id, storage } = stripe.machine
-    assert(!this.#places.has(id) && !this.#byName[storage].has(name), 'a log is new, and the only one of its name and type')
+    assert(!this.#entries.has(id) && !this.#byName[storage].has(name), 'a log is new, and the only one of its name and type')
     const description = describeNamed(id, storage, name)
     const { replicas, partition } = description
     if (partition !== undefined) {
       this.#partitions.set(partition.topic, (this.#partitions.get(partition.topic) ?? new Set()).add(stripe))
       this.#partitionCount++
     }
-    if (replicas !== undefined) this.#lateReplicas.add(replicas)
-    const place: Place = { stripe, description, name }
-    this.#places.set(id, place)
-    this.#byName[storage].set(name, place)
+    if (replicas !== undefined) this.#replicationFactors.add(replicas)
+    const entry: TableEntry = { stripe, description, name }
+    this.#entries.set(id, entry)
+    this.#byName[storage].set(name, entry)
     this.#changed()
   }
 
@@ -171,11 +171,11 @@ export class LogTable {
   }
 
   remove(log: LogId): void {
-    const { stripe, description, name } = must(this.#placeOf(log), 'only a log that is there is removed')
+    const { stripe, description, name } = must(this.#entryOf(log), 'only a log that is there is removed')
     if (description.partition !== undefined) this.#removePartition(description.partition.topic, stripe)
     this.#byName[description.storage].delete(must(name, 'the initial stripes are never removed'))
     this.#remember(log)
-    this.#places.delete(log)
+    this.#entries.delete(log)
     this.#changed()
   }
 
@@ -188,10 +188,10 @@ export class LogTable {
 
   #remember(log: LogId): void {
     const { end } = this.extent(log)
-    if (end > 0) this.#gone.set(log, end)
-    for (const oldest of this.#gone.keys()) {
-      if (this.#gone.size <= GONE_MAX) return
-      this.#gone.delete(oldest)
+    if (end > 0) this.#removedEnds.set(log, end)
+    for (const oldest of this.#removedEnds.keys()) {
+      if (this.#removedEnds.size <= REMOVED_MAX) return
+      this.#removedEnds.delete(oldest)
     }
   }
 
@@ -205,12 +205,12 @@ export class LogTable {
     return crc32c(this.#hashed, 0, 0, end) % this.#stripeCount
   }
 
-  #placeOf(log: LogId): Place | undefined {
-    return this.#places.get(log < PROVISIONAL_LOGS ? log : (this.#aliases.get(log) ?? log))
+  #entryOf(log: LogId): TableEntry | undefined {
+    return this.#entries.get(log < PROVISIONAL_LOGS ? log : (this.#aliases.get(log) ?? log))
   }
 
-  #inOrder(): readonly Place[] {
-    return [...this.#places.values()].sort((a, b) => a.description.id - b.description.id)
+  #inOrder(): readonly TableEntry[] {
+    return [...this.#entries.values()].sort((a, b) => a.description.id - b.description.id)
   }
 
   #changed(): void {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects a clustered engine's logs to the forwarding of unstored messages.
-import type { MemoryLogs, Passing } from '../cluster/passing.ts'
+import type { Forwarding, MemoryLogs } from '../cluster/passing.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
 import type { LogTable } from './log-table.ts'
 
@@ -10,8 +10,8 @@ export interface CommitListeners {
 }
 
 export const memoryLogsOf = (table: LogTable): MemoryLogs => ({
-  takePassed: (log, batch, done) => {
-    batch.markPassed()
+  appendForwarded: (log, batch, done) => {
+    batch.markForwarded()
     const stripe = table.get(log)
     if (stripe?.machine.storage !== 'memory') done()
     else stripe.append(batch, done)
@@ -28,19 +28,19 @@ export const memoryLogsOf = (table: LogTable): MemoryLogs => ({
 })
 
 /** Wraps the listeners so that forwarding also sees each commit. */
-export const withPassing = ({ stored, inMemory }: CommitListeners, passing: () => Passing | undefined): CommitListeners => ({
+export const withForwarding = ({ stored, inMemory }: CommitListeners, forwarding: () => Forwarding | undefined): CommitListeners => ({
   stored: {
     onSkipped: (log, from) => stored.onSkipped?.(log, from),
     onCommitted: (log, batch, writer) => {
-      if (batch.followsPassed && writer !== undefined) passing()?.onFollowing(writer, batch)
+      if (batch.followsForwarded && writer !== undefined) forwarding()?.onFollowing(writer, batch)
       stored.onCommitted(log, batch)
     },
   },
   inMemory: {
     onCommitted: (log, batch) => {
-      const inOrder = batch.isPassed ? passing()?.inOrder(batch) : batch
+      const inOrder = batch.isForwarded ? forwarding()?.inOrder(batch) : batch
       if (inOrder !== undefined) inMemory.onCommitted(log, inOrder)
-      if (!batch.isPassed) passing()?.passOn(log, batch)
+      if (!batch.isForwarded) forwarding()?.forward(log, batch)
     },
   },
 })

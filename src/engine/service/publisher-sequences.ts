@@ -6,7 +6,7 @@ import type { Stripe } from '../log/stripe.ts'
 export interface SequenceLogs {
   readonly get: (log: LogId) => Stripe | undefined
   /** Resolves with the logs once they have caught up. Rejects with notReady or stopping. */
-  readonly asked: () => Promise<readonly Stripe[]>
+  readonly caughtUp: () => Promise<readonly Stripe[]>
   /** Resolves with true if the log may have applied more entries. */
   readonly catchUp: (log: LogId) => Promise<boolean>
 }
@@ -23,15 +23,15 @@ export class PublisherSequences {
   }
 
   async forget(publishers: readonly number[]): Promise<void> {
-    const knowing = (await this.#logs.asked()).filter(({ machine }) =>
+    const holders = (await this.#logs.caughtUp()).filter(({ machine }) =>
       publishers.some((publisher) => machine.tables.sequences.knows(publisher)),
     )
-    await Promise.all(knowing.map((stripe) => stripe.forget(publishers)))
+    await Promise.all(holders.map((stripe) => stripe.forget(publishers)))
   }
 
   async unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {
-    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.tables.sequences.knows(publisher))
-    return knowing.flatMap(({ machine }) =>
+    const holders = (await this.#logs.caughtUp()).filter(({ machine }) => machine.tables.sequences.knows(publisher))
+    return holders.flatMap(({ machine }) =>
       machine.tables.sequences.committed(publisher, machine.end).map((sequence) => ({ sequence, log: machine.log })),
     )
   }
@@ -45,8 +45,10 @@ export class PublisherSequences {
   }
 
   async #releaseAnywhere(publisher: number, sequence: number, epoch: number): Promise<boolean> {
-    const knowing = (await this.#logs.asked()).filter(({ machine }) => machine.tables.sequences.position(publisher, sequence) !== undefined)
-    const known = await Promise.all(knowing.map((stripe) => stripe.release(publisher, sequence, epoch)))
+    const holders = (await this.#logs.caughtUp()).filter(
+      ({ machine }) => machine.tables.sequences.position(publisher, sequence) !== undefined,
+    )
+    const known = await Promise.all(holders.map((stripe) => stripe.release(publisher, sequence, epoch)))
     return known.includes(true)
   }
 }

@@ -13,11 +13,11 @@ export interface TopicReplicas {
 }
 
 export class ReplicaCounts {
-  readonly #usual: number
+  readonly #defaultCount: number
   #topics: FilterList<TopicReplicas>
 
-  constructor(usual: number, topics: readonly TopicReplicas[]) {
-    this.#usual = usual
+  constructor(defaultCount: number, topics: readonly TopicReplicas[]) {
+    this.#defaultCount = defaultCount
     this.#topics = new FilterList(topics)
   }
 
@@ -26,7 +26,7 @@ export class ReplicaCounts {
   }
 
   ofTopic(topic: string): number {
-    return this.#topics.first(topic)?.replicas ?? this.#usual
+    return this.#topics.first(topic)?.replicas ?? this.#defaultCount
   }
 
   /** A dedicated log follows its topic's setting. A stripe's factor is fixed. */

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-log statistics for operators.
 import type { LogDescription, LogId, Position, StorageModel, StorageType } from '#contract/client/engine-client'
-import type { DamagedRange } from '../log/care/scrubber.ts'
+import type { CorruptRange } from '../log/care/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
 import type { ReadPlan } from '../log/read/catch-up.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
-import type { Upkeep } from './care/upkeep.ts'
+import type { Maintenance } from './care/upkeep.ts'
 
 export interface LogReport {
   readonly log: LogId
@@ -35,7 +35,7 @@ export interface LogReport {
   readonly plans: Readonly<Record<ReadPlan, number>>
   /** Everything before it was verified in this round of the scrubber. */
   readonly scrubbedTo: Position
-  readonly damaged: readonly DamagedRange[]
+  readonly damaged: readonly CorruptRange[]
   /** Readers whose last read was blocked by corruption. */
   readonly blocked: readonly BlockedReader[]
 }
@@ -43,7 +43,7 @@ export interface LogReport {
 export function reportLog(
   { model, topic, partition }: LogDescription,
   machine: StripeMachine,
-  upkeep: Upkeep,
+  maintenance: Maintenance,
   retention: LogReport['retention'],
 ): LogReport {
   const { log, storage, first, end, tail, stored } = machine
@@ -56,15 +56,15 @@ export function reportLog(
     start: first,
     end,
     bytes: stored?.writer.storedBytes ?? tail.sizeBytes,
-    indexBytes: upkeep.scrubber.indexBytes(log),
+    indexBytes: maintenance.scrubber.indexBytes(log),
     entries: { hits: machine.entries?.hits ?? 0, misses: machine.entries?.misses ?? 0 },
     tailBytes: tail.sizeBytes,
     topics: stored?.dictionary.size ?? 0,
     sequences: machine.tables.sequences.size,
     retention,
     plans: { ...machine.catchUp.planCounts },
-    scrubbedTo: upkeep.scrubber.position(log),
-    damaged: upkeep.scrubber.damagedIn(log),
-    blocked: upkeep.blocked(log),
+    scrubbedTo: maintenance.scrubber.position(log),
+    damaged: maintenance.scrubber.corruptRangesOf(log),
+    blocked: maintenance.blocked(log),
   }
 }

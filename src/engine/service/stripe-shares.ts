@@ -6,7 +6,7 @@ import type { Unpacker } from '../log/read/unpacker.ts'
 import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
 import { ReferenceBuilder } from '../log/store/reference-builder.ts'
-import type { CommitListener, StripeShare } from '../log/stripe-machine.ts'
+import type { CommitListener, StripeDeps } from '../log/stripe-machine.ts'
 import { TailBudget } from '../log/tail.ts'
 import { createEvictionCounter, createStripeMetrics } from './engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
@@ -16,19 +16,19 @@ const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
 /** Read cache shared by all segment logs. */
 const ENTRY_CACHE_BYTES = 4 * 1024 * 1024
 
-export type StripeShares = Readonly<Record<StorageType, StripeShare>>
+export type StripeDepsByType = Readonly<Record<StorageType, StripeDeps>>
 
 /** `node` is undefined on a standalone node. */
-export function createStripeShares(
+export function createStripeDeps(
   ports: EnginePorts,
   { tailBytes, memoryBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
   meta: EngineMeta,
   listenerOf: (storage: StorageType) => CommitListener,
   unpacker: Unpacker,
   node: NodeId | undefined,
-): StripeShares {
+): StripeDepsByType {
   const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
-  const share = (storage: StorageType, budgetBytes: number, chunkBuilder: ChunkWriter): StripeShare => ({
+  const depsOf = (storage: StorageType, budgetBytes: number, chunkBuilder: ChunkWriter): StripeDeps => ({
     ports,
     meta,
     listener: listenerOf(storage),
@@ -43,8 +43,8 @@ export function createStripeShares(
     reserve,
   })
   return {
-    rocksdb: share('rocksdb', tailBytes, new ChunkBuilder()),
-    memory: share('memory', memoryBytes, new ChunkBuilder()),
-    segment: share('segment', tailBytes, new ReferenceBuilder()),
+    rocksdb: depsOf('rocksdb', tailBytes, new ChunkBuilder()),
+    memory: depsOf('memory', memoryBytes, new ChunkBuilder()),
+    segment: depsOf('segment', tailBytes, new ReferenceBuilder()),
   }
 }

@@ -10,10 +10,10 @@ import { sizeOfTopic } from '../log/topic/topic-size.ts'
 import type { LogTable } from './log-table.ts'
 
 /** Bounds the ids scanned per page when few of them match. */
-const LOOKED_AT_MAX = 50_000
+const SCANNED_MAX = 50_000
 
 /** The next topic to scan. */
-interface Place {
+interface PageCursor {
   readonly log: LogId
   readonly topicId: number
 }
@@ -30,13 +30,13 @@ export class TopicList implements TopicDirectory {
   async topicPage(after: string | undefined, limit: number, filter: string): Promise<TopicPage> {
     if (!hasWildcard(filter)) return { topics: this.#find(filter), next: undefined }
     const topics: StoredTopic[] = []
-    const start = after === undefined ? { log: 0, topicId: 0 } : readPlace(after)
-    let lookedAt = 0
+    const start = after === undefined ? { log: 0, topicId: 0 } : parseCursor(after)
+    let scanned = 0
     for (const log of this.#table.descriptions) {
       const dictionary = this.#table.get(log.id)?.machine.stored?.dictionary
       if (dictionary === undefined || log.id < start.log) continue
-      for (let topicId = log.id === start.log ? start.topicId : 0; topicId < dictionary.nextId; topicId++, lookedAt++) {
-        if (topics.length === limit || lookedAt === LOOKED_AT_MAX) return { topics, next: writePlace({ log: log.id, topicId }) }
+      for (let topicId = log.id === start.log ? start.topicId : 0; topicId < dictionary.nextId; topicId++, scanned++) {
+        if (topics.length === limit || scanned === SCANNED_MAX) return { topics, next: formatCursor({ log: log.id, topicId }) }
         const topic = dictionary.byId(topicId)
         if (topic !== undefined && matches(filter, topic.name)) topics.push(storedTopic(topic, log))
       }
@@ -46,9 +46,9 @@ export class TopicList implements TopicDirectory {
 
   /** Rejects with notReady if a log of the topic has only a partial replica here. */
   async measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
-    for (const { machine } of this.#places(name)) machine.requireHeld(machine.start)
+    for (const { machine } of this.#locations(name)) machine.requireLocal(machine.start)
     return Promise.all(
-      this.#places(name).map(async ({ machine, store, topic, log }) => ({
+      this.#locations(name).map(async ({ machine, store, topic, log }) => ({
         ...storedTopic(topic, log),
         size: await sizeOfTopic(machine, store, topic),
       })),
@@ -59,8 +59,8 @@ export class TopicList implements TopicDirectory {
   async deleteTopic(name: string): Promise<boolean> {
     const storages = new Set(this.#find(name).flatMap(({ log }) => (log.partition === undefined ? [log.storage] : [])))
     // A fully archived topic is no longer in the index.
-    for (const { machine } of this.#table.concerned(name))
-      if (machine.archive.takes(name) && this.#table.describe(machine.log)?.partition === undefined) storages.add(machine.storage)
+    for (const { machine } of this.#table.matching(name))
+      if (machine.archive.includes(name) && this.#table.describe(machine.log)?.partition === undefined) storages.add(machine.storage)
     if (storages.size === 0 && this.#table.hasPartitions(name))
       throw new PlatformError(
         ERROR_CODES.conflict,
@@ -71,11 +71,11 @@ export class TopicList implements TopicDirectory {
   }
 
   #find(name: string): readonly StoredTopic[] {
-    return this.#places(name).map(({ topic, log }) => storedTopic(topic, log))
+    return this.#locations(name).map(({ topic, log }) => storedTopic(topic, log))
   }
 
-  #places(name: string) {
-    return this.#table.concerned(name).flatMap(({ machine }) => {
+  #locations(name: string) {
+    return this.#table.matching(name).flatMap(({ machine }) => {
       const store = machine.stored
       const topic = store?.dictionary.byName(name)
       const log = this.#table.describe(machine.log)
@@ -86,9 +86,9 @@ export class TopicList implements TopicDirectory {
 
 const storedTopic = ({ name, last }: Topic, log: LogDescription): StoredTopic => ({ topic: name, log, lastOffset: last })
 
-const writePlace = ({ log, topicId }: Place): string => `${log}-${topicId}`
+const formatCursor = ({ log, topicId }: PageCursor): string => `${log}-${topicId}`
 
-function readPlace(text: string): Place {
+function parseCursor(text: string): PageCursor {
   const [, log, topicId] = /^(\d{1,9})-(\d{1,15})$/.exec(text) ?? []
   if (topicId === undefined) throw new PlatformError(ERROR_CODES.invalid, '`after` is not the `next` of an earlier page')
   return { log: Number(log), topicId: Number(topicId) }

@@ -8,12 +8,12 @@ import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Target } from '../delivery/subscription-table.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
-import type { Laggards } from '../producer/laggards.ts'
-import { type BacklogOwner, measureBacklog, type OfflineCut, type OfflineLimits, type OfflineReason } from './offline.ts'
-import { Pages } from './pages.ts'
+import type { LagTracker } from '../producer/laggards.ts'
+import { type BacklogOwner, type BacklogTrimmer, measureBacklog, type OfflineLimits, type OfflineReason } from './offline.ts'
+import { ReadAhead } from './pages.ts'
 
 /** The receiving end of a consumer: a session. */
-export interface Outlet {
+export interface ConsumerSink {
   /** Name under which stalled reads are reported. */
   readonly reader?: string
   /**
@@ -24,17 +24,17 @@ export interface Outlet {
   /** Whether QoS 0 messages are stored for offline sessions. */
   readonly storesQos0: boolean
   /** Deliver every stored record, including QoS 0, whether or not the session was offline. */
-  readonly owesEverything?: boolean
+  readonly deliversAllStored?: boolean
   /** Merges the matching subscriptions that had started at this position; undefined if there are none. */
-  claim(topic: string, log: LogId, position: Position): Target | undefined
+  targetFor(topic: string, log: LogId, position: Position): Target | undefined
   /** Sends a record. Returns false under backpressure; the record is offered again after `resume`. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
   /** The first committed record still queued for this subscriber in the fan-out scheduler, if any. */
-  waitsFrom?(log: LogId): Position | undefined
+  queuedFrom?(log: LogId): Position | undefined
   /** Approximate bytes the sink can accept now. */
-  appetiteBytes(): number
+  creditBytes(): number
   /** Records the sink can accept now. */
-  readonly appetite: number
+  readonly credit: number
   /** Limits on the offline backlog, if any. Read once. */
   offlineLimits?(): OfflineLimits | undefined
   /** Reports records dropped by the offline limits. */
@@ -42,7 +42,7 @@ export interface Outlet {
   /** Reports undelivered records known to have been removed by topic retention. */
   removed?(count: number): void
   /** Where to register that a connected client is lagging. */
-  readonly laggards?: Laggards
+  readonly lagTracker?: LagTracker
   /** More of a log has been read and offered. */
   advanced?(log: LogId): void
   /** `lost` of the records [from, to) were removed by retention before they could be delivered. */
@@ -53,7 +53,7 @@ export interface Outlet {
 /** The part of the store that a consumer reads. */
 export type ConsumedStore = Pick<ShardStore, 'read' | 'extent' | 'describe'>
 
-interface Follower {
+interface LogProgress {
   readonly log: LogId
   /** Fed by `live`. */
   live: boolean
@@ -62,57 +62,57 @@ interface Follower {
   /** QoS 0 records are delivered from here on. Earlier ones were sent live, or were not stored for the offline session. */
   qos0From: Position
   /** End of the offline backlog. */
-  awayUntil: Position
+  offlineUntil: Position
   reading: boolean
 }
 
 /** Maximum concurrent reads per consumer; each holds one page in memory. */
-const READINGS_MAX = 8
+const READS_MAX = 8
 
 export class Consumer {
   readonly #store: ConsumedStore
-  readonly #outlet: Outlet
+  readonly #sink: ConsumerSink
   /** Created on demand. A log without an entry is consumed live. */
-  readonly #followers = new LazyMap<LogId, Follower>()
+  readonly #progress = new LazyMap<LogId, LogProgress>()
   /** Logs that are not live, in round-robin read order. */
-  readonly #behind = new LazySet<Follower>()
-  #readings = 0
+  readonly #behind = new LazySet<LogProgress>()
+  #readsInFlight = 0
   /** Exists only while catching up. */
-  #pages: Pages | undefined
+  #readAhead: ReadAhead | undefined
   /** Set until the offline backlog has been counted. */
   #unmeasured: OfflineLimits | undefined
   #measuring = false
-  #cut: OfflineCut | undefined
+  #trimmer: BacklogTrimmer | undefined
   /** Drop counts not reported yet. */
   readonly #drops = new LazyMap<OfflineReason, number>()
   #closed = false
   /** Where live records had got to in each log when the consumer was closed. */
   #closedAt: ReadonlyMap<LogId, Position> | undefined
 
-  constructor(store: ConsumedStore, outlet: Outlet) {
+  constructor(store: ConsumedStore, sink: ConsumerSink) {
     this.#store = store
-    this.#outlet = outlet
+    this.#sink = sink
   }
 
   /** Handles a live record to be delivered at QoS 1 or 2. */
   live(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
-    const follower = this.#followers.get(log) ?? this.#follow(log)
+    const progress = this.#progress.get(log) ?? this.#track(log)
     // The fan-out scheduler may deliver a record that was already read from the log.
-    if (!follower.live || cursor.position < follower.next || this.#closed) return
-    if (!this.#outlet.offer(target, log, batch, cursor)) this.#fallBehindAt(follower, cursor.position)
+    if (!progress.live || cursor.position < progress.next || this.#closed) return
+    if (!this.#sink.offer(target, log, batch, cursor)) this.#fallBehindAt(progress, cursor.position)
   }
 
   /** Leaves a live record in the backlog, because the connection is gone but the consumer is not closed yet. */
   postpone(log: LogId, position: Position): void {
-    const follower = this.#followers.get(log) ?? this.#follow(log)
-    if (follower.live && position >= follower.next && !this.#closed) this.#fallBehindAt(follower, position)
+    const progress = this.#progress.get(log) ?? this.#track(log)
+    if (progress.live && position >= progress.next && !this.#closed) this.#fallBehindAt(progress, position)
   }
 
   /** Catches up from `from` after a gap in live delivery. Does nothing if already catching up. */
   skipped(log: LogId, from: Position): void {
-    const follower = this.#followers.get(log) ?? this.#follow(log)
-    if (!follower.live || this.#closed) return
-    this.#fallBehindAt(follower, Math.max(follower.next, this.#outlet.waitsFrom?.(log) ?? from))
+    const progress = this.#progress.get(log) ?? this.#track(log)
+    if (!progress.live || this.#closed) return
+    this.#fallBehindAt(progress, Math.max(progress.next, this.#sink.queuedFrom?.(log) ?? from))
     this.resume()
   }
 
@@ -120,22 +120,22 @@ export class Consumer {
    * Whether a live QoS 0 delivery may be sent now. If it could overtake the backlog of its topic, it is read from the log in order
    * instead. Memory logs may discard QoS 0 batches, so those are always sent.
    */
-  liveQos0(claimedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
-    const follower = this.#followers.get(log)
-    if (follower === undefined || (follower.live && position >= follower.next)) return true
-    if (claimedQos === 0 && !this.#outlet.storesQos0) return true
+  liveQos0(grantedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
+    const progress = this.#progress.get(log)
+    if (progress === undefined || (progress.live && position >= progress.next)) return true
+    if (grantedQos === 0 && !this.#sink.storesQos0) return true
     return batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory'
   }
 
   /** Restores a saved cursor. The previous connection saw all live records before `seen`. Reading starts with `resume`. */
   restore(log: LogId, next: Position, seen: Position): void {
-    const follower = this.#follow(log)
+    const progress = this.#track(log)
     const { end } = this.#store.extent(log)
-    follower.next = next
-    follower.qos0From = this.#outlet.storesQos0 ? seen : end
-    follower.awayUntil = end
-    this.#fallBehind(follower)
-    this.#unmeasured ??= this.#outlet.offlineLimits?.()
+    progress.next = next
+    progress.qos0From = this.#sink.storesQos0 ? seen : end
+    progress.offlineUntil = end
+    this.#fallBehind(progress)
+    this.#unmeasured ??= this.#sink.offlineLimits?.()
   }
 
   /** Continues catching up after backpressure, a few logs at a time. */
@@ -150,14 +150,14 @@ export class Consumer {
 
   /** Nothing is offered any more; positions stay readable. */
   close(): void {
-    if (!this.#closed) for (const { log } of this.#behind) this.#outlet.laggards?.remove(log)
-    this.#closedAt ??= new Map([...this.#followers.keys()].map((log) => [log, this.#liveUpTo(log)]))
+    if (!this.#closed) for (const { log } of this.#behind) this.#sink.lagTracker?.remove(log)
+    this.#closedAt ??= new Map([...this.#progress.keys()].map((log) => [log, this.#liveUpTo(log)]))
     this.#closed = true
   }
 
   /** The next position to offer in each tracked log. */
   positions(): readonly { readonly log: LogId; readonly next: Position }[] {
-    return [...this.#followers.keys()].map((log) => ({ log, next: this.position(log) }))
+    return [...this.#progress.keys()].map((log) => ({ log, next: this.position(log) }))
   }
 
   /** The next position in each log that has a backlog. */
@@ -166,115 +166,115 @@ export class Consumer {
   }
 
   position(log: LogId): Position {
-    const follower = this.#followers.get(log)
-    if (follower === undefined) return this.#liveUpTo(log)
-    return follower.live ? Math.max(follower.next, this.#liveUpTo(log)) : follower.next
+    const progress = this.#progress.get(log)
+    if (progress === undefined) return this.#liveUpTo(log)
+    return progress.live ? Math.max(progress.next, this.#liveUpTo(log)) : progress.next
   }
 
   /** The position that live delivery has reached in a log. */
   #liveUpTo(log: LogId): Position {
-    return this.#closedAt?.get(log) ?? this.#outlet.waitsFrom?.(log) ?? this.#store.extent(log).end
+    return this.#closedAt?.get(log) ?? this.#sink.queuedFrom?.(log) ?? this.#store.extent(log).end
   }
 
   /** The position before which all deliverable QoS 0 records were sent. */
   seen(log: LogId): Position {
-    return this.#outlet.storesQos0 ? this.position(log) : this.#store.extent(log).end
+    return this.#sink.storesQos0 ? this.position(log) : this.#store.extent(log).end
   }
 
-  follows(log: LogId): boolean {
-    return this.#followers.has(log)
+  isTracking(log: LogId): boolean {
+    return this.#progress.has(log)
   }
 
   /** Starts tracking a log at its tail, so that `positions` includes it. */
-  follow(log: LogId): void {
-    if (!this.#followers.has(log)) this.#follow(log)
+  track(log: LogId): void {
+    if (!this.#progress.has(log)) this.#track(log)
   }
 
-  #follow(log: LogId): Follower {
-    const follower: Follower = { log, live: true, next: 0, qos0From: 0, awayUntil: 0, reading: false }
-    const before = this.#followers.get(log)
+  #track(log: LogId): LogProgress {
+    const progress: LogProgress = { log, live: true, next: 0, qos0From: 0, offlineUntil: 0, reading: false }
+    const before = this.#progress.get(log)
     if (before !== undefined && !before.live) this.#goLive(before)
-    this.#followers.set(log, follower)
-    return follower
+    this.#progress.set(log, progress)
+    return progress
   }
 
-  #fallBehindAt(follower: Follower, position: Position): void {
-    follower.next = position
-    follower.qos0From = position
-    this.#fallBehind(follower)
+  #fallBehindAt(progress: LogProgress, position: Position): void {
+    progress.next = position
+    progress.qos0From = position
+    this.#fallBehind(progress)
   }
 
-  #fallBehind(follower: Follower): void {
-    follower.live = false
-    this.#behind.add(follower)
-    if (!this.#closed) this.#outlet.laggards?.add(follower.log)
+  #fallBehind(progress: LogProgress): void {
+    progress.live = false
+    this.#behind.add(progress)
+    if (!this.#closed) this.#sink.lagTracker?.add(progress.log)
   }
 
   #readBehind(): void {
     if (this.#behind.size === 0) return
-    const isOwed = this.#outlet.filters().length > 0
-    for (const follower of this.#behind) {
-      if (follower.reading) continue
-      if (!isOwed || this.#isAtEnd(follower)) this.#goLive(follower)
-      else if (this.#readings < READINGS_MAX) void this.#catchUp(follower)
+    const hasFilters = this.#sink.filters().length > 0
+    for (const progress of this.#behind) {
+      if (progress.reading) continue
+      if (!hasFilters || this.#isAtEnd(progress)) this.#goLive(progress)
+      else if (this.#readsInFlight < READS_MAX) void this.#catchUp(progress)
       else return
     }
   }
 
   /** At the end of the log, every later record will arrive through `live`. */
-  #isAtEnd({ log, next }: Follower): boolean {
+  #isAtEnd({ log, next }: LogProgress): boolean {
     return next >= this.#store.extent(log).end
   }
 
-  #goLive(follower: Follower): void {
-    follower.live = true
-    this.#behind.delete(follower)
-    this.#pages?.forget(follower.log)
-    if (this.#behind.size === 0) this.#pages = undefined
-    if (!this.#closed) this.#outlet.laggards?.remove(follower.log)
+  #goLive(progress: LogProgress): void {
+    progress.live = true
+    this.#behind.delete(progress)
+    this.#readAhead?.forget(progress.log)
+    if (this.#behind.size === 0) this.#readAhead = undefined
+    if (!this.#closed) this.#sink.lagTracker?.remove(progress.log)
   }
 
-  async #catchUp(follower: Follower): Promise<void> {
-    follower.reading = true
-    this.#readings++
-    this.#pages ??= new Pages(this.#store)
-    const pages = this.#pages
+  async #catchUp(progress: LogProgress): Promise<void> {
+    progress.reading = true
+    this.#readsInFlight++
+    this.#readAhead ??= new ReadAhead(this.#store)
+    const readAhead = this.#readAhead
     try {
-      while (!this.#closed && !follower.live) {
-        const filters = this.#outlet.filters()
-        const { log, next: from } = follower
+      while (!this.#closed && !progress.live) {
+        const filters = this.#sink.filters()
+        const { log, next: from } = progress
         if (filters.length === 0) {
-          this.#goLive(follower)
+          this.#goLive(progress)
           break
         }
-        const { appetite: recordsMax, reader } = this.#outlet
-        const result = await pages.read({ log, from, filters, bytesMax: this.#outlet.appetiteBytes(), recordsMax, reader })
+        const { credit: recordsMax, reader } = this.#sink
+        const result = await readAhead.read({ log, from, filters, bytesMax: this.#sink.creditBytes(), recordsMax, reader })
         if (this.#closed) return
         const loss = lossBefore(result, from)
-        if (loss !== undefined) this.#outlet.missed(log, from, result.from, loss)
+        if (loss !== undefined) this.#sink.missed(log, from, result.from, loss)
         const page = new PageReader(result.batches)
-        const isAccepted = this.#offerAll(follower, page)
+        const isAccepted = this.#offerAll(progress, page)
         this.#reportDrops()
         if (!isAccepted) {
-          pages.keep(log, filters, result, page.batchIndex)
-          this.#outlet.advanced?.(log)
+          readAhead.keep(log, filters, result, page.batchIndex)
+          this.#sink.advanced?.(log)
           // Move to the back, so that the other logs are read first on resume.
-          this.#behind.delete(follower)
-          this.#behind.add(follower)
+          this.#behind.delete(progress)
+          this.#behind.add(progress)
           return
         }
         // Reported only for a fully consumed page, because rereading would count the records twice.
-        if (result.removed !== undefined) this.#outlet.removed?.(result.removed)
-        follower.next = result.next
-        if (this.#isAtEnd(follower)) this.#goLive(follower)
-        this.#outlet.advanced?.(log)
+        if (result.removed !== undefined) this.#sink.removed?.(result.removed)
+        progress.next = result.next
+        if (this.#isAtEnd(progress)) this.#goLive(progress)
+        this.#sink.advanced?.(log)
       }
     } catch (error) {
-      this.#outlet.failed(error)
+      this.#sink.failed(error)
       return
     } finally {
-      follower.reading = false
-      this.#readings--
+      progress.reading = false
+      this.#readsInFlight--
     }
     if (!this.#closed) this.#readBehind()
   }
@@ -282,28 +282,28 @@ export class Consumer {
   async #measure(limits: OfflineLimits): Promise<void> {
     this.#measuring = true
     const owner: BacklogOwner = {
-      filters: () => this.#outlet.filters(),
-      owes: (topic, log, cursor) => this.#owes(topic, log, cursor),
+      filters: () => this.#sink.filters(),
+      isDeliverable: (topic, log, cursor) => this.#matches(topic, log, cursor),
       closed: () => this.#closed,
     }
-    const stretches = [...this.#behind].map(({ log, next, awayUntil }) => ({ log, from: next, until: awayUntil }))
+    const ranges = [...this.#behind].map(({ log, next, offlineUntil }) => ({ log, from: next, until: offlineUntil }))
     try {
-      this.#cut = await measureBacklog(this.#store, owner, limits, stretches)
+      this.#trimmer = await measureBacklog(this.#store, owner, limits, ranges)
       this.#unmeasured = undefined
       this.resume()
     } catch (error) {
-      this.#outlet.failed(error)
+      this.#sink.failed(error)
     }
   }
 
-  #owes(topic: string, log: LogId, cursor: RecordCursor): boolean {
-    const follower = this.#followers.get(log)
-    const target = this.#outlet.claim(topic, log, cursor.position)
-    return follower !== undefined && target !== undefined && this.#isOwed(follower, target, cursor)
+  #matches(topic: string, log: LogId, cursor: RecordCursor): boolean {
+    const progress = this.#progress.get(log)
+    const target = this.#sink.targetFor(topic, log, cursor.position)
+    return progress !== undefined && target !== undefined && this.#isDeliverable(progress, target, cursor)
   }
 
   #isDropped(topic: string, log: LogId, position: Position, appendTimeMs: number): boolean {
-    const reason = this.#cut?.reason(topic, log, position, appendTimeMs)
+    const reason = this.#trimmer?.reason(topic, log, position, appendTimeMs)
     if (reason === undefined) return false
     this.#drops.set(reason, (this.#drops.get(reason) ?? 0) + 1)
     return true
@@ -311,29 +311,29 @@ export class Consumer {
 
   #reportDrops(): void {
     if (this.#drops.size === 0) return
-    for (const [reason, count] of this.#drops) this.#outlet.dropped?.(reason, count)
+    for (const [reason, count] of this.#drops) this.#sink.dropped?.(reason, count)
     this.#drops.clear()
   }
 
   /** Returns false under backpressure, leaving `progress` at the refused record. */
-  #offerAll(follower: Follower, page: PageReader): boolean {
-    while (page.next(follower.next)) {
+  #offerAll(progress: LogProgress, page: PageReader): boolean {
+    while (page.next(progress.next)) {
       const { batch, topic, record: cursor } = page
       const { position } = cursor
-      const target = this.#outlet.claim(topic, follower.log, position)
-      if (target === undefined || !this.#isOwed(follower, target, cursor)) continue
-      if (position < follower.awayUntil && this.#isDropped(topic, follower.log, position, batch.appendTimeMs)) continue
-      if (this.#outlet.offer(target, follower.log, batch, cursor)) continue
-      follower.next = position
+      const target = this.#sink.targetFor(topic, progress.log, position)
+      if (target === undefined || !this.#isDeliverable(progress, target, cursor)) continue
+      if (position < progress.offlineUntil && this.#isDropped(topic, progress.log, position, batch.appendTimeMs)) continue
+      if (this.#sink.offer(target, progress.log, batch, cursor)) continue
+      progress.next = position
       return false
     }
     return true
   }
 
-  #isOwed({ qos0From }: Follower, target: Target, { publisher, qos, position }: RecordCursor): boolean {
-    const claim = publisher === target.subscriber.uid ? target.own : target
-    if (claim === undefined) return false
-    if ((claim.qos > 0 && qos > 0) || this.#outlet.owesEverything === true) return true
-    return position >= qos0From && (claim.qos > 0 || this.#outlet.storesQos0)
+  #isDeliverable({ qos0From }: LogProgress, target: Target, { publisher, qos, position }: RecordCursor): boolean {
+    const targetFor = publisher === target.subscriber.uid ? target.own : target
+    if (targetFor === undefined) return false
+    if ((targetFor.qos > 0 && qos > 0) || this.#sink.deliversAllStored === true) return true
+    return position >= qos0From && (targetFor.qos > 0 || this.#sink.storesQos0)
   }
 }

@@ -36,11 +36,11 @@ const SAVE_INTERVAL_MS = 100
 /** Maximum sessions per call, which bounds the Raft entry size. */
 const SOURCES_MAX = 500
 /** Errors caused by a leader change. Saves are idempotent, so they can be retried. */
-const PASSING: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
+const RETRIABLE: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
 /** Longer than a normal election. */
-const PATIENCE_MS = 5_000
+const TIMEOUT_MS = 5_000
 /** Longer than a node needs to detect a metadata outage. */
-const OUTAGE_PATIENCE_MS = 10_000
+const OUTAGE_TIMEOUT_MS = 10_000
 /** The pause between two attempts is a quarter of the time since the first, within these bounds: thousands of sessions may wait. */
 const RETRY_MS_MIN = 50
 const RETRY_MS_MAX = 1_000
@@ -51,9 +51,9 @@ export class CursorSaver {
   readonly #logger: Logger
   readonly #dirty = new Set<CursorSource>()
   /** Serializes the saves of each source with dependencies, so that a later save never writes older cursors. */
-  readonly #turns = new Map<CursorSource, Promise<void>>()
+  readonly #lastSaves = new Map<CursorSource, Promise<void>>()
   /** Coalesced saves that start in the next microtask. */
-  readonly #joint = new Map<CursorSource, Promise<boolean>>()
+  readonly #coalesced = new Map<CursorSource, Promise<boolean>>()
   #scheduled = false
 
   constructor(meta: Pick<MetaClient, 'saveCursors'>, clock: Clock, logger: Logger) {
@@ -72,26 +72,26 @@ export class CursorSaver {
 
   /** Saves the source as it is now, or later; resolves when that is committed. */
   saveNow(source: CursorSource): Promise<void> {
-    return this.#repeat(() => this.#saveOnce(source), PATIENCE_MS)
+    return this.#retry(() => this.#saveOnce(source), TIMEOUT_MS)
   }
 
   /** Like `saveNow`, but keeps retrying during a metadata outage and shortly after it. */
   saveThroughOutage(source: CursorSource, isOutage: () => boolean): Promise<void> {
-    return this.#repeat(() => this.#saveOnce(source), OUTAGE_PATIENCE_MS, isOutage)
+    return this.#retry(() => this.#saveOnce(source), OUTAGE_TIMEOUT_MS, isOutage)
   }
 
   /** Each attempt takes a new snapshot; reusing the first could overwrite a later save. */
-  async #repeat(attempt: () => Promise<void>, patienceMs: number, isOutage?: () => boolean): Promise<void> {
-    const beganMs = this.#clock.monotonic()
-    let giveUpAtMs = beganMs + patienceMs
+  async #retry(attempt: () => Promise<void>, timeoutMs: number, isOutage?: () => boolean): Promise<void> {
+    const startedMs = this.#clock.monotonic()
+    let deadlineMs = startedMs + timeoutMs
     for (;;) {
       try {
         return await attempt()
       } catch (error) {
         const nowMs = this.#clock.monotonic()
-        if (isOutage?.() === true) giveUpAtMs = nowMs + patienceMs
-        if (!isPlatformError(error) || !PASSING.has(error.code) || nowMs >= giveUpAtMs) throw error
-        const pauseMs = Math.min(Math.max((nowMs - beganMs) / 4, RETRY_MS_MIN), RETRY_MS_MAX)
+        if (isOutage?.() === true) deadlineMs = nowMs + timeoutMs
+        if (!isPlatformError(error) || !RETRIABLE.has(error.code) || nowMs >= deadlineMs) throw error
+        const pauseMs = Math.min(Math.max((nowMs - startedMs) / 4, RETRY_MS_MIN), RETRY_MS_MAX)
         await sleep(this.#clock, pauseMs)
       }
     }
@@ -107,12 +107,12 @@ export class CursorSaver {
       if (source.stored) await this.#commit([saveOf(source)])
       return
     }
-    const turn = this.#afterLast(source)
-    this.#turns.set(source, turn)
+    const saving = this.#afterLast(source)
+    this.#lastSaves.set(source, saving)
     try {
-      await turn
+      await saving
     } finally {
-      if (this.#turns.get(source) === turn) this.#turns.delete(source)
+      if (this.#lastSaves.get(source) === saving) this.#lastSaves.delete(source)
     }
   }
 
@@ -122,30 +122,30 @@ export class CursorSaver {
   }
 
   async #afterLast(source: CursorSource): Promise<void> {
-    const last = this.#turns.get(source)
+    const last = this.#lastSaves.get(source)
     if (last !== undefined) await Promise.allSettled([last])
     let save: Save
     let isOutdated: boolean
     do {
       // Snapshot before saving the dependencies, so that they cover every record missing from it.
       save = saveOf(source)
-      isOutdated = (await Promise.all(source.before.map((other) => this.#saveJointly(other)))).includes(true)
+      isOutdated = (await Promise.all(source.before.map((other) => this.#saveCoalesced(other)))).includes(true)
     } while (isOutdated || source.beginWrite?.(save.cursors) === false)
     if (source.stored) await this.#commit([save])
   }
 
-  #saveJointly(source: CursorSource): Promise<boolean> {
-    let joint = this.#joint.get(source)
-    if (joint === undefined) {
-      joint = this.#saveNext(source)
-      this.#joint.set(source, joint)
+  #saveCoalesced(source: CursorSource): Promise<boolean> {
+    let coalesced = this.#coalesced.get(source)
+    if (coalesced === undefined) {
+      coalesced = this.#saveNext(source)
+      this.#coalesced.set(source, coalesced)
     }
-    return joint
+    return coalesced
   }
 
   async #saveNext(source: CursorSource): Promise<boolean> {
     await null
-    this.#joint.delete(source)
+    this.#coalesced.delete(source)
     if (source.save !== undefined) return source.save()
     await this.#saveOnce(source)
     return false
@@ -171,14 +171,14 @@ export class CursorSaver {
     const sources = [...this.#dirty]
     this.#dirty.clear()
     try {
-      const following = sources.filter(({ before }) => before.length > 0)
-      const leading = new Set(following.flatMap(({ before }) => before))
-      const alone = sources.filter((source) => source.before.length === 0 && !leading.has(source))
-      for (let from = 0; from < alone.length; from += SOURCES_MAX) {
-        const part = alone.slice(from, from + SOURCES_MAX)
-        await this.#repeat(() => this.#commit(part.filter(({ stored }) => stored).map(saveOf)), PATIENCE_MS)
+      const dependents = sources.filter(({ before }) => before.length > 0)
+      const dependencies = new Set(dependents.flatMap(({ before }) => before))
+      const independent = sources.filter((source) => source.before.length === 0 && !dependencies.has(source))
+      for (let from = 0; from < independent.length; from += SOURCES_MAX) {
+        const part = independent.slice(from, from + SOURCES_MAX)
+        await this.#retry(() => this.#commit(part.filter(({ stored }) => stored).map(saveOf)), TIMEOUT_MS)
       }
-      await Promise.all(following.map((source) => this.saveNow(source)))
+      await Promise.all(dependents.map((source) => this.saveNow(source)))
     } catch (error) {
       // Stale cursors only cause redelivery, and the next save corrects them.
       this.#logger.log('warn', 'cursors were not saved, trying again', { sessions: sources.length, error: messageOf(error) })

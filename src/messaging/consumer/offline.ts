@@ -22,7 +22,7 @@ export interface OfflineLimits extends OfflineLimit {
 export type OfflineReason = 'offline_age' | 'offline_count'
 
 /** The range [from, until) appended to a log while the session was offline. */
-export interface Stretch {
+export interface BacklogRange {
   readonly log: LogId
   readonly from: Position
   readonly until: Position
@@ -35,14 +35,14 @@ export interface BacklogReader {
 export interface BacklogOwner {
   filters(): readonly string[]
   /** Whether the record would be delivered if there were no limits. */
-  owes(topic: string, log: LogId, cursor: RecordCursor): boolean
+  isDeliverable(topic: string, log: LogId, cursor: RecordCursor): boolean
   closed(): boolean
 }
 
 const READ_BYTES = 256 * 1024
 
 /** Decides which backlog records are dropped. Call `reason` once per deliverable record, in log order. */
-export class OfflineCut {
+export class BacklogTrimmer {
   readonly #limits: OfflineLimits
   /** By log: records before this position exceed the count limit. */
   readonly #newestFrom: ReadonlyMap<LogId, Position>
@@ -70,15 +70,15 @@ export async function measureBacklog(
   store: BacklogReader,
   owner: BacklogOwner,
   limits: OfflineLimits,
-  stretches: readonly Stretch[],
-): Promise<OfflineCut> {
-  const newest = new Newest(limits.maxMessages)
+  ranges: readonly BacklogRange[],
+): Promise<BacklogTrimmer> {
+  const newest = new NewestRecords(limits.maxMessages)
   const counts = new Map<string, number>()
-  for (const stretch of limits.isCounted ? stretches : []) {
-    let { from } = stretch
-    while (from < stretch.until && !owner.closed()) {
-      const { batches, next } = await store.read({ log: stretch.log, from, filters: owner.filters(), bytesMax: READ_BYTES })
-      count(new PageReader(batches), { ...stretch, from }, owner, limits, newest, counts)
+  for (const range of limits.isCounted ? ranges : []) {
+    let { from } = range
+    while (from < range.until && !owner.closed()) {
+      const { batches, next } = await store.read({ log: range.log, from, filters: owner.filters(), bytesMax: READ_BYTES })
+      count(new PageReader(batches), { ...range, from }, owner, limits, newest, counts)
       from = next
     }
   }
@@ -87,22 +87,22 @@ export async function measureBacklog(
     const over = total - (limits.ofTopic(topic)?.maxMessages ?? total)
     if (over > 0) excess.set(topic, over)
   }
-  return new OfflineCut(limits, newest.begins(), excess)
+  return new BacklogTrimmer(limits, newest.startPositions(), excess)
 }
 
 function count(
   page: PageReader,
-  { log, from, until }: Stretch,
+  { log, from, until }: BacklogRange,
   owner: BacklogOwner,
   limits: OfflineLimits,
-  newest: Newest,
+  newest: NewestRecords,
   counts: Map<string, number>,
 ): void {
   while (page.next(from) && page.record.position < until) {
     const { batch, topic, record: cursor } = page
     const ageMs = limits.nowMs - batch.appendTimeMs
     if (cursor.expiryMs !== 0 && cursor.expiryMs <= limits.nowMs) continue
-    if (!owner.owes(topic, log, cursor) || isTooOld(limits, topic, ageMs)) continue
+    if (!owner.isDeliverable(topic, log, cursor) || isTooOld(limits, topic, ageMs)) continue
     newest.add(log, cursor.position, batch.appendTimeMs)
     if ((limits.ofTopic(topic)?.maxMessages ?? Number.POSITIVE_INFINITY) !== Number.POSITIVE_INFINITY) {
       counts.set(topic, (counts.get(topic) ?? 0) + 1)
@@ -123,7 +123,7 @@ interface Ring {
 }
 
 /** Finds where the newest records begin, over all logs by append time. */
-class Newest {
+class NewestRecords {
   readonly #countMax: number
   readonly #rings = new Map<LogId, Ring>()
 
@@ -150,7 +150,7 @@ class Newest {
   }
 
   /** The first position to keep in each log. Logs that are kept entirely are omitted. */
-  begins(): ReadonlyMap<LogId, Position> {
+  startPositions(): ReadonlyMap<LogId, Position> {
     const rings = [...this.#rings].map(([log, ring]) => ({ log, ring, taken: 0 }))
     let over = rings.reduce((sum, { ring }) => sum + ring.positions.length, 0) - this.#countMax
     const at = ({ ring, taken }: (typeof rings)[number], of: readonly number[]): number =>
@@ -166,11 +166,11 @@ class Newest {
       lane.taken++
       if (lane.taken < lane.ring.positions.length) oldest.push(lane)
     }
-    const begins = new Map<LogId, Position>()
+    const startPositions = new Map<LogId, Position>()
     for (const lane of rings) {
-      if (lane.taken === lane.ring.positions.length) begins.set(lane.log, Number.POSITIVE_INFINITY)
-      else if (lane.taken > 0 || lane.ring.overflowed) begins.set(lane.log, at(lane, lane.ring.positions))
+      if (lane.taken === lane.ring.positions.length) startPositions.set(lane.log, Number.POSITIVE_INFINITY)
+      else if (lane.taken > 0 || lane.ring.overflowed) startPositions.set(lane.log, at(lane, lane.ring.positions))
     }
-    return begins
+    return startPositions
   }
 }

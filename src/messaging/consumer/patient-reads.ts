@@ -15,7 +15,7 @@ const PAUSE_MS = 1_000
 type Store = ConsumedStore & Pick<ShardStore, 'fetch'>
 
 /** Turns a temporary failure into an empty result after a pause, so that the reader retries with its current filters. */
-export class PatientReads implements ConsumedStore {
+export class RetryingReads implements ConsumedStore {
   readonly #store: Store
   readonly #clock: Pick<Clock, 'after'>
 

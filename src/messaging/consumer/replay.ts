@@ -10,10 +10,10 @@ import type { LogId, LogPosition, Position } from '#contract/client/engine-clien
 import type { Loss } from '#contract/client/loss'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Subscription } from '#contract/record/session'
-import { mergeClaims, type Subscriber, type Target } from '../delivery/subscription-table.ts'
+import { mergeSubscriptions, type Subscriber, type Target } from '../delivery/subscription-table.ts'
 import type { LogSet } from '../directory/durable-logs.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
-import { type ConsumedStore, Consumer, type Outlet } from './consumer.ts'
+import { type ConsumedStore, Consumer, type ConsumerSink } from './consumer.ts'
 
 export type ReplayStart =
   | { readonly kind: 'earliest' }
@@ -29,9 +29,9 @@ export async function replayStarts(
   store: Pick<ShardStore, 'extent' | 'positionAt'>,
   durableLogs: LogSet,
   start: ReplayStart,
-  began: readonly LogPosition[],
+  ends: readonly LogPosition[],
 ): Promise<readonly LogPosition[]> {
-  const durable = began.filter(({ log }) => durableLogs.has(log))
+  const durable = ends.filter(({ log }) => durableLogs.has(log))
   return await Promise.all(
     durable.map(async ({ log, position: end }): Promise<LogPosition> => {
       const wanted = await wantedPosition(store, start, log, end)
@@ -58,19 +58,19 @@ export interface ReplaySession {
   readonly uid: number
   /** Sends a record. Returns false under backpressure; the record is offered again after `resume`. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean
-  appetiteBytes(): number
-  readonly appetite: number
+  creditBytes(): number
+  readonly credit: number
   missed(log: LogId, from: Position, to: Position, lost: Loss): void
   /** The first record still queued for the subscriber in the fan-out scheduler, if any. */
-  waitsFrom(log: LogId, subscriber: Subscriber): Position | undefined
+  queuedFrom(log: LogId, subscriber: Subscriber): Position | undefined
   failed(error: unknown): void
   /** The cursor of a replay has advanced. */
   advanced(log: LogId): void
 }
 
-export class Replay implements Subscriber, Outlet {
+export class Replay implements Subscriber, ConsumerSink {
   readonly storesQos0 = true
-  readonly owesEverything = true
+  readonly deliversAllStored = true
   readonly #session: ReplaySession
   readonly #durableLogs: LogSet
   readonly #consumer: Consumer
@@ -78,7 +78,7 @@ export class Replay implements Subscriber, Outlet {
   #filters: readonly string[]
   /** Targets for stored messages, which carry an offset, and for transient ones. */
   #stored: Target
-  #passing: Target
+  #transient: Target
 
   /** `starts` holds the position in each durable log. Reading starts with `resume`. */
   constructor(
@@ -92,8 +92,8 @@ export class Replay implements Subscriber, Outlet {
     this.#durableLogs = durableLogs
     this.#subscription = subscription
     this.#filters = [subscription.filter]
-    this.#passing = mergeClaims(this, [subscription])
-    this.#stored = withOffset(this.#passing)
+    this.#transient = mergeSubscriptions(this, [subscription])
+    this.#stored = withOffset(this.#transient)
     this.#consumer = new Consumer(store, this)
     for (const { log, position } of starts) this.#consumer.restore(log, position, position)
   }
@@ -109,8 +109,8 @@ export class Replay implements Subscriber, Outlet {
   /** Applies new options after a resubscribe, keeping the position. */
   update(subscription: Subscription): void {
     this.#subscription = subscription
-    this.#passing = mergeClaims(this, [subscription])
-    this.#stored = withOffset(this.#passing)
+    this.#transient = mergeSubscriptions(this, [subscription])
+    this.#stored = withOffset(this.#transient)
   }
 
   deliver(_target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
@@ -130,8 +130,8 @@ export class Replay implements Subscriber, Outlet {
   }
 
   /** The position in a durable log; undefined if the log is not tracked. */
-  placeIn(log: LogId): Position | undefined {
-    return this.#consumer.follows(log) ? this.#consumer.position(log) : undefined
+  positionIn(log: LogId): Position | undefined {
+    return this.#consumer.isTracking(log) ? this.#consumer.position(log) : undefined
   }
 
   // ---- ConsumerSink
@@ -140,7 +140,7 @@ export class Replay implements Subscriber, Outlet {
     return this.#filters
   }
 
-  claim(topic: string, log: LogId): Target | undefined {
+  targetFor(topic: string, log: LogId): Target | undefined {
     return matches(this.#subscription.filter, topic) ? this.#targetIn(log) : undefined
   }
 
@@ -150,16 +150,16 @@ export class Replay implements Subscriber, Outlet {
     return true
   }
 
-  waitsFrom(log: LogId): Position | undefined {
-    return this.#session.waitsFrom(log, this)
+  queuedFrom(log: LogId): Position | undefined {
+    return this.#session.queuedFrom(log, this)
   }
 
-  appetiteBytes(): number {
-    return this.#session.appetiteBytes()
+  creditBytes(): number {
+    return this.#session.creditBytes()
   }
 
-  get appetite(): number {
-    return this.#session.appetite
+  get credit(): number {
+    return this.#session.credit
   }
 
   missed(log: LogId, from: Position, to: Position, lost: Loss): void {
@@ -176,7 +176,7 @@ export class Replay implements Subscriber, Outlet {
   }
 
   #targetIn(log: LogId): Target {
-    return this.#durableLogs.has(log) ? this.#stored : this.#passing
+    return this.#durableLogs.has(log) ? this.#stored : this.#transient
   }
 }
 

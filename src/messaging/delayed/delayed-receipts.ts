@@ -9,7 +9,7 @@ import type { SessionKey } from '#contract/record/session'
 /** Pages through all sessions in key order. */
 export type SessionPages = (after: SessionKey | undefined, count: number) => Promise<readonly (SessionKey & { readonly uid: number })[]>
 
-interface Forgetting {
+interface BlockedForget {
   readonly publishers: readonly number[]
   readonly proceed: () => void
   readonly fail: (error: PlatformError) => void
@@ -22,12 +22,12 @@ export class DelayedReceipts {
   /** By publisher. An empty set remains, because the meta service keeps state for a publisher until `forget`. */
   readonly #packetIds = new Map<number, Set<number>>()
   /** By publisher: ids of messages that may be appended but not yet removed from the meta service. */
-  readonly #begun = new Map<number, Set<number>>()
+  readonly #publishing = new Map<number, Set<number>>()
   /** The publishers of these messages, by id. */
   readonly #publishers = new Map<number, number>()
   /** Calls of `forget` that are blocked by such messages. */
-  #forgetting: Forgetting[] = []
-  readonly #underWay = new Set<{ readonly publishers: readonly number[]; readonly ended: Promise<void> }>()
+  #blocked: BlockedForget[] = []
+  readonly #inFlight = new Set<{ readonly publishers: readonly number[]; readonly ended: Promise<void> }>()
 
   constructor(meta: Pick<DelayedClient, 'receipts' | 'receiptsOf' | 'release' | 'forget'>) {
     this.#meta = meta
@@ -51,8 +51,8 @@ export class DelayedReceipts {
 
   /** Rejects blocked calls of `forget`. */
   stop(): void {
-    const waiting = this.#forgetting
-    this.#forgetting = []
+    const waiting = this.#blocked
+    this.#blocked = []
     for (const { fail } of waiting)
       fail(new PlatformError(ERROR_CODES.stopping, 'the node is stopping before its delayed messages are published'))
   }
@@ -84,16 +84,16 @@ export class DelayedReceipts {
    * prevent duplicates until they are removed from the meta service.
    */
   async forget(publishers: readonly number[], forgetSequences?: () => Promise<void>): Promise<void> {
-    while (publishers.some((publisher) => this.#begun.has(publisher))) {
-      await new Promise<void>((proceed, fail) => this.#forgetting.push({ publishers, proceed, fail }))
+    while (publishers.some((publisher) => this.#publishing.has(publisher))) {
+      await new Promise<void>((proceed, fail) => this.#blocked.push({ publishers, proceed, fail }))
     }
     const work = this.#forgetPacketIds(publishers).then(forgetSequences)
-    const underWay = { publishers, ended: work.catch(() => undefined) }
-    this.#underWay.add(underWay)
+    const running = { publishers, ended: work.catch(() => undefined) }
+    this.#inFlight.add(running)
     try {
       await work
     } finally {
-      this.#underWay.delete(underWay)
+      this.#inFlight.delete(running)
     }
   }
 
@@ -105,17 +105,17 @@ export class DelayedReceipts {
   }
 
   /** A running `forget` of any of these publishers. Await it before publishing their messages, or it would delete the new sequence too. */
-  forgetUnderWay(publishers: ReadonlySet<number>): Promise<void> | undefined {
-    for (const one of this.#underWay) if (one.publishers.some((publisher) => publishers.has(publisher))) return one.ended
+  pendingForget(publishers: ReadonlySet<number>): Promise<void> | undefined {
+    for (const one of this.#inFlight) if (one.publishers.some((publisher) => publishers.has(publisher))) return one.ended
     return undefined
   }
 
   /** Marks a message as being published. Idempotent. */
   begin(publisher: number, id: number): void {
     this.#publishers.set(id, publisher)
-    const begun = this.#begun.get(publisher)
-    if (begun === undefined) this.#begun.set(publisher, new Set([id]))
-    else begun.add(id)
+    const publishing = this.#publishing.get(publisher)
+    if (publishing === undefined) this.#publishing.set(publisher, new Set([id]))
+    else publishing.add(id)
   }
 
   /** Marks a message as removed from the meta service, by any node. Ignores unknown ids. */
@@ -123,13 +123,13 @@ export class DelayedReceipts {
     const publisher = this.#publishers.get(id)
     if (publisher === undefined) return
     this.#publishers.delete(id)
-    const begun = this.#begun.get(publisher)
-    begun?.delete(id)
-    if (begun !== undefined && begun.size > 0) return
-    this.#begun.delete(publisher)
-    if (this.#forgetting.length === 0) return
-    const ready = this.#forgetting.filter(({ publishers }) => !publishers.some((uid) => this.#begun.has(uid)))
-    this.#forgetting = this.#forgetting.filter((waiting) => !ready.includes(waiting))
+    const publishing = this.#publishing.get(publisher)
+    publishing?.delete(id)
+    if (publishing !== undefined && publishing.size > 0) return
+    this.#publishing.delete(publisher)
+    if (this.#blocked.length === 0) return
+    const ready = this.#blocked.filter(({ publishers }) => !publishers.some((uid) => this.#publishing.has(uid)))
+    this.#blocked = this.#blocked.filter((waiting) => !ready.includes(waiting))
     for (const { proceed } of ready) proceed()
   }
 }

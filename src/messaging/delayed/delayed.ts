@@ -15,7 +15,7 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Probe } from '#base/port/probe'
-import type { DelayedWatch, StateFollower } from '#contract/client/cluster/state-watch'
+import type { DelayedWatch, StateListener } from '#contract/client/cluster/state-watch'
 import type { DelayedClient, DelayedEntry, DelayedKey, DelayedMessage } from '#contract/client/delayed-client'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { ShardRouter } from '../directory/shard-router.ts'
@@ -60,7 +60,7 @@ const APPENDED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 
 const UNKNOWN: AppendOutcome = Object.freeze({ kind: 'unknown' })
 const rejected = (reason: 'busy' | 'stopping' | 'limit'): AppendOutcome => ({ kind: 'rejected', reason })
 
-interface Waiting {
+interface ScheduledMessage {
   readonly key: DelayedKey
   readonly publisher: number
   readonly sizeBytes: number
@@ -70,7 +70,7 @@ interface Waiting {
   cancelled: boolean
 }
 
-export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> {
+export class DelayedMessages implements StateListener<DelayedKey, DelayedEntry> {
   readonly #meta: DelayedClient
   readonly #publisher: Publisher
   readonly #router: ShardRouter
@@ -82,11 +82,11 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   readonly #mayPublish: DelayedPermission
   /** Undefined on a single node. */
   readonly #watch: DelayedWatch | undefined
-  readonly #duty: Duty<Waiting> | undefined
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #duty: Duty<ScheduledMessage> | undefined
+  readonly #scheduled = new Map<number, ScheduledMessage>()
   /** Messages being published or cancelled here, by id. After a failure they are rescheduled unless they were removed meanwhile. */
-  readonly #inHand = new Map<number, DelayedKey>()
-  readonly #due = new Heap<Waiting>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key.id < b.key.id))
+  readonly #inFlight = new Map<number, DelayedKey>()
+  readonly #due = new Heap<ScheduledMessage>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.key.id < b.key.id))
   #limits: DelayedLimits
   /** Messages received but not yet committed. */
   #arriving = 0
@@ -118,16 +118,16 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     this.#receipts = new DelayedReceipts(meta)
     this.#watch = watch
     if (watch === undefined) return
-    const takeUp = (due: readonly Waiting[]): void => {
+    const resume = (due: readonly ScheduledMessage[]): void => {
       for (const entry of due) if (this.#isLive(entry)) this.#due.push(entry)
       this.#arm()
     }
-    this.#duty = new Duty(watch, clock, { isLive: (entry) => this.#isLive(entry), takeUp })
+    this.#duty = new Duty(watch, clock, { isLive: (entry) => this.#isLive(entry), resume })
   }
 
   /** Number of pending messages. */
   get count(): number {
-    return this.#waiting.size + this.#arriving
+    return this.#scheduled.size + this.#arriving
   }
 
   /** Bytes received but not yet committed, used for backpressure on publishers. */
@@ -145,11 +145,11 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     let after: DelayedKey | undefined
     for (;;) {
       const page = this.#watch === undefined ? await this.#meta.entries(after, PAGE) : []
-      for (const entry of page) this.#found(entry)
+      for (const entry of page) this.#scheduleStored(entry)
       if (page.length < PAGE) break
       after = page[page.length - 1]
     }
-    await this.#watch?.follow(this)
+    await this.#watch?.watch(this)
     try {
       await this.#receipts.load(sessions)
     } catch (error) {
@@ -163,14 +163,14 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   /** Applies the addition or removal of a message by any broker. */
   changed({ id }: DelayedKey, entry: DelayedEntry | undefined): void {
     if (entry !== undefined) {
-      this.#found(entry)
+      this.#scheduleStored(entry)
       this.#arm()
       return
     }
-    const waiting = this.#waiting.get(id)
-    if (waiting !== undefined) waiting.cancelled = true
-    this.#waiting.delete(id)
-    this.#inHand.delete(id)
+    const scheduled = this.#scheduled.get(id)
+    if (scheduled !== undefined) scheduled.cancelled = true
+    this.#scheduled.delete(id)
+    this.#inFlight.delete(id)
     this.#receipts.finish(id)
   }
 
@@ -178,8 +178,8 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     const review = (key: DelayedKey): void => {
       if (this.#watch?.groupOf(key) === group && !exists(key)) this.changed(key, undefined)
     }
-    for (const { key } of this.#waiting.values()) review(key)
-    for (const key of this.#inHand.values()) review(key)
+    for (const { key } of this.#scheduled.values()) review(key)
+    for (const key of this.#inFlight.values()) review(key)
   }
 
   /** Pending messages remain stored. */
@@ -224,21 +224,21 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
 
   /** Returns false if the message is already published or being published. */
   async cancel(key: DelayedKey): Promise<boolean> {
-    const entry = this.#waiting.get(key.id)
+    const entry = this.#scheduled.get(key.id)
     if (entry === undefined) return false
     // Prevents publishing, however long the removal takes.
     entry.cancelled = true
-    this.#takeInHand(entry)
+    this.#markInFlight(entry)
     try {
-      const [waited] = await this.#meta.take([key])
+      const [wasPending] = await this.#meta.take([key])
       this.#receipts.finish(key.id)
-      return waited === true
+      return wasPending === true
     } catch (error) {
-      if (this.#inHand.has(key.id)) this.#add(entry.key, entry.publisher, entry.sizeBytes, entry.atMs)
+      if (this.#inFlight.has(key.id)) this.#add(entry.key, entry.publisher, entry.sizeBytes, entry.atMs)
       this.#arm()
       throw error
     } finally {
-      this.#inHand.delete(key.id)
+      this.#inFlight.delete(key.id)
     }
   }
 
@@ -270,18 +270,18 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   }
 
   /** Schedules a message accepted by another process, converting its wall-clock due time to the monotonic clock. */
-  #found({ dueMs, id, publisher, sizeBytes }: DelayedEntry): void {
+  #scheduleStored({ dueMs, id, publisher, sizeBytes }: DelayedEntry): void {
     this.#add({ dueMs, id }, publisher, sizeBytes, this.#clock.monotonic() + dueMs - this.#clock.realtime())
   }
 
-  #isLive(entry: Waiting): boolean {
-    return this.#waiting.get(entry.key.id) === entry
+  #isLive(entry: ScheduledMessage): boolean {
+    return this.#scheduled.get(entry.key.id) === entry
   }
 
   #add(key: DelayedKey, publisher: number, sizeBytes: number, atMs: number): void {
-    if (this.#waiting.has(key.id)) return
-    const entry: Waiting = { key, publisher, sizeBytes, atMs, cancelled: false }
-    this.#waiting.set(key.id, entry)
+    if (this.#scheduled.has(key.id)) return
+    const entry: ScheduledMessage = { key, publisher, sizeBytes, atMs, cancelled: false }
+    this.#scheduled.set(key.id, entry)
     this.#due.push(entry)
   }
 
@@ -304,7 +304,7 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     while (!this.#stopped) {
       const due = this.#nextBatch()
       if (due.length === 0) break
-      const batch = await this.#ownOf(due)
+      const batch = await this.#claimLocal(due)
       try {
         await this.#publish(batch)
       } catch (error) {
@@ -313,15 +313,15 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
           messages: batch.length,
           error: error.message,
         })
-        for (const entry of batch) this.#putBack(entry)
+        for (const entry of batch) this.#reschedule(entry)
       }
-      for (const { key } of batch) this.#inHand.delete(key.id)
+      for (const { key } of batch) this.#inFlight.delete(key.id)
     }
   }
 
-  #nextBatch(): readonly Waiting[] {
+  #nextBatch(): readonly ScheduledMessage[] {
     const nowMs = this.#clock.monotonic()
-    const batch: Waiting[] = []
+    const batch: ScheduledMessage[] = []
     let bytes = 0
     for (let first = this.#due.peek(); first !== undefined && first.atMs <= nowMs; first = this.#due.peek()) {
       if (batch.length === BATCH_MESSAGES || bytes >= BATCH_BYTES) break
@@ -334,32 +334,32 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   }
 
   /** Claims the due messages that this node must publish. */
-  async #ownOf(due: readonly Waiting[]): Promise<readonly Waiting[]> {
+  async #claimLocal(due: readonly ScheduledMessage[]): Promise<readonly ScheduledMessage[]> {
     const [watch, duty] = [this.#watch, this.#duty]
-    const isHere = watch && duty && (await Promise.all(due.map((entry) => duty.isHere(watch.groupOf(entry.key), entry))))
+    const isLocal = watch && duty && (await Promise.all(due.map((entry) => duty.shouldRun(watch.groupOf(entry.key), entry))))
     // Skip messages cancelled meanwhile.
-    const own = due.filter((entry, at) => isHere?.[at] !== false && this.#isLive(entry))
-    for (const entry of own) this.#takeInHand(entry)
+    const own = due.filter((entry, at) => isLocal?.[at] !== false && this.#isLive(entry))
+    for (const entry of own) this.#markInFlight(entry)
     return own
   }
 
-  #takeInHand({ key }: Waiting): void {
-    this.#waiting.delete(key.id)
-    this.#inHand.set(key.id, key)
+  #markInFlight({ key }: ScheduledMessage): void {
+    this.#scheduled.delete(key.id)
+    this.#inFlight.set(key.id, key)
   }
 
-  #putBack(entry: Waiting): void {
-    if (!this.#inHand.has(entry.key.id)) {
+  #reschedule(entry: ScheduledMessage): void {
+    if (!this.#inFlight.has(entry.key.id)) {
       // Publishing may have started here after the removal was reported.
       this.#receipts.finish(entry.key.id)
       return
     }
     entry.atMs = this.#clock.monotonic() + RETRY_MS
-    this.#waiting.set(entry.key.id, entry)
+    this.#scheduled.set(entry.key.id, entry)
     this.#due.push(entry)
   }
 
-  async #publish(batch: readonly Waiting[]): Promise<void> {
+  async #publish(batch: readonly ScheduledMessage[]): Promise<void> {
     const found = await this.#meta.messages(batch.map(({ key }) => key))
     const messages = batch.flatMap(({ key }, at) => {
       const message = found[at]
@@ -369,20 +369,20 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
     for (const [at, { key }] of batch.entries()) if (found[at] === undefined) this.#receipts.finish(key.id)
     const allowed = messages.filter(({ message }) => this.#mayPublish(message))
     if (allowed.length < messages.length) await this.#drop(messages.filter((message) => !allowed.includes(message)))
-    const fleeting = allowed.filter(({ message }) => message.qos === 0)
-    const lasting = allowed.filter(({ message }) => message.qos > 0)
-    const taken = fleeting.length === 0 ? [] : await this.#meta.take(fleeting.map(({ key }) => key))
-    const isCancelled = new Set(fleeting.filter((_, at) => taken[at] !== true))
-    const publishers = new Set(lasting.map(({ message }) => message.publisher))
-    for (let end = this.#receipts.forgetUnderWay(publishers); end !== undefined; end = this.#receipts.forgetUnderWay(publishers)) await end
-    for (const { key, message } of lasting) this.#receipts.begin(message.publisher, key.id)
+    const atMostOnce = allowed.filter(({ message }) => message.qos === 0)
+    const exactlyOnce = allowed.filter(({ message }) => message.qos > 0)
+    const taken = atMostOnce.length === 0 ? [] : await this.#meta.take(atMostOnce.map(({ key }) => key))
+    const isCancelled = new Set(atMostOnce.filter((_, at) => taken[at] !== true))
+    const publishers = new Set(exactlyOnce.map(({ message }) => message.publisher))
+    for (let end = this.#receipts.pendingForget(publishers); end !== undefined; end = this.#receipts.pendingForget(publishers)) await end
+    for (const { key, message } of exactlyOnce) this.#receipts.begin(message.publisher, key.id)
     const logs = await this.#appendAll(allowed.filter((message) => !isCancelled.has(message)))
-    if (lasting.length === 0) return
+    if (exactlyOnce.length === 0) return
     if (this.#probe.fault('broker.delayed.removal')) throw new PlatformError(ERROR_CODES.proposalDropped, 'a fault at the removal')
-    await this.#meta.take(lasting.map(({ key }) => key))
-    for (const { key } of lasting) this.#receipts.finish(key.id)
+    await this.#meta.take(exactlyOnce.map(({ key }) => key))
+    for (const { key } of exactlyOnce) this.#receipts.finish(key.id)
     await Promise.all(
-      lasting.map(({ key, message }, at) => this.#store.release(message.publisher, sequenceOf(key), must(logs[at], 'each has a log'))),
+      exactlyOnce.map(({ key, message }, at) => this.#store.release(message.publisher, sequenceOf(key), must(logs[at], 'each has a log'))),
     )
   }
 
@@ -397,10 +397,10 @@ export class DelayedMessages implements StateFollower<DelayedKey, DelayedEntry> 
   #appendAll(due: readonly { readonly key: DelayedKey; readonly message: DelayedMessage }[]): Promise<readonly LogId[]> {
     return new Promise((resolve, reject) => {
       const logs: LogId[] = []
-      const lasting = due.filter(({ message }) => message.qos > 0)
-      let left = lasting.length
+      const exactlyOnce = due.filter(({ message }) => message.qos > 0)
+      let left = exactlyOnce.length
       const published = (tag: number, outcome: AppendOutcome): void => {
-        const message = must(lasting[tag], 'the tag is an index into the list').message
+        const message = must(exactlyOnce[tag], 'the tag is an index into the list').message
         if (outcome.kind === 'appended' || (outcome.kind === 'rejected' && outcome.reason === 'invalid')) left--
         else if (outcome.kind === 'rejected' && outcome.reason === 'too-large') {
           this.#logger.log('error', 'dropped a delayed message that exceeds the size limit of its log', { topic: message.topic })

@@ -11,7 +11,7 @@ const PAGE_BYTES = 256 * 1024
 const PAGES_EACH = 32
 const BACKPRESSURE_MS = 5
 
-export interface DeferredOutlet {
+export interface DeferredSink {
   readonly topics: readonly string[]
   isWanted(): boolean
   isCongested(): boolean
@@ -20,7 +20,7 @@ export interface DeferredOutlet {
 
 interface Backlog {
   next: Position
-  readonly outlet: DeferredOutlet
+  readonly sink: DeferredSink
 }
 
 type ReadPorts = Pick<Ports, 'clock' | 'logger'>
@@ -42,9 +42,9 @@ export class DeferredReads {
   }
 
   /** Reads from `from` until it reaches the end of the log. Does nothing if the log is being read already. */
-  add(log: LogId, from: Position, outlet: DeferredOutlet): void {
-    if (this.has(log) || !outlet.isWanted()) return
-    this.#backlogs.set(log, { next: from, outlet })
+  add(log: LogId, from: Position, sink: DeferredSink): void {
+    if (this.has(log) || !sink.isWanted()) return
+    this.#backlogs.set(log, { next: from, sink })
     if (!this.#isReading) void this.#readAll()
   }
 
@@ -61,14 +61,14 @@ export class DeferredReads {
   /** False when the log cannot be read. */
   async #readSome(log: LogId, backlog: Backlog): Promise<boolean> {
     const { clock, logger } = this.#ports
-    const { outlet } = backlog
+    const { sink } = backlog
     try {
       for (let left = PAGES_EACH; left > 0 && this.#isPending(log, backlog); left--) {
-        const { batches, next } = await this.#store.read({ log, from: backlog.next, filters: outlet.topics, bytesMax: PAGE_BYTES })
-        for (const batch of batches) outlet.deliver(batch)
+        const { batches, next } = await this.#store.read({ log, from: backlog.next, filters: sink.topics, bytesMax: PAGE_BYTES })
+        for (const batch of batches) sink.deliver(batch)
         backlog.next = next
         await new Promise<void>((resolve) => clock.endOfTurn(resolve))
-        while (outlet.isCongested()) await sleep(clock, BACKPRESSURE_MS)
+        while (sink.isCongested()) await sleep(clock, BACKPRESSURE_MS)
       }
       return true
     } catch (error) {
@@ -78,7 +78,7 @@ export class DeferredReads {
     }
   }
 
-  #isPending(log: LogId, { next, outlet }: Backlog): boolean {
-    return next < this.#store.extent(log).end && outlet.isWanted()
+  #isPending(log: LogId, { next, sink }: Backlog): boolean {
+    return next < this.#store.extent(log).end && sink.isWanted()
   }
 }

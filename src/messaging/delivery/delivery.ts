@@ -6,7 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import { PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { DeferredReads } from './deferred-reads.ts'
-import type { FanOutTurns } from './fan-out-turns.ts'
+import type { FanOutScheduler } from './fan-out-turns.ts'
 import type { Route, SubscriptionTable } from './subscription-table.ts'
 
 /** Approximate budget of inline copies per event-loop turn. The first copy of a message is free: it costs less than parsing did. */
@@ -18,7 +18,7 @@ const ROUTES_KEPT = 1024
 
 export class Delivery implements TailSink {
   readonly #table: SubscriptionTable
-  readonly #fanOut: FanOutTurns
+  readonly #fanOut: FanOutScheduler
   readonly #clock: Clock
   readonly #deferred: DeferredReads | undefined
   readonly #cursor = new RecordCursor()
@@ -26,7 +26,7 @@ export class Delivery implements TailSink {
   /** Copies since the last reset, which happens at the end of a busy turn. */
   #copies = 0
 
-  constructor(table: SubscriptionTable, fanOut: FanOutTurns, clock: Clock, deferred?: DeferredReads) {
+  constructor(table: SubscriptionTable, fanOut: FanOutScheduler, clock: Clock, deferred?: DeferredReads) {
     this.#deferred = deferred
     this.#table = table
     this.#fanOut = fanOut
@@ -43,7 +43,7 @@ export class Delivery implements TailSink {
     this.#deferred?.add(log, from, {
       topics,
       isWanted: () => topics.some((topic) => this.#table.route(topic).some(isQos0)),
-      isCongested: () => this.#fanOut.holds(PUBLISHER_NONE),
+      isCongested: () => this.#fanOut.isPaused(PUBLISHER_NONE),
       deliver: (batch) => this.#route(log, batch, true),
     })
   }
@@ -68,9 +68,9 @@ export class Delivery implements TailSink {
     }
     if (count > 0 || isWide) {
       const weight = batch.recordCount + batch.bytes.length / COPY_BYTES
-      const isMuch = count > topics.length && this.#spend((weight / topics.length) * (count - topics.length))
-      if (fanOut.size === 0 && !isWide && !isMuch) this.#deliver(log, batch, routes)
-      else this.#deliverInTurns(log, batch, routes.slice(0, topics.length), isMuch ? 1 : widthMax)
+      const isOverBudget = count > topics.length && this.#spend((weight / topics.length) * (count - topics.length))
+      if (fanOut.size === 0 && !isWide && !isOverBudget) this.#deliver(log, batch, routes)
+      else this.#deliverScheduled(log, batch, routes.slice(0, topics.length), isOverBudget ? 1 : widthMax)
     }
     if (routes.length > ROUTES_KEPT) this.#routes = []
   }
@@ -92,13 +92,13 @@ export class Delivery implements TailSink {
   }
 
   /** Queues the batch for routes wider than `widthMax` and, to keep order, for subscribers already queued. Delivers inline to the rest. */
-  #deliverInTurns(log: LogId, batch: RecordBatch, routes: readonly Route[], widthMax: number): void {
+  #deliverScheduled(log: LogId, batch: RecordBatch, routes: readonly Route[], widthMax: number): void {
     const fanOut = this.#fanOut
     const distinct = [...new Set(routes)]
     const wide = distinct.filter((route) => route.length > widthMax)
     fanOut.add(log, batch, routes, wide)
-    const prompt = new Map(distinct.map((route) => [route, route.filter(({ subscriber }) => !fanOut.has(subscriber))]))
-    const left = routes.map((route) => prompt.get(route) ?? route)
+    const inline = new Map(distinct.map((route) => [route, route.filter(({ subscriber }) => !fanOut.has(subscriber))]))
+    const left = routes.map((route) => inline.get(route) ?? route)
     if (left.some((route) => route.length > 0)) this.#deliver(log, batch, left)
   }
 

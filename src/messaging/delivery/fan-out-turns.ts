@@ -10,7 +10,7 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Route, Subscriber, Target } from './subscription-table.ts'
 
 /** A node in the singly linked batch queue. It is garbage collected once every subscriber has passed it. */
-interface Waiting {
+interface QueuedBatch {
   readonly log: LogId
   readonly batch: RecordBatch
   /** By index of the topic in the batch. */
@@ -19,12 +19,12 @@ interface Waiting {
   readonly order: number
   /** Bytes of all batches before it. */
   readonly bytesBefore: number
-  next: Waiting | undefined
+  next: QueuedBatch | undefined
 }
 
 /** Everything before `queued`, and the records of its batch before `position`, has been delivered. */
-interface Place {
-  waiting: Waiting
+interface QueuePosition {
+  queued: QueuedBatch
   position: Position
 }
 
@@ -41,24 +41,24 @@ const SERVED_TOGETHER = 8
 const RECORDS_EACH = 512
 const BYTES_EACH = 256 * 1024
 /** Queued bytes above which the contributing publishers are paused. They resume at half of this. */
-const WAITING_BYTES_MAX = 4 * 1024 * 1024
+const QUEUED_BYTES_MAX = 4 * 1024 * 1024
 
-export class FanOutTurns {
+export class FanOutScheduler {
   readonly #clock: Clock
   readonly #widthMax: () => number
   /** Flushes buffered output to subscribers. */
   readonly #flush: () => void
-  readonly #waitingBytesMax: number
+  readonly #queuedBytesMax: number
   /** Longest-waiting subscriber first. */
-  readonly #places = new Map<Subscriber, Place>()
-  #last: Waiting | undefined
+  readonly #progress = new Map<Subscriber, QueuePosition>()
+  #last: QueuedBatch | undefined
   /** Order of the last batch of each log. */
   readonly #lastOrders = new Map<LogId, number>()
   readonly #targets = new WeakMap<Route, ReadonlyMap<Subscriber, Target>>()
   readonly #cursor = new RecordCursor()
   /** Publishers that added to the queue while it was over the limit. */
-  readonly #feeders = new Set<number>()
-  readonly #feederCursor = new RecordCursor()
+  readonly #pausedPublishers = new Set<number>()
+  readonly #publisherCursor = new RecordCursor()
   #scheduled = false
   #waitsSinceMs = 0
   /** Average time between two slices. */
@@ -66,11 +66,11 @@ export class FanOutTurns {
   /** Last measured time per subscriber. Starts high, because the code is not JIT-compiled yet. */
   #eachMs: number = TURN_MS.max
 
-  constructor(clock: Clock, widthMax: () => number, flush: () => void, waitingBytesMax = WAITING_BYTES_MAX) {
+  constructor(clock: Clock, widthMax: () => number, flush: () => void, queuedBytesMax = QUEUED_BYTES_MAX) {
     this.#clock = clock
     this.#widthMax = widthMax
     this.#flush = flush
-    this.#waitingBytesMax = waitingBytesMax
+    this.#queuedBytesMax = queuedBytesMax
   }
 
   /** Maximum subscribers served per event-loop turn. */
@@ -79,39 +79,39 @@ export class FanOutTurns {
   }
 
   get size(): number {
-    return this.#places.size
+    return this.#progress.size
   }
 
   has(subscriber: Subscriber): boolean {
-    return this.#places.has(subscriber)
+    return this.#progress.has(subscriber)
   }
 
-  get waitingBytes(): number {
+  get queuedBytes(): number {
     const last = this.#last
-    for (const { waiting } of this.#places.values())
-      return last === undefined ? 0 : last.bytesBefore + last.batch.bytes.length - waiting.bytesBefore
+    for (const { queued } of this.#progress.values())
+      return last === undefined ? 0 : last.bytesBefore + last.batch.bytes.length - queued.bytesBefore
     return 0
   }
 
   /** Whether backpressure applies to this publisher. */
-  holds(publisher: number): boolean {
-    if (this.#feeders.size === 0) return false
-    if (this.waitingBytes <= this.#waitingBytesMax / 2) this.#feeders.clear()
-    return this.#feeders.has(publisher)
+  isPaused(publisher: number): boolean {
+    if (this.#pausedPublishers.size === 0) return false
+    if (this.queuedBytes <= this.#queuedBytesMax / 2) this.#pausedPublishers.clear()
+    return this.#pausedPublishers.has(publisher)
   }
 
   /** Queues a committed batch if it has a queued subscriber. All subscribers of the `wide` routes become queued. */
   add(log: LogId, batch: RecordBatch, routes: readonly Route[], wide: readonly Route[]): void {
-    if (wide.length === 0 && !routes.some((route) => route.some(({ subscriber }) => this.#places.has(subscriber)))) return
+    if (wide.length === 0 && !routes.some((route) => route.some(({ subscriber }) => this.#progress.has(subscriber)))) return
     const last = this.#last
     const bytesBefore = last === undefined ? 0 : last.bytesBefore + last.batch.bytes.length
-    const waiting: Waiting = { log, batch, routes, order: (last?.order ?? 0) + 1, bytesBefore, next: undefined }
-    if (last !== undefined) last.next = waiting
-    this.#last = waiting
-    this.#lastOrders.set(log, waiting.order)
+    const queued: QueuedBatch = { log, batch, routes, order: (last?.order ?? 0) + 1, bytesBefore, next: undefined }
+    if (last !== undefined) last.next = queued
+    this.#last = queued
+    this.#lastOrders.set(log, queued.order)
     for (const route of wide)
-      for (const { subscriber } of route) if (!this.#places.has(subscriber)) this.#places.set(subscriber, { waiting, position: 0 })
-    if (this.waitingBytes > this.#waitingBytesMax) this.#noteFeeders(batch, routes)
+      for (const { subscriber } of route) if (!this.#progress.has(subscriber)) this.#progress.set(subscriber, { queued, position: 0 })
+    if (this.queuedBytes > this.#queuedBytesMax) this.#pausePublishers(batch, routes)
     if (this.#scheduled) return
     this.#scheduled = true
     this.#awaitTurn()
@@ -122,30 +122,30 @@ export class FanOutTurns {
     this.#clock.endOfTurn(this.#turn)
   }
 
-  #noteFeeders(batch: RecordBatch, routes: readonly Route[]): void {
-    const areLate = routes.map((route) => route.some(({ subscriber }) => this.#places.has(subscriber)))
-    const cursor = this.#feederCursor
+  #pausePublishers(batch: RecordBatch, routes: readonly Route[]): void {
+    const areQueued = routes.map((route) => route.some(({ subscriber }) => this.#progress.has(subscriber)))
+    const cursor = this.#publisherCursor
     cursor.reset(batch)
-    while (cursor.next()) if (areLate[cursor.topic] === true) this.#feeders.add(cursor.publisher)
+    while (cursor.next()) if (areQueued[cursor.topic] === true) this.#pausedPublishers.add(cursor.publisher)
   }
 
   /** The first record of a log still queued for the subscriber, if any. */
-  placeIn(log: LogId, subscriber: Subscriber): Position | undefined {
-    const place = this.#places.get(subscriber)
-    if (place === undefined || (this.#lastOrders.get(log) ?? 0) < place.waiting.order) return undefined
-    if (place.waiting.log === log) return Math.max(place.position, place.waiting.batch.basePosition)
-    for (let waiting = place.waiting.next; waiting !== undefined; waiting = waiting.next)
-      if (waiting.log === log) return waiting.batch.basePosition
+  positionIn(log: LogId, subscriber: Subscriber): Position | undefined {
+    const progress = this.#progress.get(subscriber)
+    if (progress === undefined || (this.#lastOrders.get(log) ?? 0) < progress.queued.order) return undefined
+    if (progress.queued.log === log) return Math.max(progress.position, progress.queued.batch.basePosition)
+    for (let queued = progress.queued.next; queued !== undefined; queued = queued.next)
+      if (queued.log === log) return queued.batch.basePosition
     return undefined
   }
 
   /** Delivers everything queued for the subscriber now. Call before its subscriptions change. */
-  settle(subscriber: Subscriber): void {
-    const place = this.#places.get(subscriber)
-    if (place === undefined) return
-    const own = { ...place }
-    this.#places.set(subscriber, own)
-    while (this.#places.has(subscriber) && !this.#serve([subscriber], own)) {
+  drain(subscriber: Subscriber): void {
+    const progress = this.#progress.get(subscriber)
+    if (progress === undefined) return
+    const own = { ...progress }
+    this.#progress.set(subscriber, own)
+    while (this.#progress.has(subscriber) && !this.#serve([subscriber], own)) {
       // Each call serves one quantum.
     }
     this.leave(subscriber)
@@ -153,7 +153,7 @@ export class FanOutTurns {
 
   /** Removes the subscriber without delivering its queued batches. */
   leave(subscriber: Subscriber): void {
-    this.#places.delete(subscriber)
+    this.#progress.delete(subscriber)
   }
 
   readonly #turn = (): void => {
@@ -162,20 +162,20 @@ export class FanOutTurns {
     const turnMs = Math.min(Math.max(this.#othersMs, TURN_MS.min), TURN_MS.max)
     const untilMs = nowMs + turnMs
     const { widthMax } = this
-    for (let left = widthMax; left > 0 && this.#places.size > 0; ) {
-      const { place, subscribers } = this.#first(Math.min(left, SERVED_TOGETHER, Math.ceil(turnMs / this.#eachMs)))
-      const hasAll = this.#serve(subscribers, place)
+    for (let left = widthMax; left > 0 && this.#progress.size > 0; ) {
+      const { progress, subscribers } = this.#first(Math.min(left, SERVED_TOGETHER, Math.ceil(turnMs / this.#eachMs)))
+      const hasAll = this.#serve(subscribers, progress)
       // A subscriber may have left while being served.
-      for (const subscriber of subscribers) if (this.#places.delete(subscriber) && !hasAll) this.#places.set(subscriber, place)
+      for (const subscriber of subscribers) if (this.#progress.delete(subscriber) && !hasAll) this.#progress.set(subscriber, progress)
       // Writing takes longer than delivering, so it counts towards the slice.
       this.#flush()
       left -= subscribers.length
-      const beganMs = nowMs
+      const startedMs = nowMs
       nowMs = this.#clock.monotonic()
-      this.#eachMs = (nowMs - beganMs) / subscribers.length
+      this.#eachMs = (nowMs - startedMs) / subscribers.length
       if (nowMs >= untilMs) break
     }
-    this.#scheduled = this.#places.size > 0
+    this.#scheduled = this.#progress.size > 0
     if (this.#scheduled) this.#awaitTurn()
     else {
       this.#last = undefined
@@ -184,36 +184,36 @@ export class FanOutTurns {
   }
 
   /** Picks the longest-waiting subscribers at one queue position and gives them a shared copy of that position. */
-  #first(count: number): { readonly place: Place; readonly subscribers: readonly Subscriber[] } {
-    let common: Place | undefined
+  #first(count: number): { readonly progress: QueuePosition; readonly subscribers: readonly Subscriber[] } {
+    let common: QueuePosition | undefined
     const subscribers: Subscriber[] = []
-    for (const [subscriber, place] of this.#places) {
-      common ??= { ...place }
-      if (place.waiting !== common.waiting || place.position !== common.position || subscribers.length === count) break
+    for (const [subscriber, progress] of this.#progress) {
+      common ??= { ...progress }
+      if (progress.queued !== common.queued || progress.position !== common.position || subscribers.length === count) break
       subscribers.push(subscriber)
-      this.#places.set(subscriber, common)
+      this.#progress.set(subscriber, common)
     }
-    return { place: must(common, 'a subscriber is queued'), subscribers }
+    return { progress: must(common, 'a subscriber is queued'), subscribers }
   }
 
   /** Delivers one quantum. Returns true if the end of the queue was reached. */
-  #serve(subscribers: readonly Subscriber[], place: Place): boolean {
+  #serve(subscribers: readonly Subscriber[], progress: QueuePosition): boolean {
     let recordsLeft = RECORDS_EACH
     let bytesLeft = BYTES_EACH
     const cursor = this.#cursor
     for (;;) {
       // Never stop inside a batch: resuming would have to decode it from the start.
       if (recordsLeft <= 0 || bytesLeft <= 0) return false
-      const { log, batch, routes, next } = place.waiting
+      const { log, batch, routes, next } = progress.queued
       const narrowed = this.#narrow(routes, subscribers)
       if (narrowed !== undefined) {
         cursor.reset(batch)
         while (cursor.next()) {
           const route = narrowed[cursor.topic] as Route
-          if (route.length === 0 || cursor.position < place.position) continue
+          if (route.length === 0 || cursor.position < progress.position) continue
           recordsLeft--
           bytesLeft -= cursor.end - cursor.start
-          place.position = cursor.position + 1
+          progress.position = cursor.position + 1
           for (let at = 0; at < route.length; at++) {
             const target = route[at] as Target
             target.subscriber.deliver(target, log, batch, cursor)
@@ -221,8 +221,8 @@ export class FanOutTurns {
         }
       }
       if (next === undefined) return true
-      place.waiting = next
-      place.position = 0
+      progress.queued = next
+      progress.position = 0
     }
   }
 

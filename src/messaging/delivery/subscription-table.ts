@@ -16,7 +16,7 @@ export interface Subscriber {
 }
 
 /** The merged options of overlapping subscriptions, which together receive one copy of each message. */
-export interface Claim {
+export interface DeliveryGrant {
   /** Highest QoS granted. */
   readonly qos: number
   readonly retainAsPublished: boolean
@@ -27,15 +27,15 @@ export interface Claim {
 }
 
 /** One subscriber's grant for a topic. */
-export interface Target extends Claim {
+export interface Target extends DeliveryGrant {
   readonly subscriber: Subscriber
   /** The grant for the subscriber's own messages; undefined if No Local excludes them. */
-  readonly own: Claim | undefined
+  readonly own: DeliveryGrant | undefined
 }
 
 export type Route = readonly Target[]
 
-const NOBODY: Route = Object.freeze([])
+const EMPTY_ROUTE: Route = Object.freeze([])
 /** Maximum cached routes. */
 const ROUTES_MAX = 100_000
 
@@ -111,22 +111,22 @@ export class SubscriptionTable {
         else others.push(subscription)
       }
     }
-    if (found.size === 0) return NOBODY
-    return [...found].map(([subscriber, subscriptions]) => mergeClaims(subscriber, subscriptions))
+    if (found.size === 0) return EMPTY_ROUTE
+    return [...found].map(([subscriber, subscriptions]) => mergeSubscriptions(subscriber, subscriptions))
   }
 }
 
 /** Merges one subscriber's subscriptions that match the same topic [MQTT-3.3.4-2]. */
-export function mergeClaims(subscriber: Subscriber, subscriptions: readonly Subscription[]): Target {
-  const all = claimOf(subscriptions)
+export function mergeSubscriptions(subscriber: Subscriber, subscriptions: readonly Subscription[]): Target {
+  const all = grantOf(subscriptions)
   assert(all !== undefined, 'a target has a subscription')
   const local = subscriptions.filter(({ noLocal }) => !noLocal)
   const { qos, retainAsPublished, identifiers } = all
   // No spread: V8 gives each object that is spread and then extended a hidden class of its own, and a fan-out reads thousands of targets in one loop.
-  return { qos, retainAsPublished, identifiers, subscriber, own: local.length === subscriptions.length ? all : claimOf(local) }
+  return { qos, retainAsPublished, identifiers, subscriber, own: local.length === subscriptions.length ? all : grantOf(local) }
 }
 
-function claimOf(subscriptions: readonly Subscription[]): Claim | undefined {
+function grantOf(subscriptions: readonly Subscription[]): DeliveryGrant | undefined {
   if (subscriptions.length === 0) return undefined
   let qos = 0
   let retainAsPublished = false

@@ -3,7 +3,7 @@
 // subscription, whose records were all published after the interest took effect.
 import { matches } from '#base/topic-filter'
 import type { LogDescription, LogId, LogPosition, Position } from '#contract/client/engine-client'
-import { positionIn, reusing } from '#contract/record/positions'
+import { internPositions, positionIn } from '#contract/record/positions'
 import type { LogSet } from './durable-logs.ts'
 import type { ShardStore } from './shard-store.ts'
 
@@ -15,7 +15,7 @@ interface Registered {
 
 const NOTHING: Registered = Object.freeze({ positions: [], logs: [] })
 
-export class ConcernedLogs {
+export class MatchingLogs {
   readonly #store: Pick<ShardStore, 'logs' | 'register' | 'extent'>
   readonly #registered = new Map<string, Registered>()
   /** Log ids only increase, so a higher id means a newer log. */
@@ -31,7 +31,7 @@ export class ConcernedLogs {
   /** Registers an interest. Returns the position of each matching log, sorted by log id. */
   async register(filter: string): Promise<readonly LogPosition[]> {
     const found = (await this.#store.register(filter)).toSorted((a, b) => a.log - b.log)
-    const positions = reusing(this.#last.positions, found)
+    const positions = internPositions(this.#last.positions, found)
     if (positions === found) this.#last = { positions, logs: positions.map(({ log }) => log) }
     this.#registered.set(filter, this.#last)
     return positions
@@ -39,33 +39,33 @@ export class ConcernedLogs {
 
   /** The logs that currently match a registered filter, sorted by id. */
   of(filter: string): readonly LogId[] {
-    const concerned = (this.#registered.get(filter) ?? NOTHING).logs
+    const matching = (this.#registered.get(filter) ?? NOTHING).logs
     const logs = this.#store.logs()
-    if ((logs.at(-1)?.id ?? -1) <= this.#lastId) return concerned
+    if ((logs.at(-1)?.id ?? -1) <= this.#lastId) return matching
     const later: LogId[] = []
     for (let at = logs.length - 1; at >= 0; at--) {
       const log = logs[at] as LogDescription
       if (log.id <= this.#lastId) break
-      if (isLate(log, filter) && !concerned.includes(log.id)) later.push(log.id)
+      if (isDynamicMatch(log, filter) && !matching.includes(log.id)) later.push(log.id)
     }
-    return [...concerned, ...later.reverse()]
+    return [...matching, ...later.reverse()]
   }
 
   /** The current ends of the matching logs, optionally restricted to `among`. */
   endsOf(filter: string, among?: LogSet): readonly LogPosition[] {
     const ends: LogPosition[] = []
     for (const log of this.of(filter)) if (among?.has(log) !== false) ends.push({ log, position: this.#store.extent(log).end })
-    this.#lastEnds = reusing(this.#lastEnds, ends)
+    this.#lastEnds = internPositions(this.#lastEnds, ends)
     return this.#lastEnds
   }
 }
 
 /** Whether a log may match the filter and may have been created after the subscription. */
-export const isLate = ({ topic, replicas }: LogDescription, filter: string): boolean =>
+export const isDynamicMatch = ({ topic, replicas }: LogDescription, filter: string): boolean =>
   replicas !== undefined || (topic !== undefined && matches(filter, topic))
 
 /**
  * The start position of a subscription in a log. `since` lists the durable logs that existed at subscribe time, sorted by id. Any
  * other log is read from its first record.
  */
-export const beginIn = (since: readonly LogPosition[], log: LogId): Position => positionIn(since, log) ?? 0
+export const startPositionIn = (since: readonly LogPosition[], log: LogId): Position => positionIn(since, log) ?? 0

@@ -3,9 +3,9 @@
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
-export class MovedLogs {
+export class DirtyLogs {
   /** Version of the last change in each log. */
-  readonly #moves = new LazyMap<LogId, number>()
+  readonly #versions = new LazyMap<LogId, number>()
   #count = 0
   /** Version of the last `markAll`; 0 for none. */
   #all = 0
@@ -16,7 +16,7 @@ export class MovedLogs {
   }
 
   mark(log: LogId): void {
-    this.#moves.set(log, ++this.#count)
+    this.#versions.set(log, ++this.#count)
   }
 
   markAll(): void {
@@ -24,7 +24,7 @@ export class MovedLogs {
   }
 
   logs(): Iterable<LogId> {
-    return this.#moves.keys()
+    return this.#versions.keys()
   }
 
   /** Whether every log is dirty, not only those in `logs`. */
@@ -35,6 +35,6 @@ export class MovedLogs {
   /** Clears changes up to version `count` once they are committed. Until then every save includes them, so a failed save loses nothing. */
   saved(count: number): void {
     if (this.#all <= count) this.#all = 0
-    for (const [log, move] of this.#moves) if (move <= count) this.#moves.delete(log)
+    for (const [log, version] of this.#versions) if (version <= count) this.#versions.delete(log)
   }
 }

@@ -60,8 +60,8 @@ export class ShardRouter {
   /** Filters of the topic policies that limit the backlog count. */
   #countedFilters: readonly FilterLevels[] = []
   /** Filters by their owner. */
-  readonly #storedWhole = new Map<string, readonly string[]>()
-  #wholeFilters: readonly string[] = []
+  readonly #forcedByOwner = new Map<string, readonly string[]>()
+  #forcedFilters: readonly string[] = []
   #version = 0
 
   /** The first matching topic policy wins. */
@@ -89,15 +89,15 @@ export class ShardRouter {
    * Forces durable storage of all messages matching `filters`, because `owner` reads them from the logs. Replaces the owner's previous
    * filters.
    */
-  storeWhole(owner: string, filters: readonly string[]): void {
-    if (filters.join('\0') === (this.#storedWhole.get(owner) ?? []).join('\0')) return
-    this.#storedWhole.set(owner, filters)
-    this.#wholeFilters = [...this.#storedWhole.values()].flat()
+  forceDurable(owner: string, filters: readonly string[]): void {
+    if (filters.join('\0') === (this.#forcedByOwner.get(owner) ?? []).join('\0')) return
+    this.#forcedByOwner.set(owner, filters)
+    this.#forcedFilters = [...this.#forcedByOwner.values()].flat()
     this.#version++
   }
 
   /** Call after a log is removed; its topic gets a new log on the next publish. */
-  placeAgain(): void {
+  invalidate(): void {
     this.#version++
   }
 
@@ -134,13 +134,13 @@ export class ShardRouter {
 
   policyOf(topic: string): TopicRules {
     const own = this.#topics.first(topic)
-    const isWhole = this.#wholeFilters.some((filter) => matches(filter, topic))
+    const isForced = this.#forcedFilters.some((filter) => matches(filter, topic))
     const storage = own?.storage ?? this.#cluster.storage
     return {
-      storage: isWhole && storage === 'memory' ? 'segment' : storage,
+      storage: isForced && storage === 'memory' ? 'segment' : storage,
       model: own?.model ?? this.#cluster.model,
-      offline: isWhole || (own?.offline ?? this.#cluster.offline),
-      storeQos0: isWhole || (own?.storeQos0 ?? this.#cluster.storeQos0),
+      offline: isForced || (own?.offline ?? this.#cluster.offline),
+      storeQos0: isForced || (own?.storeQos0 ?? this.#cluster.storeQos0),
       messageExpiryMs: own?.messageExpiry,
       guard: own && this.#guardFor(topic, own),
     }
@@ -160,7 +160,7 @@ class PlacedShard implements Shard {
   #version: number
   #policy: TopicRules
   #durable = NO_LOG
-  #passing = NO_LOG
+  #transient = NO_LOG
   lastLog = NO_LOG
   lastBatch = 0
   storedLog = NO_LOG
@@ -174,33 +174,33 @@ class PlacedShard implements Shard {
   }
 
   logFor(qos: number): LogId {
-    this.#renew()
+    this.#refresh()
     const { offline, storeQos0 } = this.#policy
-    return offline && (qos > 0 || storeQos0) ? this.retained : this.passing
+    return offline && (qos > 0 || storeQos0) ? this.retained : this.transient
   }
 
-  get passing(): LogId {
-    if (this.#passing === NO_LOG) this.#passing = this.#store.logOf('memory', this.topic)
-    return this.#passing
+  get transient(): LogId {
+    if (this.#transient === NO_LOG) this.#transient = this.#store.logOf('memory', this.topic)
+    return this.#transient
   }
 
   get retained(): LogId {
-    this.#renew()
+    this.#refresh()
     if (this.#durable === NO_LOG) this.#durable = this.#store.logOf(this.#policy.storage, this.topic, this.#policy.model)
     return this.#durable
   }
 
   get messageExpiryMs(): number | undefined {
-    this.#renew()
+    this.#refresh()
     return this.#policy.messageExpiryMs
   }
 
   get guard(): PayloadGuard | undefined {
-    this.#renew()
+    this.#refresh()
     return this.#policy.guard
   }
 
-  #renew(): void {
+  #refresh(): void {
     const { version } = this.#router
     if (version === this.#version) return
     this.#version = version

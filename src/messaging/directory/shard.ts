@@ -14,7 +14,7 @@ export interface Shard {
   /** The log for retained messages, which is the durable one at any QoS. May also create the log. */
   readonly retained: LogId
   /** The memory log for messages that are not stored. */
-  readonly passing: LogId
+  readonly transient: LogId
   /** The log and batch of the last message. The publisher uses them to keep the topic ordered across logs. */
   lastLog: LogId
   lastBatch: number
@@ -44,7 +44,7 @@ export interface PayloadGuard {
    * Validates the payload `bytes[start, end)`. Returns the reason if the message must not be published. Violations are always counted
    * and reported.
    */
-  judge(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined
+  validate(topic: string, retain: boolean, bytes: Buffer, start: number, end: number, author: MessageAuthor): string | undefined
   /** The dead-letter shard for an invalid message, and headers that carry the reason. */
   deadLetter(topic: string, headers: Buffer, problem: string, author: MessageAuthor): { readonly shard: Shard; readonly headers: Buffer }
 }

@@ -2,7 +2,7 @@
 // Computes the effective topic settings: those stored in the cluster, then the [[topic]] tables of the config file. Applies them to
 // every target at startup and on each change.
 import type { Component } from '#base/component'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import type { Config } from '#base/config/schema'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import type { Logger } from '#base/port/logger'
@@ -13,14 +13,14 @@ export type TopicSettingsTarget = (topics: readonly TopicRow[]) => void
 
 export class TopicSettings implements Component {
   readonly name = 'topic settings'
-  readonly #client: Pick<TopicSettingsClient, 'follow'>
+  readonly #client: Pick<TopicSettingsClient, 'watch'>
   readonly #logger: Logger
   readonly #targets: readonly TopicSettingsTarget[]
   #file: Config['topic']
-  #kept: readonly TopicRow[] = []
+  #stored: readonly TopicRow[] = []
   #refused: readonly string[] = []
 
-  constructor(client: Pick<TopicSettingsClient, 'follow'>, logger: Logger, file: Config['topic'], targets: readonly TopicSettingsTarget[]) {
+  constructor(client: Pick<TopicSettingsClient, 'watch'>, logger: Logger, file: Config['topic'], targets: readonly TopicSettingsTarget[]) {
     this.#client = client
     this.#logger = logger.scope('storage')
     this.#file = file
@@ -28,7 +28,7 @@ export class TopicSettings implements Component {
   }
 
   async start(): Promise<void> {
-    await this.#client.follow((entries) => this.#take(entries))
+    await this.#client.watch((entries) => this.#onEntries(entries))
   }
 
   async stop(): Promise<void> {}
@@ -43,10 +43,10 @@ export class TopicSettings implements Component {
     return this.#refused
   }
 
-  #take(entries: readonly TopicEntry[]): void {
-    const readings = entries.map(({ name, table }) => readTopicTable(name, table))
-    this.#kept = readings.flatMap((reading) => (reading.kind === 'read' ? [reading.row] : []))
-    const refused = readings.flatMap((reading) => (reading.kind === 'refused' ? reading.problems.map(formatProblem) : []))
+  #onEntries(entries: readonly TopicEntry[]): void {
+    const results = entries.map(({ name, table }) => readTopicTable(name, table))
+    this.#stored = results.flatMap((result) => (result.kind === 'read' ? [result.row] : []))
+    const refused = results.flatMap((result) => (result.kind === 'refused' ? result.problems.map(formatConfigError) : []))
     for (const problem of refused) {
       if (!this.#refused.includes(problem)) this.#logger.log('error', 'topic settings that have no effect', { problem })
     }
@@ -55,7 +55,7 @@ export class TopicSettings implements Component {
   }
 
   #apply(): void {
-    const topics = [...this.#kept, ...this.#file]
+    const topics = [...this.#stored, ...this.#file]
     for (const target of this.#targets) target(topics)
   }
 }

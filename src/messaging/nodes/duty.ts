@@ -5,23 +5,23 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { StateWatch } from '#contract/client/cluster/state-watch'
 
 /** Interval at which the assignment is checked. */
-const REVIEW_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 /** Deferred items per group before finished ones are pruned. */
-const ASIDE_MIN = 1_000
+const PRUNE_THRESHOLD = 1_000
 
 /** The component whose work is scheduled. */
 export interface DutyOwner<Item> {
   /** Whether the item is still pending. */
   isLive(item: Item): boolean
   /** Returns deferred items once this node has the group's duties. */
-  takeUp(items: readonly Item[]): void
+  resume(items: readonly Item[]): void
 }
 
 export class Duty<Item> {
   readonly #watch: Pick<StateWatch<never, never>, 'hasDuties' | 'upToDate'>
   readonly #clock: Clock
   readonly #owner: DutyOwner<Item>
-  readonly #aside = new Map<number, { items: Item[]; dropAt: number }>()
+  readonly #deferred = new Map<number, { items: Item[]; dropAt: number }>()
   /** The read barrier in flight for each group. */
   readonly #checks = new Map<number, Promise<boolean>>()
   #timer: Timer | undefined
@@ -39,9 +39,9 @@ export class Duty<Item> {
   }
 
   /** Whether this node should process the item now. Otherwise the item is deferred until `resume`. */
-  async isHere(group: number, item: Item): Promise<boolean> {
+  async shouldRun(group: number, item: Item): Promise<boolean> {
     if (this.#watch.hasDuties(group) && (await this.#check(group))) return true
-    this.#putAside(group, item)
+    this.#defer(group, item)
     return false
   }
 
@@ -65,27 +65,27 @@ export class Duty<Item> {
     }
   }
 
-  #putAside(group: number, item: Item): void {
-    let aside = this.#aside.get(group)
-    if (aside === undefined) {
-      aside = { items: [], dropAt: ASIDE_MIN }
-      this.#aside.set(group, aside)
+  #defer(group: number, item: Item): void {
+    let deferred = this.#deferred.get(group)
+    if (deferred === undefined) {
+      deferred = { items: [], dropAt: PRUNE_THRESHOLD }
+      this.#deferred.set(group, deferred)
     }
-    if (aside.items.length >= aside.dropAt) {
-      aside.items = aside.items.filter((one) => this.#owner.isLive(one))
-      aside.dropAt = ASIDE_MIN + 2 * aside.items.length
+    if (deferred.items.length >= deferred.dropAt) {
+      deferred.items = deferred.items.filter((one) => this.#owner.isLive(one))
+      deferred.dropAt = PRUNE_THRESHOLD + 2 * deferred.items.length
     }
-    aside.items.push(item)
-    if (!this.#isStopped) this.#timer ??= this.#clock.after(REVIEW_MS, this.#review)
+    deferred.items.push(item)
+    if (!this.#isStopped) this.#timer ??= this.#clock.after(CHECK_INTERVAL_MS, this.#resumeDeferred)
   }
 
-  readonly #review = (): void => {
+  readonly #resumeDeferred = (): void => {
     this.#timer = undefined
-    for (const [group, { items }] of this.#aside) {
+    for (const [group, { items }] of this.#deferred) {
       if (!this.#watch.hasDuties(group)) continue
-      this.#aside.delete(group)
-      this.#owner.takeUp(items)
+      this.#deferred.delete(group)
+      this.#owner.resume(items)
     }
-    if (this.#aside.size > 0 && !this.#isStopped) this.#timer = this.#clock.after(REVIEW_MS, this.#review)
+    if (this.#deferred.size > 0 && !this.#isStopped) this.#timer = this.#clock.after(CHECK_INTERVAL_MS, this.#resumeDeferred)
   }
 }

@@ -8,67 +8,67 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
 import type { ShardSequences } from '../directory/shard-store.ts'
-import type { LateRelease, SequenceHandover } from './sequence-handover.ts'
+import type { DeferredRelease, SequenceTransfer } from './sequence-handover.ts'
 
 /** Longer than any broker keeps retrying an append. */
-const LATE_MS = 60_000
+const DELAY_MS = 60_000
 /** Maximum releases started per event-loop turn. */
 const TURN_MAX = 1_000
 
-interface Waiting {
+interface PendingRelease {
   readonly atMs: number
-  readonly release: LateRelease
+  readonly release: DeferredRelease
 }
 
-export class LateSequences implements Pick<ShardSequences, 'release' | 'forget'> {
+export class DeferredReleases implements Pick<ShardSequences, 'release' | 'forget'> {
   readonly #store: Pick<ShardSequences, 'release' | 'forget'>
-  readonly #handover: Pick<SequenceHandover, 'handOver'>
+  readonly #transfer: Pick<SequenceTransfer, 'transfer'>
   readonly #clock: Clock
   readonly #logger: Logger
   /** Sorted by due time. */
-  readonly #waiting: Waiting[] = []
+  readonly #waiting: PendingRelease[] = []
   #timer: Timer | undefined
   #isStopped = false
 
   constructor(
     store: Pick<ShardSequences, 'release' | 'forget'>,
-    handover: Pick<SequenceHandover, 'handOver'>,
+    transfer: Pick<SequenceTransfer, 'transfer'>,
     clock: Clock,
     logger: Logger,
   ) {
     this.#store = store
-    this.#handover = handover
+    this.#transfer = transfer
     this.#clock = clock
     this.#logger = logger
   }
 
   async release(publisher: number, sequence: number, log: LogId | undefined): Promise<boolean> {
-    this.#later({ publisher, sequence, log })
+    this.#defer({ publisher, sequence, log })
     return true
   }
 
   async forget(publishers: readonly number[]): Promise<void> {
-    for (const publisher of publishers) this.#later({ publisher })
+    for (const publisher of publishers) this.#defer({ publisher })
   }
 
   /** Accepts the releases of a stopping broker and restarts their delay. Throws `stopping` if this broker has stopped too. */
-  takeOver(releases: readonly LateRelease[]): void {
+  takeOver(releases: readonly DeferredRelease[]): void {
     if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, 'the broker of this node has stopped')
-    for (const release of releases) this.#later(release)
+    for (const release of releases) this.#defer(release)
   }
 
   /** Call it when this broker publishes nothing more. Sequences are released early only when no other broker can be publishing either. */
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
-    const { left, othersMayPublish } = await this.#handover.handOver(this.#waiting.splice(0).map(({ release }) => release))
-    if (!othersMayPublish) await this.#letGo(left)
+    const { left, othersMayPublish } = await this.#transfer.transfer(this.#waiting.splice(0).map(({ release }) => release))
+    if (!othersMayPublish) await this.#releaseNow(left)
     else if (left.length > 0)
       this.#logger.log('info', 'no other broker could be reached: sequences stay with their logs', { count: left.length })
   }
 
-  #later(release: LateRelease): void {
-    this.#waiting.push({ atMs: this.#clock.monotonic() + LATE_MS, release })
+  #defer(release: DeferredRelease): void {
+    this.#waiting.push({ atMs: this.#clock.monotonic() + DELAY_MS, release })
     if (this.#waiting.length === 1) this.#arm()
   }
 
@@ -81,11 +81,11 @@ export class LateSequences implements Pick<ShardSequences, 'release' | 'forget'>
   readonly #fire = (): void => {
     const nowMs = this.#clock.monotonic()
     const count = this.#waiting.findIndex(({ atMs }, at) => atMs > nowMs || at === TURN_MAX)
-    void this.#letGo(this.#waiting.splice(0, count === -1 ? this.#waiting.length : count).map(({ release }) => release))
+    void this.#releaseNow(this.#waiting.splice(0, count === -1 ? this.#waiting.length : count).map(({ release }) => release))
     this.#arm()
   }
 
-  async #letGo(releases: readonly LateRelease[]): Promise<void> {
+  async #releaseNow(releases: readonly DeferredRelease[]): Promise<void> {
     const calls: Promise<unknown>[] = []
     const ended: number[] = []
     for (const { publisher, sequence, log } of releases) {

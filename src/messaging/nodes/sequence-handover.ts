@@ -17,7 +17,7 @@ const CALL_MAX = 2_000
 /** Timeouts after which the transfer is abandoned. */
 const UNANSWERED_MAX = 3
 
-export interface LateRelease {
+export interface DeferredRelease {
   readonly publisher: number
   /** Undefined for all sequences of the publisher. */
   readonly sequence?: number | undefined
@@ -25,9 +25,9 @@ export interface LateRelease {
   readonly log?: LogId | undefined
 }
 
-export interface HandedOver {
+export interface TransferResult {
   /** Releases that no broker accepted. */
-  readonly left: readonly LateRelease[]
+  readonly left: readonly DeferredRelease[]
   /** A node did not respond, so its broker may still append under those sequences. */
   readonly othersMayPublish: boolean
 }
@@ -39,7 +39,7 @@ export interface OtherNodes {
   readonly isAlone: () => boolean
 }
 
-export const handoverService = (takeOver: (releases: readonly LateRelease[]) => void): RpcService => ({
+export const sequenceTransferService = (takeOver: (releases: readonly DeferredRelease[]) => void): RpcService => ({
   unary: new Map([
     [
       TAKE_OVER,
@@ -52,7 +52,7 @@ export const handoverService = (takeOver: (releases: readonly LateRelease[]) => 
   serverStream: new Map(),
 })
 
-export class SequenceHandover {
+export class SequenceTransfer {
   readonly #nodes: OtherNodes
 
   constructor(nodes: OtherNodes) {
@@ -60,22 +60,22 @@ export class SequenceHandover {
   }
 
   /** Tries the lowest node ids first, because those nodes store data and live longest. Duplicate releases are harmless. */
-  async handOver(releases: readonly LateRelease[]): Promise<HandedOver> {
+  async transfer(releases: readonly DeferredRelease[]): Promise<TransferResult> {
     const { client, others, isAlone } = this.#nodes
     let taken = 0
     let unanswered = 0
-    let wasSilent = false
+    let wasUnreachable = false
     for (const node of [...others()].sort((a, b) => a - b)) {
       try {
         for (; taken < releases.length; taken += CALL_MAX)
           await client.unary(node, `${SEQUENCE_SERVICE}/${TAKE_OVER}`, encode(releases.slice(taken, taken + CALL_MAX)), WAIT_MS)
       } catch (error) {
         if (!isPlatformError(error)) throw error
-        wasSilent ||= !hasNoBroker(error)
+        wasUnreachable ||= !hasNoBroker(error)
         if (isPlatformError(error, ERROR_CODES.outcomeUnknown) && ++unanswered === UNANSWERED_MAX) break
       }
     }
-    return { left: releases.slice(taken), othersMayPublish: wasSilent && !isAlone() }
+    return { left: releases.slice(taken), othersMayPublish: wasUnreachable && !isAlone() }
   }
 }
 
@@ -83,15 +83,15 @@ export class SequenceHandover {
 const hasNoBroker = (error: unknown): boolean =>
   isPlatformError(error, ERROR_CODES.notReady) || isPlatformError(error, ERROR_CODES.stopping)
 
-const encode = (releases: readonly LateRelease[]): Buffer => Buffer.from(JSON.stringify(releases.map(numbersOf)))
+const encode = (releases: readonly DeferredRelease[]): Buffer => Buffer.from(JSON.stringify(releases.map(numbersOf)))
 
-function numbersOf({ publisher, sequence, log }: LateRelease): readonly number[] {
+function numbersOf({ publisher, sequence, log }: DeferredRelease): readonly number[] {
   if (sequence === undefined) return [publisher]
   // A provisional id is only meaningful on this node.
   return log === undefined || log >= PROVISIONAL_LOGS ? [publisher, sequence] : [publisher, sequence, log]
 }
 
-function decode(request: Buffer): readonly LateRelease[] {
+function decode(request: Buffer): readonly DeferredRelease[] {
   const releases = parseJson(request)
   if (!Array.isArray(releases) || !releases.every(isRelease))
     throw new PlatformError(ERROR_CODES.invalid, 'malformed sequence transfer request')

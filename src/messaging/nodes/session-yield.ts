@@ -7,7 +7,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import { parseJsonObject } from '#base/text/json'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, RpcService } from '#contract/client/cluster/rpc'
 import type { Displace } from '#contract/client/meta-client'
 import type { BrokerIdentity, SessionKey } from '#contract/record/session'
@@ -17,25 +17,25 @@ const YIELD = 'yield'
 const VERSION = 1
 /** The new owner proceeds without a response after this time. */
 const WAIT_MS = 500
-const REPEAT_MS = 1_000
-const REPEATED_TOGETHER = 100
+const RETRY_MS = 1_000
+const RETRY_CONCURRENCY = 100
 
 /** An unresponsive broker and its pending requests, by session. */
-interface Silent {
-  readonly life: BrokerIdentity
+interface UnresponsiveBroker {
+  readonly incarnation: BrokerIdentity
   readonly requests: Map<string, Buffer>
 }
 
 /** Releases the session if this broker serves or is opening it with a lower epoch. Resolves when its final save is committed. */
-export type GiveUp = (key: SessionKey, epoch: number) => Promise<void>
+export type ReleaseSession = (key: SessionKey, epoch: number) => Promise<void>
 
-export const yieldService = (giveUp: GiveUp): RpcService => ({
+export const takeoverService = (release: ReleaseSession): RpcService => ({
   unary: new Map([
     [
       YIELD,
       async (request) => {
         const { epoch, ...key } = decode(request)
-        await giveUp(key, epoch)
+        await release(key, epoch)
         return Buffer.alloc(0)
       },
     ],
@@ -43,18 +43,18 @@ export const yieldService = (giveUp: GiveUp): RpcService => ({
   serverStream: new Map(),
 })
 
-export class SessionYields {
+export class SessionTakeovers {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #clock: Clock
-  readonly #standing: Pick<ClusterStanding, 'isFenced'>
-  readonly #silent = new Map<number, Silent>()
+  readonly #liveness: Pick<ClusterLiveness, 'isFenced'>
+  readonly #unresponsive = new Map<number, UnresponsiveBroker>()
   #timer: Timer | undefined
   #isStopped = false
 
-  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, standing: Pick<ClusterStanding, 'isFenced'>) {
+  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, liveness: Pick<ClusterLiveness, 'isFenced'>) {
     this.#client = client
     this.#clock = clock
-    this.#standing = standing
+    this.#liveness = liveness
   }
 
   stop(): void {
@@ -63,16 +63,16 @@ export class SessionYields {
   }
 
   readonly displace: Displace = async ({ owner }, { tenant, clientId, epoch }) => {
-    if (owner === undefined || this.#standing.isFenced(owner)) return
+    if (owner === undefined || this.#liveness.isFenced(owner)) return
     const request = Buffer.from(JSON.stringify({ version: VERSION, tenant, clientId, epoch }))
     const name = `${tenant}\0${clientId}`
-    const silent = this.#silent.get(owner.node)
-    if (silent !== undefined) silent.requests.set(name, request)
-    else if (!(await this.#ask(owner.node, request))) this.#repeat(owner, name, request)
+    const broker = this.#unresponsive.get(owner.node)
+    if (broker !== undefined) broker.requests.set(name, request)
+    else if (!(await this.#request(owner.node, request))) this.#scheduleRetry(owner, name, request)
   }
 
   /** Returns false if there was no response. */
-  async #ask(node: number, request: Buffer): Promise<boolean> {
+  async #request(node: number, request: Buffer): Promise<boolean> {
     try {
       await this.#client.unary(node, `${SESSION_SERVICE}/${YIELD}`, request, WAIT_MS)
       return true
@@ -82,30 +82,30 @@ export class SessionYields {
     }
   }
 
-  #repeat(life: BrokerIdentity, name: string, request: Buffer): void {
-    const silent = this.#silent.get(life.node) ?? { life, requests: new Map() }
-    silent.requests.set(name, request)
-    this.#silent.set(life.node, silent)
-    if (!this.#isStopped) this.#timer ??= this.#clock.after(REPEAT_MS, this.#repeatAll)
+  #scheduleRetry(incarnation: BrokerIdentity, name: string, request: Buffer): void {
+    const broker = this.#unresponsive.get(incarnation.node) ?? { incarnation, requests: new Map() }
+    broker.requests.set(name, request)
+    this.#unresponsive.set(incarnation.node, broker)
+    if (!this.#isStopped) this.#timer ??= this.#clock.after(RETRY_MS, this.#retryAll)
   }
 
-  readonly #repeatAll = (): void => {
-    void Promise.all([...this.#silent.values()].map((silent) => this.#askAgain(silent))).then(() => {
-      this.#timer = this.#silent.size === 0 || this.#isStopped ? undefined : this.#clock.after(REPEAT_MS, this.#repeatAll)
+  readonly #retryAll = (): void => {
+    void Promise.all([...this.#unresponsive.values()].map((broker) => this.#retry(broker))).then(() => {
+      this.#timer = this.#unresponsive.size === 0 || this.#isStopped ? undefined : this.#clock.after(RETRY_MS, this.#retryAll)
     })
   }
 
   /** Probes with a single request before sending the rest. */
-  async #askAgain({ life, requests }: Silent): Promise<void> {
-    let together = 1
-    while (requests.size > 0 && !this.#standing.isFenced(life) && !this.#isStopped) {
-      const some = [...requests].slice(0, together)
-      const answered = await Promise.all(some.map(([, request]) => this.#ask(life.node, request)))
+  async #retry({ incarnation, requests }: UnresponsiveBroker): Promise<void> {
+    let concurrency = 1
+    while (requests.size > 0 && !this.#liveness.isFenced(incarnation) && !this.#isStopped) {
+      const some = [...requests].slice(0, concurrency)
+      const answered = await Promise.all(some.map(([, request]) => this.#request(incarnation.node, request)))
       for (const [at, [name, request]] of some.entries()) if (answered[at] === true && requests.get(name) === request) requests.delete(name)
       if (answered.includes(false)) return
-      together = REPEATED_TOGETHER
+      concurrency = RETRY_CONCURRENCY
     }
-    this.#silent.delete(life.node)
+    this.#unresponsive.delete(incarnation.node)
   }
 }
 

@@ -47,7 +47,7 @@ export class BatchOwners {
   }
 
   /** Notifies the owners in publish order. */
-  tell(outcome: AppendOutcome): void {
+  notify(outcome: AppendOutcome): void {
     for (let run = this.#first; run !== undefined; run = run.next)
       for (let at = 0; at < run.count; at++) run.owner.published(run.firstTag + at, outcome)
   }

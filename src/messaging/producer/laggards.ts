@@ -3,14 +3,14 @@
 // cannot overtake the client's backlog.
 import type { LogId } from '#contract/client/engine-client'
 
-export class Laggards {
+export class LagTracker {
   /** How many clients are behind, by log. */
   readonly #counts = new Map<LogId, number>()
   /** Other nodes have clients too, whose lag is unknown here. */
-  readonly hasOthers: boolean
+  readonly isClustered: boolean
 
-  constructor(hasOthers = false) {
-    this.hasOthers = hasOthers
+  constructor(isClustered = false) {
+    this.isClustered = isClustered
   }
 
   get any(): boolean {
@@ -23,7 +23,7 @@ export class Laggards {
 
   /** Whether a message that passes through memory could reach a client before what is stored in `log`. */
   mayBeOvertaken(log: LogId): boolean {
-    return this.hasOthers || this.has(log)
+    return this.isClustered || this.has(log)
   }
 
   /** One more client is behind in `log`. */

@@ -10,20 +10,20 @@ import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { BatchOwners, type PublishOwner } from './batch-owners.ts'
 import { deadLetterOf } from './dead-letter.ts'
-import { Laggards } from './laggards.ts'
+import { LagTracker } from './laggards.ts'
 import type { OutgoingMessage } from './outgoing-message.ts'
 import type { RetainedQuota } from './retained-quota.ts'
 import { RetainedWrites } from './retained-writes.ts'
 import { TopicTraffic } from './topic-traffic.ts'
 
 /** Records the time from arrival to commit: `count` messages took `delayMs` each. */
-export interface AnswerMeter {
+export interface AckLatencyMeter {
   observe(delayMs: number, count: number): void
 }
 
 /** A batch is appended at this size, however many appends are in flight. */
 const BATCH_BYTES_MAX = 64 * 1024
-const NOBODY: MessageAuthor = Object.freeze({ clientId: undefined, address: '' })
+const UNKNOWN_AUTHOR: MessageAuthor = Object.freeze({ clientId: undefined, address: '' })
 const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
 /** In-flight appends per log before the next batch is held back. */
 const APPENDS_MAX = 2
@@ -45,7 +45,7 @@ class Lane {
   appends = 0
   queued = false
   /** When the open batch got its first record, on the monotonic clock; 0 when that was in this turn. */
-  begunMs = 0
+  startedMs = 0
   /** Number of the open batch. */
   batch = 1
   /** Batches up to this number were delivered or have failed. */
@@ -72,8 +72,8 @@ export class Publisher {
   #open: Lane[] = []
   #scheduled = false
   #pendingBytes = 0
-  readonly #laggards: Laggards
-  readonly #answered: AnswerMeter | undefined
+  readonly #lagTracker: LagTracker
+  readonly #ackLatency: AckLatencyMeter | undefined
   readonly #memory: Pick<Memory, 'noteBulk'> | undefined
 
   constructor(
@@ -81,8 +81,8 @@ export class Publisher {
     clock: Clock,
     logRemoved: () => void,
     quota?: RetainedQuota,
-    laggards: Laggards = new Laggards(),
-    answered?: AnswerMeter,
+    lagTracker: LagTracker = new LagTracker(),
+    ackLatency?: AckLatencyMeter,
     memory?: Pick<Memory, 'noteBulk'>,
   ) {
     this.#store = store
@@ -90,8 +90,8 @@ export class Publisher {
     this.traffic = new TopicTraffic(clock)
     this.#logRemoved = logRemoved
     this.#quota = quota
-    this.#laggards = laggards
-    this.#answered = answered
+    this.#lagTracker = lagTracker
+    this.#ackLatency = ackLatency
     this.#memory = memory
   }
 
@@ -120,7 +120,7 @@ export class Publisher {
     willEpoch = 0,
   ): LogId {
     let log = (attributes & ATTRIBUTE.retain) !== 0 ? shard.retained : shard.logFor(attributes & ATTRIBUTE.qosMask)
-    if (log !== shard.lastLog || this.#laggards.any) log = this.#logInOrder(shard, log)
+    if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
     const lane = this.#laneOf(log) ?? this.#newLane(log)
     let topic = lane.builder.topic(shard.topic)
     if (topic < 0) {
@@ -130,16 +130,16 @@ export class Publisher {
     const { messageExpiryMs } = shard
     const expires = messageExpiryMs !== undefined
     const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
-    const ofConnection = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
-    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | ofConnection
-    const endsMs = expires ? this.#endOfLife(messageExpiryMs, attributes, expiryMs) : expiryMs
+    const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
+    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | epochFlags
+    const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
     lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, undefined, epoch)
     shard.lastBatch = lane.batch
     if ((attributes & ATTRIBUTE.retain) !== 0) {
       if (lane.retainedWrite === 0) lane.retainedWrite = this.retainedWrites.begin()
       lane.retained++
       lane.retainedBytes += end - start
-      this.#quota?.began(end - start)
+      this.#quota?.started(end - start)
     }
     if (owner !== undefined) lane.owners.add(owner, tag)
     if (lane.builder.size >= BATCH_BYTES_MAX) this.#append(lane)
@@ -151,15 +151,15 @@ export class Publisher {
   publishMessage(shard: Shard, message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
     const { guard } = shard
     if (guard !== undefined) {
-      const { retain, payload, author = NOBODY } = message
-      const problem = guard.judge(shard.topic, retain, payload, 0, payload.length, author)
+      const { retain, payload, author = UNKNOWN_AUTHOR } = message
+      const problem = guard.validate(shard.topic, retain, payload, 0, payload.length, author)
       if (problem !== undefined && guard.onInvalid === 'dead-letter') {
         const dead = deadLetterOf(guard, message, problem, author)
         return this.publishMessage(dead.shard, dead.message, owner, tag)
       }
       if (problem !== undefined) {
         queueMicrotask(() => owner?.published(tag, { kind: 'rejected', reason: 'invalid', problem }))
-        return shard.passing
+        return shard.transient
       }
     }
     const attributes =
@@ -172,8 +172,8 @@ export class Publisher {
     return this.publish(shard, attributes, publisher, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag)
   }
 
-  #endOfLife(lifeMsMax: number, attributes: number, expiryMs: number): number {
-    const boundMs = this.#clock.realtime() + lifeMsMax
+  #cappedExpiry(lifetimeMsMax: number, attributes: number, expiryMs: number): number {
+    const boundMs = this.#clock.realtime() + lifetimeMsMax
     return (attributes & ATTRIBUTE.expiry) === 0 ? boundMs : Math.min(expiryMs, boundMs)
   }
 
@@ -190,12 +190,12 @@ export class Publisher {
 
   #queue(lane: Lane): void {
     lane.queued = true
-    if (lane.begunMs === 0) lane.begunMs = this.#clock.monotonic()
+    if (lane.startedMs === 0) lane.startedMs = this.#clock.monotonic()
     this.#open.push(lane)
     if (this.#scheduled) return
     this.#scheduled = true
     // A durable log always waits for the end of the turn, because a message that misses its fsync would wait for two.
-    if (!lane.isInMemory || this.#clock.lone?.takes(this.#endOfTurn) !== true) this.#clock.endOfTurn(this.#endOfTurn)
+    if (!lane.isInMemory || this.#clock.fastPath?.tryDefer(this.#endOfTurn) !== true) this.#clock.endOfTurn(this.#endOfTurn)
   }
 
   readonly #endOfTurn = (): void => {
@@ -211,10 +211,10 @@ export class Publisher {
   /** Appends the open batch, or fails it with `refusal`. */
   #append(lane: Lane, refusal?: AppendOutcome): void {
     const { owners, retained, retainedBytes, retainedWrite, switched } = lane
-    if (this.#laggards.any && this.#laggards.has(lane.log)) lane.builder.keep()
-    lane.builder.followsPassed = switched !== undefined
+    if (this.#lagTracker.any && this.#lagTracker.has(lane.log)) lane.builder.keep()
+    lane.builder.followsForwarded = switched !== undefined
     const number = lane.batch++
-    const batch = lane.isInMemory ? lane.builder.buildFleeting() : lane.builder.build()
+    const batch = lane.isInMemory ? lane.builder.buildUnsealed() : lane.builder.build()
     this.traffic.note(batch)
     const bytes = batch.bytes.length
     this.#memory?.noteBulk?.(bytes)
@@ -223,8 +223,8 @@ export class Publisher {
     lane.retained = 0
     lane.retainedBytes = 0
     lane.retainedWrite = 0
-    const begunMs = lane.begunMs === 0 ? this.#clock.monotonic() : lane.begunMs
-    lane.begunMs = 0
+    const startedMs = lane.startedMs === 0 ? this.#clock.monotonic() : lane.startedMs
+    lane.startedMs = 0
     lane.appends++
     this.#pendingBytes += bytes
     const settle = (outcome: AppendOutcome): void => {
@@ -240,8 +240,8 @@ export class Publisher {
         this.#quota?.settled(retained, retainedBytes)
         this.retainedWrites.settle(retainedWrite)
       }
-      if (owners.count > 0 && outcome.kind === 'appended') this.#answered?.observe(this.#clock.monotonic() - begunMs, owners.count)
-      owners.tell(outcome)
+      if (owners.count > 0 && outcome.kind === 'appended') this.#ackLatency?.observe(this.#clock.monotonic() - startedMs, owners.count)
+      owners.notify(outcome)
       // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
       // publishers resend both, and the second must not overtake the first.
       const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
@@ -263,16 +263,16 @@ export class Publisher {
    * its predecessor through the durable log while that is uncommitted or unread by a lagging client.
    */
   #logInOrder(shard: Shard, log: LogId): LogId {
-    const { lastLog, lastBatch, passing } = shard
+    const { lastLog, lastBatch, transient } = shard
     const last = this.#laneOf(lastLog)
-    const isStored = lastLog !== passing && last !== undefined
+    const isStored = lastLog !== transient && last !== undefined
     if (isStored) shard.storedLog = lastLog
     if (isStored && lastBatch > last.settled) return lastLog
-    const next = log === passing && shard.storedLog !== NO_LOG && this.#laggards.mayBeOvertaken(shard.storedLog) ? shard.storedLog : log
+    const next = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog) ? shard.storedLog : log
     // Flush the open memory batch now, so that it is delivered before the durable log syncs.
     if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#append(last)
     // For other nodes the memory path may be the slower one (D-467).
-    if ((lastLog === passing || lastLog === SWITCH_FAILED) && next !== passing && this.#laggards.hasOthers) {
+    if ((lastLog === transient || lastLog === SWITCH_FAILED) && next !== transient && this.#lagTracker.isClustered) {
       const lane = this.#laneOf(next) ?? this.#newLane(next)
       lane.switched ??= []
       lane.switched.push(shard)

@@ -32,8 +32,8 @@ export class RetainedQuota {
   readonly #holders = new WeakSet<Shard>()
   readonly #lookups = new Set<Shard>()
   /** Uncommitted retained messages. Replacements count too, so a new topic may be refused slightly early but never late. */
-  #underWay = 0
-  #underWayBytes = 0
+  #inFlight = 0
+  #inFlightBytes = 0
 
   constructor(
     meta: Pick<MetaClient, 'retained' | 'retainedCount' | 'retainedBytes'>,
@@ -56,23 +56,23 @@ export class RetainedQuota {
     const { retainedMaxPayload, retainedMaxMessages, retainedMaxBytes } = this.#limits()
     if (payloadBytes > retainedMaxPayload) return this.#refuse(this.#counters().payload)
     if (this.#holders.has(shard)) return true
-    if (this.#meta.retainedCount() + this.#underWay >= retainedMaxMessages) return this.#refuse(this.#counters().messages, shard)
-    if (this.#meta.retainedBytes() + this.#underWayBytes + payloadBytes > retainedMaxBytes)
+    if (this.#meta.retainedCount() + this.#inFlight >= retainedMaxMessages) return this.#refuse(this.#counters().messages, shard)
+    if (this.#meta.retainedBytes() + this.#inFlightBytes + payloadBytes > retainedMaxBytes)
       return this.#refuse(this.#counters().bytes, shard)
     this.#holders.add(shard)
     return true
   }
 
   /** Counts a retained message as in flight. */
-  began(payloadBytes: number): void {
-    this.#underWay++
-    this.#underWayBytes += payloadBytes
+  started(payloadBytes: number): void {
+    this.#inFlight++
+    this.#inFlightBytes += payloadBytes
   }
 
   /** Call when in-flight messages have any outcome. */
   settled(count: number, payloadBytes: number): void {
-    this.#underWay -= count
-    this.#underWayBytes -= payloadBytes
+    this.#inFlight -= count
+    this.#inFlightBytes -= payloadBytes
   }
 
   #refuse(counter: Counter, shard?: Shard): false {

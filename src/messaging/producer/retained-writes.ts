@@ -9,29 +9,29 @@ interface Waiter {
 }
 
 export class RetainedWrites {
-  #begun = 0
+  #lastNumber = 0
   /** Numbers of the in-flight batches, ascending. */
-  readonly #underWay = new Set<number>()
+  readonly #inFlight = new Set<number>()
   /** In the order of `upTo`. */
   #waiters: Waiter[] = []
 
   /** A batch has its first retained message. Returns the number to settle it by. */
   begin(): number {
-    this.#underWay.add(++this.#begun)
-    return this.#begun
+    this.#inFlight.add(++this.#lastNumber)
+    return this.#lastNumber
   }
 
   /** Call when the batch has any outcome. */
   settle(batch: number): void {
-    this.#underWay.delete(batch)
+    this.#inFlight.delete(batch)
     if (this.#waiters.length === 0) return
-    const [oldest = Number.POSITIVE_INFINITY] = this.#underWay
+    const [oldest = Number.POSITIVE_INFINITY] = this.#inFlight
     while (this.#waiters[0] !== undefined && this.#waiters[0].upTo < oldest) this.#waiters.shift()?.resolve()
   }
 
   /** Resolves when all batches now in flight are settled; undefined if there are none. Never rejects. */
   settled(): Promise<void> | undefined {
-    if (this.#underWay.size === 0) return undefined
-    return new Promise((resolve) => this.#waiters.push({ upTo: this.#begun, resolve }))
+    if (this.#inFlight.size === 0) return undefined
+    return new Promise((resolve) => this.#waiters.push({ upTo: this.#lastNumber, resolve }))
   }
 }

@@ -24,7 +24,7 @@ export class SystemPublisher {
       topic,
       logFor: () => log,
       retained: log,
-      passing: log,
+      transient: log,
       messageExpiryMs: undefined,
       guard: undefined,
       ...UNPUBLISHED,

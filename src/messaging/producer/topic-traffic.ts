@@ -44,11 +44,11 @@ export class TopicTraffic {
   /** Counts messages on matching topics for the next `durationMs`. */
   async measure(filter: string, durationMs: number): Promise<TopicCounts> {
     const counter = new TopicCounter(filter)
-    const begunMs = this.#clock.monotonic()
+    const startedMs = this.#clock.monotonic()
     this.#counters.push(counter)
     await sleep(this.#clock, durationMs)
     this.#counters.splice(this.#counters.indexOf(counter), 1)
-    return { topics: counter.topics, isMore: counter.isMore, seconds: (this.#clock.monotonic() - begunMs) / 1000 }
+    return { topics: counter.topics, isMore: counter.isMore, seconds: (this.#clock.monotonic() - startedMs) / 1000 }
   }
 }
 

@@ -10,7 +10,7 @@ export interface HeldRecord {
 }
 
 /** A record held by a persistent session. */
-export interface LastingRecord extends HeldRecord {
+export interface SessionHeldRecord extends HeldRecord {
   readonly uid: number
 }
 

@@ -13,7 +13,7 @@ import type { InFlight, Session } from '#contract/record/session'
 import type { CursorSaver, CursorSource, UnsavedCursors } from '../consumer/cursor-saver.ts'
 import type { Target } from '../delivery/subscription-table.ts'
 import type { LogSet } from '../directory/durable-logs.ts'
-import { MovedLogs } from '../directory/moved-logs.ts'
+import { DirtyLogs } from '../directory/moved-logs.ts'
 import type { HeldRecord, Holdings, Recall, SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'
 import type { SharePolicy } from './share-policy.ts'
@@ -26,13 +26,13 @@ export interface ShareMember {
   /** Whether the session is persistent. */
   readonly persistent: boolean
   /** Approximate bytes the member can accept now. */
-  readonly appetiteBytes: number
+  readonly creditBytes: number
   /** Whether the client is connected to another node. */
-  readonly isElsewhere?: boolean
+  readonly isRemote?: boolean
   /** The member's in-flight records of a group. Required in a cluster. */
   holds?(group: number): readonly HeldRecord[]
   /** The session has rejoined over another connection, possibly before this member's node is known to have failed. */
-  replacedBy?(seat: ShareMember): void
+  replacedBy?(addMember: ShareMember): void
   /** Sends a record; returns false under backpressure. A QoS 1 or 2 delivery must be finished under `group`, possibly synchronously. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
 }
@@ -54,12 +54,12 @@ export interface ShareServices {
   }
   readonly events: ShareEvents
   /** Members whose client is connected, over all groups. */
-  readonly seats: { count: number }
+  readonly connectedMembers: { count: number }
   readonly saver: CursorSaver
   readonly durableLogs: LogSet
 }
 
-export interface DeskWatch {
+export interface DispatcherWatch {
   /** The dispatcher was lost together with the state reported to it, or the watch has ended. */
   readonly isOver: boolean
   end(): void
@@ -71,21 +71,21 @@ export interface JoinedGroup extends CursorSource {
   readonly number: number
   /** Uid of the group's record in the meta service, if it has one. */
   readonly recordUid: number | undefined
-  seat(member: SharingMember, target: Target): void
-  seatAway(uid: number, qos: number): void
+  addMember(member: SessionMember, target: Target): void
+  markOffline(uid: number, qos: number): void
   resume(): void
-  giveUp(records: readonly HeldRecord[]): void
+  abandon(records: readonly HeldRecord[]): void
   hold(uid: number, records: readonly HeldRecord[]): void
   held(uid: number): readonly HeldRecord[]
   takeHeld(uid: number): readonly HeldRecord[]
   /** Cluster only: watches for loss of the dispatcher until a closed session is saved. */
-  watchDesk?(session: SessionEpoch): DeskWatch
+  watchDispatcher?(session: SessionEpoch): DispatcherWatch
   /** Cluster only: checks ownership and, if it has moved, withdraws the members' unsent records. */
   confirm?(): Promise<void>
 }
 
 /** A member as seen by the node it is connected to. */
-export interface SharingMember extends ShareMember {
+export interface SessionMember extends ShareMember {
   readonly clientId: string
   readonly epoch: number
   /** Maximum in-flight QoS 1 and 2 messages. */
@@ -95,7 +95,7 @@ export interface SharingMember extends ShareMember {
   withdraw(group: number): void
 }
 
-interface Seat {
+interface MemberEntry {
   readonly member: ShareMember
   readonly target: Target
 }
@@ -114,9 +114,9 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   readonly #services: ShareServices
   readonly #policy: SharePolicy
   /** Copy-on-write, because a member may leave during an offer. */
-  #seats: readonly Seat[] = []
+  #members: readonly MemberEntry[] = []
   /** QoS granted to offline members, by uid. */
-  readonly #away = new Map<number, number>()
+  readonly #offline = new Map<number, number>()
   /** The highest epoch known of each member's session, by uid. */
   readonly #epochs = new Map<number, number>()
   /** Records held for offline sessions, by uid. Some of these sessions may have unsubscribed. */
@@ -127,9 +127,9 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   #localCount = 0
   #consumer: ShareConsumer | undefined
   /** After a takeover: records that will be read again although a member holds them (false) or has finished them (true). */
-  #known: Map<LogId, Map<Position, boolean>> | undefined
+  #excluded: Map<LogId, Map<Position, boolean>> | undefined
   #isDisplaced = false
-  readonly #moved = new MovedLogs()
+  readonly #dirty = new DirtyLogs()
   #record: Session | undefined
 
   constructor(number: number, shared: SharedFilter, policy: SharePolicy, services: ShareServices) {
@@ -145,15 +145,15 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   }
 
   /** Excludes records that members already hold or have finished. `progress` is where the consumer will start. */
-  except({ held, done }: Pick<Holdings, 'held' | 'done'>, progress: readonly ShareProgress[]): void {
+  exclude({ held, done }: Pick<Holdings, 'held' | 'done'>, progress: readonly ShareProgress[]): void {
     // Positions in memory logs are local to one node.
     const next = new Map(progress.filter(({ log }) => this.#services.durableLogs.has(log)).map((place) => [place.log, place.next]))
     for (const [records, isDone] of [[held, false] as const, [done, true] as const]) {
       for (const { log, position } of records) {
         if (position < (next.get(log) ?? Number.POSITIVE_INFINITY)) continue
-        this.#known ??= new Map()
-        const ofLog = this.#known.get(log) ?? new Map<Position, boolean>()
-        this.#known.set(log, ofLog.set(position, isDone))
+        this.#excluded ??= new Map()
+        const ofLog = this.#excluded.get(log) ?? new Map<Position, boolean>()
+        this.#excluded.set(log, ofLog.set(position, isDone))
       }
     }
   }
@@ -179,7 +179,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   set record(record: Session | undefined) {
     this.#record = record
     // The first save covers all logs, because a log missing from the record is assumed to be newer.
-    this.#moved.markAll()
+    this.#dirty.markAll()
     if (record === undefined) this.#services.saver.forget(this)
   }
 
@@ -188,12 +188,12 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   }
 
   get memberCount(): number {
-    return this.#seats.length + this.#away.size
+    return this.#members.length + this.#offline.size
   }
 
   /** Members whose client is connected. */
   get connectedCount(): number {
-    return this.#seats.length
+    return this.#members.length
   }
 
   /** Progress in each log; empty while the consumer is opening. */
@@ -203,12 +203,12 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   /** The member of that session, if its client is connected. */
   memberOf(uid: number): ShareMember | undefined {
-    return this.#seats.find(({ member }) => member.uid === uid)?.member
+    return this.#members.find(({ member }) => member.uid === uid)?.member
   }
 
   /** Whether the session is an offline member. */
-  isAway(uid: number): boolean {
-    return this.#away.has(uid)
+  isOffline(uid: number): boolean {
+    return this.#offline.has(uid)
   }
 
   /** 0 when none is known. */
@@ -218,7 +218,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
 
   /** Members with a persistent session. */
   get persistentCount(): number {
-    return this.#seats.reduce((count, { member }) => count + (member.persistent ? 1 : 0), this.#away.size)
+    return this.#members.reduce((count, { member }) => count + (member.persistent ? 1 : 0), this.#offline.size)
   }
 
   close(): void {
@@ -229,32 +229,32 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   // ---- members
 
   /** Adds a connected member, or updates its subscription. */
-  seat(member: ShareMember, target: Target): void {
-    this.#away.delete(member.uid)
+  addMember(member: ShareMember, target: Target): void {
+    this.#offline.delete(member.uid)
     if (member.epoch !== undefined) this.#epochs.set(member.uid, member.epoch)
-    const seat = { member, target }
-    const at = this.#seats.findIndex((other) => other.member.uid === member.uid)
-    const before = this.#seats[at]?.member
-    if (before === undefined) this.#services.seats.count++
+    const addMember = { member, target }
+    const at = this.#members.findIndex((other) => other.member.uid === member.uid)
+    const before = this.#members[at]?.member
+    if (before === undefined) this.#services.connectedMembers.count++
     else if (before !== member) before.replacedBy?.(member)
-    this.#seats = at < 0 ? this.#seated(seat) : this.#seats.with(at, seat)
-    this.#review()
+    this.#members = at < 0 ? this.#withMember(addMember) : this.#members.with(at, addMember)
+    this.#recount()
     this.resume()
   }
 
   /** Removes a member that unsubscribed or whose session ended. Its unfinished records are unaffected. */
-  unseat(uid: number): void {
-    this.#away.delete(uid)
+  removeMember(uid: number): void {
+    this.#offline.delete(uid)
     this.#epochs.delete(uid)
     this.recalls.delete(uid)
-    this.#vacate(uid)
+    this.#detachMember(uid)
   }
 
   /** Keeps a disconnected persistent session as an offline member. */
-  seatAway(uid: number, qos: number, epoch?: number): void {
-    this.#away.set(uid, qos)
+  markOffline(uid: number, qos: number, epoch?: number): void {
+    this.#offline.set(uid, qos)
     if (epoch !== undefined) this.#epochs.set(uid, epoch)
-    this.#vacate(uid)
+    this.#detachMember(uid)
   }
 
   /** Call when a member has capacity again. */
@@ -262,45 +262,45 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#consumer?.resume()
   }
 
-  #seated(seat: Seat): readonly Seat[] {
-    const at = this.#policy.isLocalFirst === true && seat.member.isElsewhere !== true ? this.#localCount : this.#seats.length
-    return this.#seats.toSpliced(at, 0, seat)
+  #withMember(addMember: MemberEntry): readonly MemberEntry[] {
+    const at = this.#policy.isLocalFirst === true && addMember.member.isRemote !== true ? this.#localCount : this.#members.length
+    return this.#members.toSpliced(at, 0, addMember)
   }
 
-  #vacate(uid: number): void {
-    const at = this.#seats.findIndex(({ member }) => member.uid === uid)
+  #detachMember(uid: number): void {
+    const at = this.#members.findIndex(({ member }) => member.uid === uid)
     if (at >= 0) {
-      this.#seats = this.#seats.filter((_, place) => place !== at)
-      this.#services.seats.count--
+      this.#members = this.#members.filter((_, place) => place !== at)
+      this.#services.connectedMembers.count--
       this.#policy.left(at)
     }
-    this.#review()
+    this.#recount()
   }
 
-  #review(): void {
-    this.#localCount = this.#seats.reduce((count, { member }) => count + (member.isElsewhere === true ? 0 : 1), 0)
-    this.#qosMax = this.#seats.reduce((most, { target }) => Math.max(most, target.qos), 0)
-    for (const qos of this.#away.values()) this.#qosMax = Math.max(this.#qosMax, qos)
+  #recount(): void {
+    this.#localCount = this.#members.reduce((count, { member }) => count + (member.isRemote === true ? 0 : 1), 0)
+    this.#qosMax = this.#members.reduce((most, { target }) => Math.max(most, target.qos), 0)
+    for (const qos of this.#offline.values()) this.#qosMax = Math.max(this.#qosMax, qos)
   }
 
   // ---- records
 
   offer(log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
     const { position } = cursor
-    if (this.#known !== undefined && this.#isKnown(this.#known, log, position)) return true
+    if (this.#excluded !== undefined && this.#takeExcluded(this.#excluded, log, position)) return true
     // The message expired in the backlog [MQTT-3.3.2-5].
     if (cursor.expiryMs !== 0 && cursor.expiryMs <= this.#services.clock.realtime()) {
       this.#services.metrics.droppedExpired.add(1)
-      this.#tellDropped('expired', 1, batch.topics[cursor.topic])
+      this.#emitDropped('expired', 1, batch.topics[cursor.topic])
       this.finish(log, position)
       return true
     }
-    const seats = this.#seats
-    const count = seats.length
+    const members = this.#members
+    const count = members.length
     const first = count === 0 ? 0 : this.#first(count, batch.topics[cursor.topic] as string, cursor.publisher)
     for (let tried = 0; tried < count; tried++) {
       const at = (first + tried) % count
-      const { member, target } = seats[at] as Seat
+      const { member, target } = members[at] as MemberEntry
       if (!member.offer(target, log, batch, cursor, this.number)) continue
       this.#policy.taken(at)
       const qos = Math.min(target.qos, cursor.qos)
@@ -312,7 +312,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     }
     if (cursor.qos > 0 && (this.#qosMax > 0 || this.memberCount === 0)) return false
     this.#services.metrics.droppedQueueFull.add(1)
-    this.#tellDropped('queue_full', 1, batch.topics[cursor.topic])
+    this.#emitDropped('queue_full', 1, batch.topics[cursor.topic])
     this.finish(log, position)
     return true
   }
@@ -323,57 +323,57 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   }
 
   /** Whether the record is excluded. Consumes the entry. */
-  #isKnown(known: Map<LogId, Map<Position, boolean>>, log: LogId, position: Position): boolean {
-    const ofLog = known.get(log)
+  #takeExcluded(excluded: Map<LogId, Map<Position, boolean>>, log: LogId, position: Position): boolean {
+    const ofLog = excluded.get(log)
     const isDone = ofLog?.get(position)
     if (ofLog === undefined || isDone === undefined) return false
     ofLog.delete(position)
-    if (ofLog.size === 0) known.delete(log)
-    if (known.size === 0) this.#known = undefined
+    if (ofLog.size === 0) excluded.delete(log)
+    if (excluded.size === 0) this.#excluded = undefined
     if (isDone) this.finish(log, position)
     return true
   }
 
   /** The event has no client id, because the messages belonged to the group. */
-  #tellDropped(reason: string, count: number, topic?: string, atMost?: true): void {
+  #emitDropped(reason: string, count: number, topic?: string, atMost?: true): void {
     const { events } = this.#services
     if (events.isOn('messageDropped')) events.tell('messageDropped', '', { share: this.shared.name, reason, topic, count, at_most: atMost })
   }
 
   finish(log: LogId, position: Position): void {
-    if (this.#known?.get(log)?.has(position) === true) this.#known.get(log)?.set(position, true)
+    if (this.#excluded?.get(log)?.has(position) === true) this.#excluded.get(log)?.set(position, true)
     this.#consumer?.finish(log, position)
     this.#advanced(log)
   }
 
   /** Requeues a member's QoS 1 records and drops its QoS 2 records. */
-  giveUp(records: readonly HeldRecord[]): void {
+  abandon(records: readonly HeldRecord[]): void {
     const byLog = new Map<LogId, Position[]>()
     for (const { log, position, qos } of records) {
       if (qos === 2) {
         this.finish(log, position)
         continue
       }
-      this.#known?.get(log)?.delete(position)
+      this.#excluded?.get(log)?.delete(position)
       const ofLog = byLog.get(log)
       if (ofLog === undefined) byLog.set(log, [position])
       else ofLog.push(position)
     }
     for (const [log, positions] of byLog) {
-      this.#consumer?.handBack(log, positions)
-      this.#moved.mark(log)
+      this.#consumer?.requeue(log, positions)
+      this.#dirty.mark(log)
     }
   }
 
-  appetiteBytes(): number {
-    const bytes = this.#seats.reduce((sum, { member }) => sum + member.appetiteBytes, 0)
+  creditBytes(): number {
+    const bytes = this.#members.reduce((sum, { member }) => sum + member.creditBytes, 0)
     return Math.min(Math.max(bytes, READ_BYTES_MIN), READ_BYTES_MAX)
   }
 
   missed(log: LogId, from: Position, to: Position, { records, isExact }: Loss): void {
     this.#advanced(log)
     this.#services.metrics.droppedRetention.add(records)
-    this.#tellDropped('retention', records, undefined, isExact ? undefined : true)
+    this.#emitDropped('retention', records, undefined, isExact ? undefined : true)
     this.#services.logger.log('warn', 'records were removed by retention before a shared subscription consumed them', {
       share: this.shared.name,
       records,
@@ -415,7 +415,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
       uid,
       records.filter(({ qos }) => qos === 2),
     )
-    this.giveUp(records.filter(({ qos }) => qos === 1))
+    this.abandon(records.filter(({ qos }) => qos === 1))
   }
 
   // ---- persistence
@@ -425,8 +425,8 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   }
 
   /** Whether the cursors of all logs have been committed since the record was set. */
-  get isPlaceSaved(): boolean {
-    return this.stored && !this.#moved.all
+  get hasSavedCursors(): boolean {
+    return this.stored && !this.#dirty.all
   }
 
   get uid(): number {
@@ -438,7 +438,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   }
 
   unsaved(): UnsavedCursors {
-    const progress = this.#consumer?.progress(this.#moved.all ? undefined : this.#moved.logs()) ?? []
+    const progress = this.#consumer?.progress(this.#dirty.all ? undefined : this.#dirty.logs()) ?? []
     const cursors = progress
       .filter(({ log }) => this.#services.durableLogs.has(log))
       .map(({ log, next, open }) => ({
@@ -447,16 +447,16 @@ export class ShareGroup implements ShareSink, JoinedGroup {
         seen: next,
         inFlight: open.map((position, order): InFlight => ({ position, packetId: 0, order, qos: 1, released: false })),
       }))
-    return { cursors, mark: this.#moved.count }
+    return { cursors, mark: this.#dirty.count }
   }
 
   saved(mark: number): void {
-    this.#moved.saved(mark)
+    this.#dirty.saved(mark)
   }
 
   #advanced(log: LogId): void {
     if (this.#record === undefined) return
-    this.#moved.mark(log)
+    this.#dirty.mark(log)
     this.#services.saver.mark(this)
   }
 }

@@ -38,7 +38,7 @@ export interface OpenedRecord {
 }
 
 /** The services of the groups, plus the registry's own metrics. */
-export interface RegistryServices extends Omit<ShareServices, 'seats'> {
+export interface RegistryServices extends Omit<ShareServices, 'connectedMembers'> {
   readonly metrics: ShareMetrics
 }
 
@@ -47,16 +47,16 @@ interface Entry {
   /** Resolves when the group's consumer is open. */
   opened: Promise<void>
   /** Pins that keep the group open, and how many of them are for persistent sessions. */
-  claims: number
-  persistentClaims: number
+  pins: number
+  persistentPins: number
   /** Set while the group's record is being stored. */
-  keeping: Promise<void> | undefined
+  persisting: Promise<void> | undefined
   /** When the group lost its last member. */
   emptySinceMs: number | undefined
 }
 
 /** An offline session and the groups it belongs to or holds records of. */
-interface AwayMember {
+interface OfflineMember {
   readonly clientId: string
   readonly groups: ReadonlySet<ShareGroup>
   timer: Timer | undefined
@@ -79,8 +79,8 @@ export class ShareGroups implements ShareRegistry {
   readonly #byNumber = new Map<number, Entry>()
   readonly #byUid = new Map<number, ShareGroup>()
   /** By session uid. */
-  readonly #away = new Map<number, AwayMember>()
-  readonly #awayUids = new Map<string, number>()
+  readonly #offline = new Map<number, OfflineMember>()
+  readonly #offlineUids = new Map<string, number>()
   #identity: BrokerIdentity | undefined
   #lastNumber = 0
 
@@ -96,7 +96,7 @@ export class ShareGroups implements ShareRegistry {
     this.#recordsAll = recordsAll
     this.#store = store
     this.#meta = meta
-    this.#services = { ...services, seats: { count: 0 } }
+    this.#services = { ...services, connectedMembers: { count: 0 } }
     this.#random = random
     this.#settings = settings
     this.#emptyMsMax = emptyMsMax
@@ -108,13 +108,13 @@ export class ShareGroups implements ShareRegistry {
 
   /** Members whose client is connected. */
   get memberCount(): number {
-    return this.#services.seats.count
+    return this.#services.connectedMembers.count
   }
 
   /** Up to `count` groups after a name, sorted by name. */
   page(after = '', count: number): readonly ShareGroup[] {
-    const behind = [...this.#byName.values()].filter(({ group }) => group.shared.name > after)
-    return lowest(behind, count, ({ group }) => group.shared.name).map(({ group }) => group)
+    const following = [...this.#byName.values()].filter(({ group }) => group.shared.name > after)
+    return lowest(following, count, ({ group }) => group.shared.name).map(({ group }) => group)
   }
 
   /** Restores the stored groups. Call before any session is opened or ended. */
@@ -125,46 +125,46 @@ export class ShareGroups implements ShareRegistry {
   }
 
   async stop(): Promise<void> {
-    for (const { timer } of this.#away.values()) timer?.cancel()
+    for (const { timer } of this.#offline.values()) timer?.cancel()
   }
 
   // ---- subscriptions
 
-  async claim(shared: SharedFilter, persistent: boolean): Promise<ShareGroup | undefined> {
+  async pin(shared: SharedFilter, persistent: boolean): Promise<ShareGroup | undefined> {
     const entry = this.#byName.get(shared.name) ?? this.#create(shared)
     if (entry === undefined) return undefined
-    entry.claims++
-    if (persistent) entry.persistentClaims++
+    entry.pins++
+    if (persistent) entry.persistentPins++
     try {
       await entry.opened
-      if (persistent || this.#recordsAll || this.#settings().sharedPersistent) await this.#keep(entry)
+      if (persistent || this.#recordsAll || this.#settings().sharedPersistent) await this.#persist(entry)
       return entry.group
     } catch (error) {
-      this.settle(entry.group, persistent)
+      this.unpin(entry.group, persistent)
       throw error
     }
   }
 
   /** Pins an existing group as a persistent subscription would. */
-  keep(group: ShareGroup): void {
+  pinExisting(group: ShareGroup): void {
     const entry = must(this.#byNumber.get(group.number), 'a pinned group exists')
-    entry.claims++
-    entry.persistentClaims++
+    entry.pins++
+    entry.persistentPins++
   }
 
-  settle(group: ShareGroup, persistent: boolean): void {
+  unpin(group: ShareGroup, persistent: boolean): void {
     const entry = this.#byNumber.get(group.number)
     // Another broker has taken it over.
     if (entry === undefined) return
-    entry.claims--
-    if (persistent) entry.persistentClaims--
-    this.#review(entry)
+    entry.pins--
+    if (persistent) entry.persistentPins--
+    this.#releaseIfUnused(entry)
   }
 
   leave(group: ShareGroup, uid: number): void {
-    group.unseat(uid)
+    group.removeMember(uid)
     const entry = this.#byNumber.get(group.number)
-    if (entry !== undefined) this.#review(entry)
+    if (entry !== undefined) this.#releaseIfUnused(entry)
   }
 
   finish(number: number, log: LogId, position: Position): void {
@@ -193,9 +193,9 @@ export class ShareGroups implements ShareRegistry {
 
   left(uid: number, clientId: string, groups: ReadonlySet<ShareGroup>): void {
     if (groups.size === 0) return
-    const member: AwayMember = { clientId, groups, timer: undefined }
-    this.#away.set(uid, member)
-    this.#awayUids.set(clientId, uid)
+    const member: OfflineMember = { clientId, groups, timer: undefined }
+    this.#offline.set(uid, member)
+    this.#offlineUids.set(clientId, uid)
     const afterMs = this.#settings().sharedRedeliveryAfter
     const holds = [...groups].some((group) => group.held(uid).some(({ qos }) => qos === 1))
     if (!holds || afterMs === Number.POSITIVE_INFINITY) return
@@ -205,11 +205,11 @@ export class ShareGroups implements ShareRegistry {
   }
 
   returned(uid: number): readonly ShareGroup[] {
-    const member = this.#away.get(uid)
+    const member = this.#offline.get(uid)
     if (member === undefined) return []
     member.timer?.cancel()
-    this.#away.delete(uid)
-    if (this.#awayUids.get(member.clientId) === uid) this.#awayUids.delete(member.clientId)
+    this.#offline.delete(uid)
+    if (this.#offlineUids.get(member.clientId) === uid) this.#offlineUids.delete(member.clientId)
     return [...member.groups]
   }
 
@@ -220,7 +220,7 @@ export class ShareGroups implements ShareRegistry {
 
   /** Like `returned`, but for one group. Returns the records held for the session. */
   returnedTo(group: ShareGroup, uid: number): readonly HeldRecord[] {
-    const clientId = this.awayClientId(uid)
+    const clientId = this.offlineClientId(uid)
     if (clientId === undefined) return group.takeHeld(uid)
     const others = this.returned(uid).filter((other) => other !== group)
     this.left(uid, clientId, new Set(others))
@@ -228,28 +228,28 @@ export class ShareGroups implements ShareRegistry {
   }
 
   /** The client id of an offline member. */
-  awayClientId(uid: number): string | undefined {
-    return this.#away.get(uid)?.clientId
+  offlineClientId(uid: number): string | undefined {
+    return this.#offline.get(uid)?.clientId
   }
 
   /** The session uid of an offline member. */
-  awayUid(clientId: string): number | undefined {
-    return this.#awayUids.get(clientId)
+  offlineUid(clientId: string): number | undefined {
+    return this.#offlineUids.get(clientId)
   }
 
   async ending(clientId: string): Promise<void> {
-    const uid = this.#awayUids.get(clientId)
-    const member = uid === undefined ? undefined : this.#away.get(uid)
+    const uid = this.#offlineUids.get(clientId)
+    const member = uid === undefined ? undefined : this.#offline.get(uid)
     if (uid === undefined || member === undefined) return
     const groups = [...member.groups].filter((group) => group.held(uid).some(({ qos }) => qos === 2))
-    for (const group of groups) group.giveUp(group.held(uid).filter(({ qos }) => qos === 2))
+    for (const group of groups) group.abandon(group.held(uid).filter(({ qos }) => qos === 2))
     await Promise.all(groups.map((group) => this.#services.saver.saveNow(group)))
   }
 
   ended(uids: readonly number[]): void {
     for (const uid of uids) {
       for (const group of this.returned(uid)) {
-        group.giveUp(group.takeHeld(uid))
+        group.abandon(group.takeHeld(uid))
         this.leave(group, uid)
       }
     }
@@ -258,7 +258,7 @@ export class ShareGroups implements ShareRegistry {
   // ---- group lifecycle
 
   /** Whether another group fits the limit, after deleting expired ones if necessary. */
-  makeRoom(): boolean {
+  ensureCapacity(): boolean {
     const { sharedGroupsMax } = this.#settings()
     if (this.#byName.size >= sharedGroupsMax) this.#sweep()
     if (this.#byName.size < sharedGroupsMax) return true
@@ -267,7 +267,7 @@ export class ShareGroups implements ShareRegistry {
   }
 
   #create(shared: SharedFilter): Entry | undefined {
-    if (!this.makeRoom()) return undefined
+    if (!this.ensureCapacity()) return undefined
     const entry = this.#newEntry(shared)
     entry.opened = this.#open(entry.group, [])
     return entry
@@ -280,9 +280,9 @@ export class ShareGroups implements ShareRegistry {
     const entry: Entry = {
       group,
       opened: Promise.resolve(),
-      claims: 0,
-      persistentClaims: 0,
-      keeping: undefined,
+      pins: 0,
+      persistentPins: 0,
+      persisting: undefined,
       emptySinceMs: undefined,
     }
     this.#byName.set(shared.name, entry)
@@ -297,21 +297,21 @@ export class ShareGroups implements ShareRegistry {
       throw takenOver(group)
     }
     // Use the consumer's progress, which includes logs created while it was opening.
-    group.except(elsewhere, consumer.progress())
+    group.exclude(elsewhere, consumer.progress())
     group.attach(consumer)
   }
 
   /** Ensures that the group's record and cursors are stored. */
-  #keep(entry: Entry): Promise<void> {
-    entry.keeping ??= this.#record(entry).finally(() => {
-      entry.keeping = undefined
+  #persist(entry: Entry): Promise<void> {
+    entry.persisting ??= this.#record(entry).finally(() => {
+      entry.persisting = undefined
     })
-    return entry.keeping
+    return entry.persisting
   }
 
   /** A record alone is not enough: if its first save failed, the next owner would start at the end of the logs. */
   async #record({ group }: Entry): Promise<void> {
-    if (group.isPlaceSaved) return
+    if (group.hasSavedCursors) return
     if (!group.stored) this.#recorded(group, (await this.#openRecord(group.shared)).session)
     await this.#services.saver.saveNow(group)
     if (group.isDisplaced || !group.stored) throw takenOver(group)
@@ -335,13 +335,13 @@ export class ShareGroups implements ShareRegistry {
   }
 
   /** Deletes the group, or only its record, once it is no longer needed. */
-  #review(entry: Entry): void {
-    const { group, claims, persistentClaims } = entry
+  #releaseIfUnused(entry: Entry): void {
+    const { group, pins, persistentPins } = entry
     const { sharedPersistent } = this.#settings()
-    const isEmpty = claims === 0 && group.memberCount === 0
+    const isEmpty = pins === 0 && group.memberCount === 0
     entry.emptySinceMs = isEmpty ? this.#services.clock.realtime() : undefined
     if (isEmpty && !(sharedPersistent && group.stored)) this.#end(entry)
-    else if (!this.#recordsAll && !sharedPersistent && persistentClaims + group.persistentCount === 0) this.#forget(group)
+    else if (!this.#recordsAll && !sharedPersistent && persistentPins + group.persistentCount === 0) this.#forget(group)
   }
 
   #end({ group }: Entry): void {
@@ -385,17 +385,17 @@ export class ShareGroups implements ShareRegistry {
       if (record !== undefined) this.#endRecord(record)
       return
     }
-    const group = await this.take(shared, await this.#openRecord(shared), members)
+    const group = await this.restore(shared, await this.#openRecord(shared), members)
     // Recreate a lost record.
     if (record === undefined) await this.#services.saver.saveNow(group)
-    this.settle(group, true)
+    this.unpin(group, true)
   }
 
   /**
    * Resumes a group from its record and pins it until `unpin`. The stored `members` count as offline until they are added. `elsewhere`
    * is the state reported by live nodes.
    */
-  async take(
+  async restore(
     shared: SharedFilter,
     { session, cursors }: OpenedRecord,
     members: readonly StoredMember[],
@@ -403,14 +403,14 @@ export class ShareGroups implements ShareRegistry {
   ): Promise<ShareGroup> {
     const entry = this.#newEntry(shared)
     const { group } = entry
-    this.keep(group)
-    const away = members.filter(({ uid }) => !elsewhere.uids.has(uid))
-    for (const member of away) {
-      group.seatAway(member.uid, member.qos, member.epoch)
+    this.pinExisting(group)
+    const offline = members.filter(({ uid }) => !elsewhere.uids.has(uid))
+    for (const member of offline) {
+      group.markOffline(member.uid, member.qos, member.epoch)
       group.hold(member.uid, heldOf(member, session.uid))
     }
     // A member's node may die before it rejoins, and the group must not be deleted as empty then.
-    for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.seatAway(uid, qos, elsewhere.epochs.get(uid))
+    for (const { uid, qos } of members) if (elsewhere.uids.has(uid)) group.markOffline(uid, qos, elsewhere.epochs.get(uid))
     const progress = this.progressOf(shared, cursors)
     entry.opened = this.#open(group, progress, elsewhere)
     try {
@@ -420,8 +420,8 @@ export class ShareGroups implements ShareRegistry {
       throw error
     }
     this.#recorded(group, session)
-    const held = away.flatMap(({ uid }) => group.held(uid))
-    group.giveUp(unheld(progress, [...held, ...elsewhere.held, ...elsewhere.done]))
+    const held = offline.flatMap(({ uid }) => group.held(uid))
+    group.abandon(unheld(progress, [...held, ...elsewhere.held, ...elsewhere.done]))
     for (const { log, position } of elsewhere.done) group.finish(log, position)
     for (const { uid, clientId } of members) this.leftGroup(group, uid, clientId)
     return group

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The interface through which sessions use shared subscriptions, on a single node or in a cluster.
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { SessionEpoch } from './held-record.ts'
@@ -29,11 +29,11 @@ export interface ShareRegistry {
    * Opens the group, stores it if required, and keeps it open until `unpin`. The group receives every publish that starts afterwards.
    * Undefined if the group limit is reached.
    */
-  claim(shared: SharedFilter, persistent: boolean): Promise<JoinedGroup | undefined>
+  pin(shared: SharedFilter, persistent: boolean): Promise<JoinedGroup | undefined>
   /** Cluster only: fetches the records that a pinned group holds for a resuming session. */
   recall?(group: JoinedGroup, session: SessionEpoch): Promise<void>
   /** Releases a pin once the subscribe operation has succeeded or failed. */
-  settle(group: JoinedGroup, persistent: boolean, subscribed: Subscribed): void
+  unpin(group: JoinedGroup, persistent: boolean, subscribed: Subscribed): void
   /** Removes a member that unsubscribed or whose session ended with its connection. */
   leave(group: JoinedGroup, uid: number): void
   /** Marks a dispatched message as acknowledged or dropped. */
@@ -56,5 +56,5 @@ export interface ShareRegistry {
   ended(uids: readonly number[]): void
 
   /** Cluster only: reports the backlog of every group as retention holds. On a single node the logs already know it. */
-  tellClaims?(sink: ClaimSink): Promise<void>
+  reportRetentionHolds?(sink: RetentionHoldSink): Promise<void>
 }

@@ -5,7 +5,7 @@ import type { LogDescription, LogId, Position } from '#contract/client/engine-cl
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { ShareProgress } from '#contract/client/share-client'
 import { type BrokerIdentity, type Cursor, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
-import { isLate } from '../directory/concerned-logs.ts'
+import { isDynamicMatch } from '../directory/concerned-logs.ts'
 import type { HeldRecord } from './held-record.ts'
 import { parseShared, type SharedFilter } from './share-filter.ts'
 
@@ -77,7 +77,7 @@ export function progressOf(cursors: readonly Cursor[], filter: string, logs: rea
   // The first save covers all logs; without it, the group never had a member.
   if (progress.length === 0) return progress
   const known = new Set(progress.map(({ log }) => log))
-  const later = logs.filter((log) => log.storage !== 'memory' && !known.has(log.id) && isLate(log, filter))
+  const later = logs.filter((log) => log.storage !== 'memory' && !known.has(log.id) && isDynamicMatch(log, filter))
   return [...progress, ...later.map(({ id }) => ({ log: id, next: 0, open: [] }))]
 }
 

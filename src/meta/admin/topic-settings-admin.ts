@@ -33,7 +33,7 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
         role: 'viewer',
         reply: z.object({ data: z.array(ENTRY) }),
       },
-      async () => ({ data: (await topicSettings.list()).map(shownOf) }),
+      async () => ({ data: (await topicSettings.list()).map(toResponse) }),
     ),
     route(
       {
@@ -66,4 +66,4 @@ export function topicSettingsRoutes(topicSettings: TopicSettingsClient): readonl
   ]
 }
 
-const shownOf = ({ name, order, table }: TopicEntry) => ({ name, order, settings: table as z.infer<typeof BODY>['settings'] })
+const toResponse = ({ name, order, table }: TopicEntry) => ({ name, order, settings: table as z.infer<typeof BODY>['settings'] })

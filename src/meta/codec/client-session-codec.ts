@@ -20,7 +20,7 @@ export interface StoredClientSession {
   readonly lastUseMs: number
 }
 
-export interface KeptReply {
+export interface CachedReply {
   readonly sequence: number
   /** Encoded by `encodeReply`. */
   readonly reply: Buffer
@@ -48,12 +48,12 @@ export function decodeClientSession(bytes: Buffer): StoredClientSession {
   return session
 }
 
-export const encodeKeptReply = ({ sequence, reply }: KeptReply): Buffer =>
+export const encodeCachedReply = ({ sequence, reply }: CachedReply): Buffer =>
   new FieldWriter(VERSION, 13 + reply.length).uint64(sequence).blob(reply).take()
 
-export function decodeKeptReply(bytes: Buffer): KeptReply {
+export function decodeCachedReply(bytes: Buffer): CachedReply {
   const reader = new FieldReader(bytes, VERSION, 'a cached reply')
-  const kept = { sequence: reader.uint64(), reply: reader.blob() }
+  const cached = { sequence: reader.uint64(), reply: reader.blob() }
   reader.end()
-  return kept
+  return cached
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of session cursors and of the holder record that fences writes to them.
 import { readUint64 } from '#base/binary/bytes'
-import type { Cursor, InFlight, ReplayPlace } from '#contract/record/session'
+import type { Cursor, InFlight, ReplayPosition } from '#contract/record/session'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
@@ -46,7 +46,7 @@ export const epochOfHolder = (bytes: Buffer): number =>
   bytes[0] === HOLDER_VERSION ? readUint64(bytes, HOLDER_AT.epoch) : decodeHolder(bytes).epoch
 
 /** Binary search for a log in an encoded holder record. */
-export function holderLists(bytes: Buffer, log: number): boolean {
+export function holderHasLog(bytes: Buffer, log: number): boolean {
   let low = 0
   let high = bytes.readUInt32BE(HOLDER_AT.count)
   while (low < high) {
@@ -105,7 +105,7 @@ export function decodeCursor(bytes: Buffer): Cursor {
     reader.end()
     return cursor
   }
-  const replays: ReplayPlace[] = []
+  const replays: ReplayPosition[] = []
   for (let left = reader.uint32(); left > 0; left--) replays.push({ filter: reader.text(), next: reader.uint64() })
   reader.end()
   return { ...cursor, replays }

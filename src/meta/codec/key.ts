@@ -342,9 +342,9 @@ export function subscriberOf(key: Buffer, prefix: Buffer): SessionKey | undefine
   const tenantEnd = key.indexOf(0, PREFIX_BYTES)
   const clientEnd = key.indexOf(0, tenantEnd + 1)
   const filterStart = clientEnd + 1
-  const begins =
+  const hasPrefix =
     key.length >= filterStart + prefix.length && key.compare(prefix, 0, prefix.length, filterStart, filterStart + prefix.length) === 0
-  return begins
+  return hasPrefix
     ? { tenant: key.toString('utf8', PREFIX_BYTES, tenantEnd), clientId: key.toString('utf8', tenantEnd + 1, clientEnd) }
     : undefined
 }
@@ -353,13 +353,13 @@ export function subscriberOf(key: Buffer, prefix: Buffer): SessionKey | undefine
 export const topicOfKey = (key: Buffer, tenantBytes: number): string =>
   key.toString('utf8', PREFIX_BYTES + tenantBytes + 1).replaceAll('\0', '/')
 
-export interface Due {
+export interface ExpiryEntry {
   readonly dueMs: number
   readonly tenant: string
   readonly topic: string
 }
 
-export function dueOf(key: Buffer): Due {
+export function expiryEntryOf(key: Buffer): ExpiryEntry {
   const from = PREFIX_BYTES + 8
   const end = key.indexOf(0, from)
   return {
@@ -433,13 +433,13 @@ const retainedText = (tenant: string, topic: string): string => `${tenant}\0${to
  * Keys that hold the prefixes of record ids and archive object names. A cluster restored from a backup reuses log positions for
  * different records, so it needs new prefixes.
  */
-const OF_ONE_CLUSTER = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
+const CLUSTER_SPECIFIC_KEYS = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
 
 /** Whether a restore must omit the key: the old cluster's node addresses and generated identifiers. */
-export function isOfOneCluster(key: Buffer): boolean {
+export function isClusterSpecificKey(key: Buffer): boolean {
   if (key[0] !== LAYER) return false
   const table = key[PREFIX_BYTES - 1]
-  return table === TABLE.member || (table === TABLE.kvPair && OF_ONE_CLUSTER.some((name) => key.subarray(PREFIX_BYTES).equals(name)))
+  return table === TABLE.member || (table === TABLE.kvPair && CLUSTER_SPECIFIC_KEYS.some((name) => key.subarray(PREFIX_BYTES).equals(name)))
 }
 
 const WITH_POSITIONS = ['cursor', 'subscription', 'retainedHead', 'retainedBody', 'kvPair'] as const
@@ -469,8 +469,8 @@ export const COUNTED_NAMES: readonly string[] = [...COUNTED.values(), ...COUNTED
 export function countedAs(key: Buffer): string | undefined {
   if (key[0] !== LAYER) return undefined
   const table = key[PREFIX_BYTES - 1] as number
-  const begins = (text: string): boolean => key.toString('utf8', PREFIX_BYTES, PREFIX_BYTES + text.length) === text
-  if (table === TABLE.kvPair) return COUNTED_PAIRS.find(([prefix]) => begins(prefix))?.[1]
+  const hasPrefix = (text: string): boolean => key.toString('utf8', PREFIX_BYTES, PREFIX_BYTES + text.length) === text
+  if (table === TABLE.kvPair) return COUNTED_PAIRS.find(([prefix]) => hasPrefix(prefix))?.[1]
   // Shared subscriptions are stored as sessions, but are not counted.
-  return begins(`${SHARE_TENANT}\0`) ? undefined : COUNTED.get(table)
+  return hasPrefix(`${SHARE_TENANT}\0`) ? undefined : COUNTED.get(table)
 }

@@ -13,7 +13,7 @@ import type { StorageType } from '#contract/client/engine-client'
 import { FieldReader } from './field/field-reader.ts'
 import { FieldWriter } from './field/field-writer.ts'
 
-const ALONE = 1
+const STANDALONE = 1
 const REPLICATED = 2
 
 /** Numbers are part of the format: append only. */
@@ -44,14 +44,14 @@ export function storageOf(number: number): StorageType {
 }
 
 export function encodeCatalogueLog({ id, createdAtMs, replication }: StoredCatalogueLog): Buffer {
-  const writer = new FieldWriter(replication === undefined ? ALONE : REPLICATED, 64).uint32(id).uint64(createdAtMs)
+  const writer = new FieldWriter(replication === undefined ? STANDALONE : REPLICATED, 64).uint32(id).uint64(createdAtMs)
   if (replication !== undefined) writeReplication(writer, replication)
   return writer.take()
 }
 
 export function decodeCatalogueLog(bytes: Buffer): StoredCatalogueLog {
   const isReplicated = bytes[0] === REPLICATED
-  const reader = new FieldReader(bytes, isReplicated ? REPLICATED : ALONE, 'a stored log of the catalogue')
+  const reader = new FieldReader(bytes, isReplicated ? REPLICATED : STANDALONE, 'a stored log of the catalogue')
   const log = { id: reader.uint32(), createdAtMs: reader.uint64(), ...(isReplicated && { replication: readReplication(reader) }) }
   reader.end()
   return log

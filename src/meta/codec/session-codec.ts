@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of an MQTT session, its will message and its subscriptions.
-import { reusing } from '#contract/record/positions'
+import { internPositions } from '#contract/record/positions'
 import type {
   BrokerIdentity,
   ExpirySeconds,
@@ -17,9 +17,9 @@ import { FieldWriter } from './field/field-writer.ts'
 /** The lowest sufficient version is written, so that replicas running earlier releases store identical bytes. */
 const SESSION_VERSION = 1
 /** Adds the session's user. */
-const SESSION_OWN_VERSION = 2
+const SESSION_USER_VERSION = 2
 /** Adds an optional user and a previous connection's pending will message. */
-const SESSION_OWED_VERSION = 3
+const SESSION_PENDING_WILL_VERSION = 3
 /** Version 1 has no author. */
 const WILL_VERSION = 2
 const SUBSCRIPTION_VERSION = 1
@@ -29,7 +29,7 @@ const NO_LOCAL = 1
 const RETAIN_AS_PUBLISHED = 2
 const REPLAY = 16
 const EXCLUSIVE = 4
-const RETAINED_OWED = 8
+const RETAINED_PENDING = 8
 
 /** A session without its key. An ended session remains, with no owner and `expirySeconds` 0, while its will message is pending. */
 export interface StoredSession {
@@ -43,11 +43,11 @@ export interface StoredSession {
   /** Encoded; opaque to the state machine. */
   readonly will: Buffer | undefined
   readonly user?: SessionUser | undefined
-  readonly owed?: StoredOwedWill | undefined
+  readonly owed?: StoredPendingWill | undefined
 }
 
 /** A previous connection's will message that has yet to be published. */
-export interface StoredOwedWill {
+export interface StoredPendingWill {
   readonly uid: number
   readonly epoch: number
   readonly will: Buffer
@@ -55,7 +55,7 @@ export interface StoredOwedWill {
 
 export function encodeSession(session: StoredSession): Buffer {
   const { user, owed } = session
-  const version = owed !== undefined ? SESSION_OWED_VERSION : user !== undefined ? SESSION_OWN_VERSION : SESSION_VERSION
+  const version = owed !== undefined ? SESSION_PENDING_WILL_VERSION : user !== undefined ? SESSION_USER_VERSION : SESSION_VERSION
   const writer = new FieldWriter(version).uint64(session.uid).uint64(session.epoch)
   writeOwner(writer, session.owner)
   writer.uint32(session.expirySeconds).uint64(session.disconnectedAtMs).flag(session.subscribed).optionalBlob(session.will)
@@ -75,16 +75,16 @@ export function decodeSession(bytes: Buffer): StoredSession {
   const disconnectedAtMs = reader.uint64()
   const subscribed = reader.flag()
   const will = reader.optionalBlob()
-  const isOwn = version === SESSION_OWED_VERSION ? reader.flag() : version === SESSION_OWN_VERSION
-  const own = isOwn ? { user: readUser(reader) } : undefined
+  const hasUser = version === SESSION_PENDING_WILL_VERSION ? reader.flag() : version === SESSION_USER_VERSION
+  const own = hasUser ? { user: readUser(reader) } : undefined
   const owes =
-    version === SESSION_OWED_VERSION ? { owed: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } } : undefined
+    version === SESSION_PENDING_WILL_VERSION ? { owed: { uid: reader.uint64(), epoch: reader.uint64(), will: reader.blob() } } : undefined
   reader.end()
   return { uid, epoch, owner, expirySeconds, disconnectedAtMs, subscribed, will, ...own, ...owes }
 }
 
 const versionOf = ([version]: Buffer): number =>
-  version === SESSION_OWED_VERSION || version === SESSION_OWN_VERSION ? version : SESSION_VERSION
+  version === SESSION_PENDING_WILL_VERSION || version === SESSION_USER_VERSION ? version : SESSION_VERSION
 
 /** Decodes only the uid, for scans over all sessions. */
 export const uidOfSession = (bytes: Buffer): number => new FieldReader(bytes, versionOf(bytes), 'a stored session').uint64()
@@ -172,7 +172,7 @@ export function encodeSubscription(subscription: Subscription): Buffer {
     (subscription.noLocal ? NO_LOCAL : 0) |
     (subscription.retainAsPublished ? RETAIN_AS_PUBLISHED : 0) |
     (subscription.exclusive ? EXCLUSIVE : 0) |
-    (subscription.retainedAfter === undefined ? 0 : RETAINED_OWED) |
+    (subscription.retainedAfter === undefined ? 0 : RETAINED_PENDING) |
     (subscription.replay ? REPLAY : 0)
   const writer = new FieldWriter(subscription.replay ? SUBSCRIPTION_REPLAY_VERSION : SUBSCRIPTION_VERSION)
     .text(subscription.filter)
@@ -194,15 +194,16 @@ export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscr
   const identifier = reader.uint32()
   const positions: { log: number; position: number }[] = []
   for (let left = reader.uint16(); left > 0; left--) positions.push({ log: reader.uint32(), position: reader.uint64() })
-  const since = before === undefined ? positions : reusing(before.since, positions)
-  const owed = (flags & RETAINED_OWED) === 0 ? undefined : { retainedAfter: reader.text() }
+  const since = before === undefined ? positions : internPositions(before.since, positions)
+  const owed = (flags & RETAINED_PENDING) === 0 ? undefined : { retainedAfter: reader.text() }
   reader.end()
   const noLocal = (flags & NO_LOCAL) !== 0
   const subscription = { filter, qos, noLocal, retainAsPublished: (flags & RETAIN_AS_PUBLISHED) !== 0, identifier, since }
-  if ((flags & (RETAINED_OWED | REPLAY | EXCLUSIVE)) === 0) return subscription
+  if ((flags & (RETAINED_PENDING | REPLAY | EXCLUSIVE)) === 0) return subscription
   const replay = (flags & REPLAY) === 0 ? undefined : { replay: true }
   return { ...subscription, ...owed, ...replay, ...((flags & EXCLUSIVE) === 0 ? undefined : { exclusive: true }) }
 }
 
 /** Derives a uid from a session's first epoch. Each group has its own residue modulo `groupCount`, so uids are unique cluster-wide. */
-export const uidOfOpening = (opening: number, ordinal: number, groupCount: number): number => (opening - 1) * groupCount + ordinal + 1
+export const uidOfFirstEpoch = (firstEpoch: number, ordinal: number, groupCount: number): number =>
+  (firstEpoch - 1) * groupCount + ordinal + 1

@@ -49,12 +49,12 @@ export function decodeLogCommand(type: number, body: Buffer): LogCommand {
   const reader = new FieldReader(body, VERSION, 'a command on the catalogue of logs')
   const id = reader.uint32()
   const log = { storage: storageOf(reader.uint8()), topic: reader.text() }
-  const command = restOf(type, id, log, reader)
+  const command = decodeFields(type, id, log, reader)
   reader.end()
   return command
 }
 
-function restOf(type: number, id: number, log: Pick<LogEntry, 'storage' | 'topic'>, reader: FieldReader): LogCommand {
+function decodeFields(type: number, id: number, log: Pick<LogEntry, 'storage' | 'topic'>, reader: FieldReader): LogCommand {
   if (type === COMMAND.removeLog) return { kind: 'remove', id, ...log }
   const createdAtMs = reader.uint64()
   if (type === COMMAND.createLog) return { kind: 'create', id, ...log, createdAtMs }

@@ -4,7 +4,7 @@ import { assert } from '#base/assert'
 import type { RetainedWrite } from '#contract/client/meta-client'
 import { FieldReader } from '../codec/field/field-reader.ts'
 import { FieldWriter } from '../codec/field/field-writer.ts'
-import type { Due } from '../codec/key.ts'
+import type { ExpiryEntry } from '../codec/key.ts'
 import { encodeBody } from '../codec/retained-codec.ts'
 import { COMMAND, type Command } from './command.ts'
 
@@ -33,7 +33,7 @@ export interface EncodedWrite {
 export interface CollectCommand {
   readonly kind: 'collect'
   readonly nowMs: number
-  readonly dues: readonly Due[]
+  readonly dues: readonly ExpiryEntry[]
 }
 
 export type RetainedCommand = RetainCommand | CollectCommand
@@ -59,7 +59,7 @@ export function retain(tenant: string, nowMs: number, writes: readonly RetainedW
   return { type: COMMAND.retain, body: writer.take() }
 }
 
-export function collectRetained(nowMs: number, dues: readonly Due[]): Command<RetainedReply> {
+export function collectRetained(nowMs: number, dues: readonly ExpiryEntry[]): Command<RetainedReply> {
   const writer = new FieldWriter(VERSION).uint64(nowMs).uint32(dues.length)
   for (const { dueMs, tenant, topic } of dues) writer.uint64(dueMs).text(tenant).text(topic)
   return { type: COMMAND.collectRetained, body: writer.take() }

@@ -92,34 +92,34 @@ export function openOwnSession(request: OpenSessionRequest, { user, insteadOf }:
 }
 
 function writeOpen(request: OpenSessionRequest): FieldWriter {
-  const writer = begin(request).flag(request.cleanStart).uint32(request.expirySeconds).uint64(request.nowMs)
+  const writer = writerFor(request).flag(request.cleanStart).uint32(request.expirySeconds).uint64(request.nowMs)
   writeOwner(writer, request.owner)
   return writer.optionalBlob(request.will === undefined ? undefined : encodeWill(request.will))
 }
 
 export function closeSession(request: CloseSessionRequest): Command<CloseReply> {
-  const writer = begin(request).uint64(request.epoch).uint64(request.nowMs)
+  const writer = writerFor(request).uint64(request.epoch).uint64(request.nowMs)
   return { type: COMMAND.closeSession, body: writer.uint32(request.expirySeconds).flag(request.keepWill).take() }
 }
 
 export const takeWill = (key: SessionKey, uid: number, epoch: number): Command<Buffer | undefined> => ({
   type: COMMAND.takeWill,
-  body: begin(key).uint64(uid).uint64(epoch).take(),
+  body: writerFor(key).uint64(uid).uint64(epoch).take(),
 })
 
 export const endSession = (key: SessionKey, uid: number, epoch: number): Command<CloseReply> => ({
   type: COMMAND.endSession,
-  body: begin(key).uint64(uid).uint64(epoch).take(),
+  body: writerFor(key).uint64(uid).uint64(epoch).take(),
 })
 
 export function subscribe(key: SessionKey, epoch: number, subscriptions: readonly Subscription[]): Command<WriteReply> {
-  const writer = begin(key).uint64(epoch).uint32(subscriptions.length)
+  const writer = writerFor(key).uint64(epoch).uint32(subscriptions.length)
   for (const subscription of subscriptions) writer.text(subscription.filter).blob(encodeSubscription(subscription))
   return { type: COMMAND.subscribe, body: writer.take() }
 }
 
 export function unsubscribe(key: SessionKey, epoch: number, filters: readonly string[]): Command<WriteReply> {
-  const writer = begin(key).uint64(epoch).uint32(filters.length)
+  const writer = writerFor(key).uint64(epoch).uint32(filters.length)
   for (const filter of filters) writer.text(filter)
   return { type: COMMAND.unsubscribe, body: writer.take() }
 }
@@ -174,4 +174,4 @@ function decodeOpen(key: SessionKey, reader: FieldReader): OpenCommand {
   return { kind: 'open', key, owner, cleanStart, expirySeconds, nowMs, will: reader.optionalBlob(), claim: undefined }
 }
 
-const begin = (key: SessionKey): FieldWriter => new FieldWriter(VERSION).text(key.tenant).text(key.clientId)
+const writerFor = (key: SessionKey): FieldWriter => new FieldWriter(VERSION).text(key.tenant).text(key.clientId)

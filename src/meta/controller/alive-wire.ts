@@ -6,14 +6,14 @@
 import { FieldReader } from '../codec/field/field-reader.ts'
 import { FieldWriter } from '../codec/field/field-writer.ts'
 
-export const ALIVE_SERVICE = 'Alive'
-export const ALIVE_METHOD = Object.freeze({ beat: 'beat', contact: 'contact' })
+export const HEARTBEAT_SERVICE = 'Alive'
+export const HEARTBEAT_METHOD = Object.freeze({ beat: 'beat', contact: 'contact' })
 
 const VERSION = 1
 
-export const encodeBeat = (boot: number): Buffer => new FieldWriter(VERSION).uint64(boot).take()
+export const encodeHeartbeat = (boot: number): Buffer => new FieldWriter(VERSION).uint64(boot).take()
 
-export function decodeBeat(bytes: Buffer): number {
+export function decodeHeartbeat(bytes: Buffer): number {
   const reader = new FieldReader(bytes, VERSION, 'a heartbeat')
   const boot = reader.uint64()
   reader.end()

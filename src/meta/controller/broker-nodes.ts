@@ -7,7 +7,7 @@
 import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
@@ -21,7 +21,7 @@ const DEAD_MS_MAX = 60_000
 /** Pause between probes of nodes without a live incarnation. */
 const PROBE_MS = 5_000
 /** Tombstones to keep. An admitting node may lag behind the latest admissions and must not reuse their ids. */
-const GONE_MAX = 100
+const TOMBSTONES_MAX = 100
 
 export interface AdmittedNode {
   readonly address: string
@@ -30,9 +30,9 @@ export interface AdmittedNode {
 }
 
 /** The latest incarnations of the registered nodes. */
-export interface NodeLives {
-  lives(): Promise<readonly BrokerIdentity[]>
-  isFenced(life: BrokerIdentity): boolean
+export interface NodeIncarnations {
+  incarnations(): Promise<readonly BrokerIdentity[]>
+  isFenced(incarnation: BrokerIdentity): boolean
 }
 
 export interface NodeAddresses {
@@ -49,17 +49,17 @@ export class BrokerNodes implements Component {
   readonly #self: NodeId
   readonly #table: ClusterTable<AdmittedNode>
   readonly #addresses: NodeAddresses
-  readonly #lives: NodeLives
+  readonly #incarnations: NodeIncarnations
   readonly #probe: Probe
   /** The first group is the root metadata group, whose leader removes dead brokers. */
-  readonly #groups: readonly Pick<RaftGroup, 'leads' | 'status' | 'changeMembers'>[]
+  readonly #groups: readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[]
   /** For each node without a live incarnation: when that was noticed, or when the node last answered a probe. */
   #deadSinceMs = new Map<NodeId, number>()
-  readonly #leavesAlone: boolean
-  readonly #rounds: Rounds
-  readonly #probes: Rounds
+  readonly #removesSelf: boolean
+  readonly #rounds: PeriodicTask
+  readonly #probes: PeriodicTask
   #isLeaving = false
-  #followed: Promise<void> | undefined
+  #loaded: Promise<void> | undefined
 
   /** `removesSelf` is false if a supervisor reports this broker's exit to the cluster instead. */
   constructor(
@@ -67,25 +67,25 @@ export class BrokerNodes implements Component {
     self: NodeId,
     tables: ClusterTables,
     addresses: NodeAddresses,
-    lives: NodeLives,
+    incarnations: NodeIncarnations,
     probe: Probe,
-    groups: readonly Pick<RaftGroup, 'leads' | 'status' | 'changeMembers'>[],
-    leavesAlone = true,
+    groups: readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[],
+    removesSelf = true,
   ) {
     this.#ports = { ...ports, logger: ports.logger.scope('members') }
     this.#self = self
     this.#table = tables.table('brokerNodes', readNode)
     this.#addresses = addresses
-    this.#lives = lives
+    this.#incarnations = incarnations
     this.#probe = probe
     this.#groups = groups
-    this.#leavesAlone = leavesAlone
-    this.#rounds = new Rounds(ports.clock, ROUND_MS, () => this.#round())
-    this.#probes = new Rounds(ports.clock, PROBE_MS, () => this.#probeAll())
+    this.#removesSelf = removesSelf
+    this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
+    this.#probes = new PeriodicTask(ports.clock, PROBE_MS, () => this.#probeAll())
   }
 
   async start(): Promise<void> {
-    await this.#known()
+    await this.#load()
     this.#rounds.start()
     this.#probes.start()
   }
@@ -101,7 +101,7 @@ export class BrokerNodes implements Component {
     this.#probes.stop()
     if (!isBrokerNode(this.#self)) return
     this.#isLeaving = true
-    if (!this.#leavesAlone) return
+    if (!this.#removesSelf) return
     try {
       await this.dismiss(this.#self)
     } catch (error) {
@@ -114,7 +114,7 @@ export class BrokerNodes implements Component {
   /** Admits the broker at `address` and resolves with a new node id. The broker joins the groups in the next round. */
   async admit(address: string): Promise<NodeId> {
     // Requests can arrive before `start`.
-    await this.#known()
+    await this.#load()
     for (;;) {
       const known = [...this.#table.entries.keys()].map(Number)
       const node = brokerIdAfter(Math.max(BROKER_NODES_FROM, ...known))
@@ -132,45 +132,46 @@ export class BrokerNodes implements Component {
     await this.#addresses.removeAddress(node)
     this.#ports.logger.log('info', 'broker left the cluster', { node, address: entry.address })
     const gone = [...this.#table.entries].filter(([, { isGone }]) => isGone === true).map(([name]) => Number(name))
-    for (const old of gone.sort((a, b) => b - a).slice(GONE_MAX)) await this.#table.remove(String(old))
+    for (const old of gone.sort((a, b) => b - a).slice(TOMBSTONES_MAX)) await this.#table.remove(String(old))
   }
 
   /** Resolves when the table is loaded. */
-  #known(): Promise<void> {
-    this.#followed ??= this.#table
-      .follow(() => undefined)
+  #load(): Promise<void> {
+    this.#loaded ??= this.#table
+      .watch(() => undefined)
       .catch((error: unknown) => {
-        this.#followed = undefined
+        this.#loaded = undefined
         throw error
       })
-    return this.#followed
+    return this.#loaded
   }
 
   async #round(): Promise<void> {
     const present = [...this.#table.entries].filter(([, { isGone }]) => isGone !== true).map(([name]) => Number(name))
-    for (const group of this.#groups) if (group.leads) await this.#match(group, present)
-    if (this.#groups[0]?.leads !== true || present.length === 0) this.#deadSinceMs = new Map()
-    else await this.#letGoOfDead(present)
+    for (const group of this.#groups) if (group.isLeader) await this.#reconcile(group, present)
+    if (this.#groups[0]?.isLeader !== true || present.length === 0) this.#deadSinceMs = new Map()
+    else await this.#removeDead(present)
   }
 
-  async #match(group: Pick<RaftGroup, 'status' | 'changeMembers'>, present: readonly NodeId[]): Promise<void> {
+  async #reconcile(group: Pick<RaftGroup, 'status' | 'changeMembers'>, present: readonly NodeId[]): Promise<void> {
     const { id, conf } = group.status()
     const change: ConfChange = [
       ...present.filter((node) => !conf.learners.includes(node)).map((node) => ({ kind: 'addLearner' as const, node })),
       ...conf.learners.filter((node) => isBrokerNode(node) && !present.includes(node)).map((node) => ({ kind: 'remove' as const, node })),
     ]
     if (change.length === 0) return
-    await this.#unlessPassing(() => group.changeMembers(change), `cannot change the members of group ${id} yet`)
+    await this.#tryOrLog(() => group.changeMembers(change), `cannot change the members of group ${id} yet`)
   }
 
-  async #letGoOfDead(present: readonly NodeId[]): Promise<void> {
+  async #removeDead(present: readonly NodeId[]): Promise<void> {
     const nowMs = this.#ports.clock.monotonic()
-    const lives = await this.#lives.lives()
-    const isAlive = (node: NodeId): boolean => lives.some((life) => life.node === node && !this.#lives.isFenced(life))
+    const incarnations = await this.#incarnations.incarnations()
+    const isAlive = (node: NodeId): boolean =>
+      incarnations.some((incarnation) => incarnation.node === node && !this.#incarnations.isFenced(incarnation))
     const dead = present.filter((node) => !isAlive(node))
     this.#deadSinceMs = new Map(dead.map((node) => [node, this.#deadSinceMs.get(node) ?? nowMs]))
     for (const [node, sinceMs] of this.#deadSinceMs)
-      if (nowMs - sinceMs >= DEAD_MS_MAX) await this.#unlessPassing(() => this.dismiss(node), `cannot remove dead node ${node} yet`)
+      if (nowMs - sinceMs >= DEAD_MS_MAX) await this.#tryOrLog(() => this.dismiss(node), `cannot remove dead node ${node} yet`)
   }
 
   async #probeAll(): Promise<void> {
@@ -181,13 +182,13 @@ export class BrokerNodes implements Component {
     await Promise.all(probes)
   }
 
-  async #unlessPassing(work: () => Promise<void>, otherwise: string): Promise<void> {
+  async #tryOrLog(work: () => Promise<void>, failureMessage: string): Promise<void> {
     try {
       await work()
     } catch (error) {
       // Another membership change is in flight or leadership has moved. The next round retries.
       if (!isPlatformError(error)) throw error
-      this.#ports.logger.log('debug', otherwise, { reason: messageOf(error) })
+      this.#ports.logger.log('debug', failureMessage, { reason: messageOf(error) })
     }
   }
 }

@@ -4,7 +4,7 @@
 import type { Clock, Timer } from '#base/port/clock'
 
 /** The tolerated clock skew. No stored state depends on closer agreement. */
-export const DIFFERENCE_MS_MAX = 10_000
+export const SKEW_MS_MAX = 10_000
 
 interface Agreement {
   readonly timeMs: number
@@ -13,13 +13,13 @@ interface Agreement {
 }
 
 export class ClusterClock implements Clock {
-  readonly lone: Clock['lone']
+  readonly fastPath: Clock['fastPath']
   readonly #machine: Clock
   #agreement: Agreement | undefined
 
   constructor(machine: Clock) {
     this.#machine = machine
-    this.lone = machine.lone
+    this.fastPath = machine.fastPath
   }
 
   /** The machine's uncorrected wall time. */
@@ -31,7 +31,7 @@ export class ClusterClock implements Clock {
   get errorMs(): number {
     if (this.#agreement === undefined) return 0
     const aheadMs = this.#machine.realtime() - this.#agreedTime(this.#agreement)
-    return Math.abs(aheadMs) > DIFFERENCE_MS_MAX ? aheadMs : 0
+    return Math.abs(aheadMs) > SKEW_MS_MAX ? aheadMs : 0
   }
 
   /** Records the cluster's current agreed time. */
@@ -47,7 +47,7 @@ export class ClusterClock implements Clock {
     const machineMs = this.#machine.realtime()
     if (this.#agreement === undefined) return machineMs
     const agreedMs = this.#agreedTime(this.#agreement)
-    return Math.abs(machineMs - agreedMs) > DIFFERENCE_MS_MAX ? Math.floor(agreedMs) : machineMs
+    return Math.abs(machineMs - agreedMs) > SKEW_MS_MAX ? Math.floor(agreedMs) : machineMs
   }
 
   after(delayMs: number, fire: () => void): Timer {

@@ -6,14 +6,14 @@ import { errorOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { ClusterStanding, StandingFollower } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { RpcClient, RpcPeer, RpcServer } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
-import { ALIVE_METHOD, ALIVE_SERVICE, decodeBeat, EMPTY_MESSAGE, encodeContact } from './alive-wire.ts'
-import { BootJudge, JUDGE_INTERVAL_MS, type MetadataView } from './boot-judge.ts'
-import { FencedBoots } from './fenced-boots.ts'
-import { type ContactView, MetaContact } from './meta-contact.ts'
+import { decodeHeartbeat, EMPTY_MESSAGE, encodeContact, HEARTBEAT_METHOD, HEARTBEAT_SERVICE } from './alive-wire.ts'
+import { FailureDetector, HEARTBEAT_INTERVAL_MS, type MetadataView } from './boot-judge.ts'
+import { FencedIncarnations } from './fenced-boots.ts'
+import { type ContactView, HeartbeatSender } from './meta-contact.ts'
 import { type QuorumView, QuorumWatch } from './quorum-watch.ts'
 
 const LOST = 'this node does not reach the metadata: clients that connect are refused until it does'
@@ -23,23 +23,23 @@ const FOUND = 'this node reaches the metadata again'
 /** This node's registration with the cluster. */
 export interface Registration {
   /** The current incarnation. */
-  readonly life: BrokerIdentity
+  readonly incarnation: BrokerIdentity
   /** Starts a new incarnation. */
   register(): Promise<BrokerIdentity>
 }
 
-export class Controller implements Component, ClusterStanding {
+export class Controller implements Component, ClusterLiveness {
   readonly name = 'controller'
   readonly #ports: Pick<Ports, 'clock' | 'crash'>
   readonly #logger: Logger
   readonly #registration: Registration
   readonly #view: MetadataView
-  readonly #fenced: FencedBoots
-  readonly #judge: BootJudge
-  readonly #contact: MetaContact
+  readonly #fenced: FencedIncarnations
+  readonly #detector: FailureDetector
+  readonly #contact: HeartbeatSender
   /** Undefined if the node keeps its clients without a quorum. */
   readonly #quorum: QuorumWatch | undefined
-  readonly #followers: StandingFollower[] = []
+  readonly #listeners: LivenessListener[] = []
   #timer: Timer | undefined
   #state: 'new' | 'started' | 'stopped' = 'new'
   #loggedProblem: string | undefined
@@ -59,28 +59,28 @@ export class Controller implements Component, ClusterStanding {
     this.#logger = ports.logger.scope('controller')
     this.#registration = registration
     this.#view = view
-    this.#fenced = new FencedBoots(tables)
-    this.#judge = new BootJudge(clock, this.#logger, view, this.#fenced)
-    this.#contact = new MetaContact(clock, rpc.client, view, this.#judge)
+    this.#fenced = new FencedIncarnations(tables)
+    this.#detector = new FailureDetector(clock, this.#logger, view, this.#fenced)
+    this.#contact = new HeartbeatSender(clock, rpc.client, view, this.#detector)
     this.#quorum = disconnectWithoutQuorum ? new QuorumWatch(rpc.client, view) : undefined
     const beat = async (request: Buffer, { nodeId }: RpcPeer): Promise<Buffer> => {
-      await this.#judge.hear({ node: nodeId, bootEpoch: decodeBeat(request) })
+      await this.#detector.onHeartbeat({ node: nodeId, bootEpoch: decodeHeartbeat(request) })
       return EMPTY_MESSAGE
     }
-    const contact = async (): Promise<Buffer> => encodeContact(this.#state === 'started' && this.#contact.isSound)
+    const contact = async (): Promise<Buffer> => encodeContact(this.#state === 'started' && this.#contact.isHealthy)
     const unary = new Map([
-      [ALIVE_METHOD.beat as string, beat],
-      [ALIVE_METHOD.contact, contact],
+      [HEARTBEAT_METHOD.beat as string, beat],
+      [HEARTBEAT_METHOD.contact, contact],
     ])
-    rpc.server.register(ALIVE_SERVICE, { unary, serverStream: new Map() })
+    rpc.server.register(HEARTBEAT_SERVICE, { unary, serverStream: new Map() })
   }
 
   async start(): Promise<void> {
-    await this.#fenced.follow(() => {
-      for (const follower of this.#followers) follower.fenced()
+    await this.#fenced.watch(() => {
+      for (const listener of this.#listeners) listener.fenced()
     })
     this.#state = 'started'
-    this.#turn()
+    this.#tick()
   }
 
   async stop(): Promise<void> {
@@ -101,14 +101,14 @@ export class Controller implements Component, ClusterStanding {
     return !this.#contact.isLost && !this.#isRemoved
   }
 
-  get life(): BrokerIdentity {
-    return this.#registration.life
+  get incarnation(): BrokerIdentity {
+    return this.#registration.incarnation
   }
 
   /** A node that was removed from the cluster disconnects its clients before it exits, so that they move to other nodes. */
   setRemoved(isRemoved: boolean): void {
     this.#isRemoved = isRemoved
-    if (isRemoved) this.#tellCutOff()
+    if (isRemoved) this.#notifyCutOff()
   }
 
   renew(): Promise<BrokerIdentity> {
@@ -117,12 +117,12 @@ export class Controller implements Component, ClusterStanding {
 
   /** Fences a node immediately because its supervisor saw the process exit. */
   async end(node: number): Promise<void> {
-    const life = (await this.#view.lives()).find((known) => known.node === node)
-    if (life !== undefined) await this.#fenced.add(life)
+    const incarnation = (await this.#view.incarnations()).find((known) => known.node === node)
+    if (incarnation !== undefined) await this.#fenced.add(incarnation)
   }
 
-  isFenced(life: BrokerIdentity): boolean {
-    return this.#fenced.covers(life)
+  isFenced(incarnation: BrokerIdentity): boolean {
+    return this.#fenced.covers(incarnation)
   }
 
   /** The boot epoch of the node's latest fenced incarnation; 0 for none. */
@@ -130,28 +130,28 @@ export class Controller implements Component, ClusterStanding {
     return this.#fenced.lastOf(node)
   }
 
-  follow(follower: StandingFollower): void {
-    this.#followers.push(follower)
+  watch(listener: LivenessListener): void {
+    this.#listeners.push(listener)
   }
 
-  readonly #turn = (): void => {
+  readonly #tick = (): void => {
     if (this.#state === 'stopped') return
-    this.#timer = this.#ports.clock.after(JUDGE_INTERVAL_MS, this.#turn)
-    const steps = [this.#tellLife(), this.#judge.judge(), this.#quorum?.turn(this.#contact.unansweredTurns)]
+    this.#timer = this.#ports.clock.after(HEARTBEAT_INTERVAL_MS, this.#tick)
+    const steps = [this.#sendHeartbeat(), this.#detector.tick(), this.#quorum?.tick(this.#contact.unansweredTicks)]
     Promise.all(steps).catch((error: unknown) => this.#ports.crash(errorOf(error)))
-    if (this.isIsolated) this.#tellCutOff()
+    if (this.isIsolated) this.#notifyCutOff()
   }
 
-  async #tellLife(): Promise<void> {
-    await this.#contact.beat(this.life)
+  async #sendHeartbeat(): Promise<void> {
+    await this.#contact.beat(this.incarnation)
     const problem = this.unready()
     if (problem !== this.#loggedProblem) this.#logger.log(problem === undefined ? 'info' : 'warn', problem ?? FOUND)
     this.#loggedProblem = problem
-    if (!this.#contact.isLost || !(await this.#contact.othersReachIt())) return
-    if (this.#contact.isCutOff) this.#tellCutOff()
+    if (!this.#contact.isLost || !(await this.#contact.peersReachLeader())) return
+    if (this.#contact.isCutOff) this.#notifyCutOff()
   }
 
-  #tellCutOff(): void {
-    if (this.#state === 'started') for (const follower of this.#followers) follower.cutOff()
+  #notifyCutOff(): void {
+    if (this.#state === 'started') for (const listener of this.#listeners) listener.cutOff()
   }
 }

@@ -3,23 +3,23 @@
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { BrokerIdentity } from '#contract/record/session'
 
-export class FencedBoots {
+export class FencedIncarnations {
   readonly #table: ClusterTable<BrokerIdentity>
   /** The highest fenced boot epoch of each node. Lower epochs are implicitly fenced. */
   readonly #highest = new Map<number, number>()
 
   constructor(tables: ClusterTables) {
-    this.#table = tables.table('fenced', readLife)
+    this.#table = tables.table('fenced', readIncarnation)
   }
 
   /** Resolves when the table is loaded. Calls `onChange` whenever another incarnation is fenced. */
-  async follow(onChange: () => void): Promise<void> {
-    await this.#table.follow((changed) => {
+  async watch(onChange: () => void): Promise<void> {
+    await this.#table.watch((changed) => {
       let more = false
       for (const name of changed) {
-        const life = this.#table.entries.get(name)
-        if (life === undefined || this.covers(life)) continue
-        this.#highest.set(life.node, life.bootEpoch)
+        const incarnation = this.#table.entries.get(name)
+        if (incarnation === undefined || this.covers(incarnation)) continue
+        this.#highest.set(incarnation.node, incarnation.bootEpoch)
         more = true
       }
       if (more) onChange()
@@ -36,16 +36,18 @@ export class FencedBoots {
   }
 
   /** Resolves when the fence is committed. */
-  async add(life: BrokerIdentity): Promise<void> {
-    await this.#table.add(nameOf(life), { node: life.node, bootEpoch: life.bootEpoch })
-    const implied = [...this.#table.entries.values()].filter(({ node, bootEpoch }) => node === life.node && bootEpoch < life.bootEpoch)
+  async add(incarnation: BrokerIdentity): Promise<void> {
+    await this.#table.add(nameOf(incarnation), { node: incarnation.node, bootEpoch: incarnation.bootEpoch })
+    const implied = [...this.#table.entries.values()].filter(
+      ({ node, bootEpoch }) => node === incarnation.node && bootEpoch < incarnation.bootEpoch,
+    )
     for (const earlier of implied) await this.#table.remove(nameOf(earlier))
   }
 }
 
 const nameOf = ({ node, bootEpoch }: BrokerIdentity): string => `${node}.${bootEpoch}`
 
-function readLife(value: unknown): BrokerIdentity | undefined {
+function readIncarnation(value: unknown): BrokerIdentity | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   const { node, bootEpoch } = value as Partial<Record<keyof BrokerIdentity, unknown>>
   return Number.isSafeInteger(node) && Number.isSafeInteger(bootEpoch)

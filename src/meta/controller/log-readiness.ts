@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether a broker or an engine can store messages, and what is missing if it cannot (D-022).
 import type { Component } from '#base/component'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { Ports } from '#base/port/ports'
 import type { RaftGroup } from '#raft'
 import type { MemberRoles } from './node-duties.ts'
@@ -15,7 +15,7 @@ export class LogReadiness implements Component {
   readonly #logger: Ports['logger']
   readonly #stripes: readonly Stripe[]
   readonly #members: () => MemberRoles
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
   #loggedReason: string | undefined
 
   /** Only stripes count: an unavailable log of a single topic must not take every node out of the load balancer. */
@@ -23,7 +23,7 @@ export class LogReadiness implements Component {
     this.#logger = logger.scope('controller')
     this.#stripes = stripes
     this.#members = members
-    this.#rounds = new Rounds(clock, LOG_INTERVAL_MS, async () => this.#logChange())
+    this.#rounds = new PeriodicTask(clock, LOG_INTERVAL_MS, async () => this.#logChange())
   }
 
   async start(): Promise<void> {

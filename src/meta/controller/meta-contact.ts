@@ -7,12 +7,12 @@ import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
-import { ALIVE_METHOD, ALIVE_SERVICE, decodeContact, EMPTY_MESSAGE, encodeBeat } from './alive-wire.ts'
-import { type BootJudge, JUDGE_INTERVAL_MS } from './boot-judge.ts'
+import { decodeContact, EMPTY_MESSAGE, encodeHeartbeat, HEARTBEAT_METHOD, HEARTBEAT_SERVICE } from './alive-wire.ts'
+import { type FailureDetector, HEARTBEAT_INTERVAL_MS } from './boot-judge.ts'
 
 /** Contact counts as lost after this long without a reply, one second before the leader may fence this broker. */
 const LOST_MS = 5_000
-const CALL_MS = 1_000
+const RPC_TIMEOUT_MS = 1_000
 
 export interface ContactView {
   readonly self: NodeId
@@ -21,22 +21,22 @@ export interface ContactView {
   others(): readonly NodeId[]
 }
 
-export class MetaContact {
+export class HeartbeatSender {
   readonly #clock: Clock
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #view: ContactView
-  readonly #judge: Pick<BootJudge, 'hear'>
+  readonly #detector: Pick<FailureDetector, 'onHeartbeat'>
   /** When the current run of failed heartbeats started. */
   #failingSinceMs: number | undefined
   #isCalling = false
-  #unansweredTurns = 0
-  #lastTurnMs = 0
+  #unansweredTicks = 0
+  #lastTickMs = 0
 
-  constructor(clock: Clock, client: Pick<RpcClient, 'unary'>, view: ContactView, judge: Pick<BootJudge, 'hear'>) {
+  constructor(clock: Clock, client: Pick<RpcClient, 'unary'>, view: ContactView, detector: Pick<FailureDetector, 'onHeartbeat'>) {
     this.#clock = clock
     this.#client = client
     this.#view = view
-    this.#judge = judge
+    this.#detector = detector
   }
 
   get isLost(): boolean {
@@ -44,57 +44,63 @@ export class MetaContact {
   }
 
   /** Whether the last heartbeat succeeded. */
-  get isSound(): boolean {
+  get isHealthy(): boolean {
     return this.#failingSinceMs === undefined
   }
 
   /** Ticks since the last successful heartbeat. Late ticks do not count: a local stall says nothing about the network. */
-  get unansweredTurns(): number {
-    return this.#unansweredTurns
+  get unansweredTicks(): number {
+    return this.#unansweredTicks
   }
 
   /** As `isLost`, and not just because this process was stalled. */
   get isCutOff(): boolean {
-    return this.isLost && this.#unansweredTurns * JUDGE_INTERVAL_MS >= LOST_MS
+    return this.isLost && this.#unansweredTicks * HEARTBEAT_INTERVAL_MS >= LOST_MS
   }
 
   /** Called every second, even if the previous call is still running. */
-  async beat(life: BrokerIdentity): Promise<void> {
-    const beganMs = this.#clock.monotonic()
-    if (beganMs - this.#lastTurnMs <= 2 * JUDGE_INTERVAL_MS) this.#unansweredTurns++
-    this.#lastTurnMs = beganMs
+  async beat(incarnation: BrokerIdentity): Promise<void> {
+    const startedMs = this.#clock.monotonic()
+    if (startedMs - this.#lastTickMs <= 2 * HEARTBEAT_INTERVAL_MS) this.#unansweredTicks++
+    this.#lastTickMs = startedMs
     if (this.#isCalling) return
     this.#isCalling = true
     try {
-      await this.#tell(life)
+      await this.#send(incarnation)
       this.#failingSinceMs = undefined
-      this.#unansweredTurns = 0
+      this.#unansweredTicks = 0
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#failingSinceMs ??= beganMs
+      this.#failingSinceMs ??= startedMs
     } finally {
       this.#isCalling = false
     }
   }
 
   /** Whether any other node reaches the metadata. */
-  async othersReachIt(): Promise<boolean> {
-    const call = `${ALIVE_SERVICE}/${ALIVE_METHOD.contact}`
-    const ask = async (node: NodeId): Promise<boolean> => {
+  async peersReachLeader(): Promise<boolean> {
+    const call = `${HEARTBEAT_SERVICE}/${HEARTBEAT_METHOD.contact}`
+    const probe = async (node: NodeId): Promise<boolean> => {
       try {
-        return decodeContact(await this.#client.unary(node, call, EMPTY_MESSAGE, CALL_MS))
+        return decodeContact(await this.#client.unary(node, call, EMPTY_MESSAGE, RPC_TIMEOUT_MS))
       } catch (error) {
         if (!isPlatformError(error)) throw error
         return false
       }
     }
-    return (await Promise.all(this.#view.others().map(ask))).includes(true)
+    return (await Promise.all(this.#view.others().map(probe))).includes(true)
   }
 
-  async #tell(life: BrokerIdentity): Promise<void> {
+  async #send(incarnation: BrokerIdentity): Promise<void> {
     const leader = this.#view.leader()
     if (leader === 0) throw new PlatformError(ERROR_CODES.notLeader, 'the metadata leader is unknown')
-    if (leader === this.#view.self) await this.#judge.hear(life)
-    else await this.#client.unary(leader, `${ALIVE_SERVICE}/${ALIVE_METHOD.beat}`, encodeBeat(life.bootEpoch), CALL_MS)
+    if (leader === this.#view.self) await this.#detector.onHeartbeat(incarnation)
+    else
+      await this.#client.unary(
+        leader,
+        `${HEARTBEAT_SERVICE}/${HEARTBEAT_METHOD.beat}`,
+        encodeHeartbeat(incarnation.bootEpoch),
+        RPC_TIMEOUT_MS,
+      )
   }
 }

@@ -4,18 +4,18 @@
 import { hasLogs, isBrokerNode } from '#base/broker-node'
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import { type ConfState, type GroupMembers, type GroupPlaces, inTurn, type LeaderPlaces } from '#raft'
-import type { NodeLives } from './broker-nodes.ts'
+import { type ConfState, type GroupMembers, type GroupPlacement, type LeaderPolicy, roundRobin } from '#raft'
+import type { NodeIncarnations } from './broker-nodes.ts'
 
 const ROUND_MS = 1_000
 /** The minimum number of full replicas per log, regardless of the number of voters. */
-const WHOLE_MIN = 3
+const FULL_REPLICAS_MIN = 3
 
-export interface NodeDuty {
+export interface NodeProfile {
   readonly roles: readonly string[]
   /** The disk is nearly full, so the node should not lead any group. */
   readonly isFull?: boolean
@@ -24,7 +24,7 @@ export interface NodeDuty {
 }
 
 /** Why a node is drained. 'operator' lasts until the operator undoes it; 'away' lasts until the node is online again. */
-export interface Draining {
+export interface DrainRecord {
   readonly by: 'operator' | 'away'
 }
 
@@ -39,7 +39,7 @@ export interface MemberRoles {
   readonly unreported: readonly NodeId[]
 }
 
-export interface DutiesView {
+export interface ReplicaPlannerDeps {
   readonly self: NodeId
   readonly roles: readonly string[]
   readonly isFull: () => boolean
@@ -52,30 +52,30 @@ export interface DutiesView {
   readonly replaceAfterMs: () => number
 }
 
-export class NodeDuties implements Component, LeaderPlaces {
+export class ReplicaPlanner implements Component, LeaderPolicy {
   readonly name = 'duties'
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
-  readonly #view: DutiesView
-  readonly #lives: NodeLives
-  readonly #duties: ClusterTable<NodeDuty>
-  readonly #drained: ClusterTable<Draining>
+  readonly #view: ReplicaPlannerDeps
+  readonly #incarnations: NodeIncarnations
+  readonly #profiles: ClusterTable<NodeProfile>
+  readonly #drained: ClusterTable<DrainRecord>
   /** When this node first saw each member fenced. */
   #deadSinceMs: ReadonlyMap<NodeId, number> = new Map()
   #isLoaded = false
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
 
-  constructor(ports: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, lives: NodeLives, view: DutiesView) {
+  constructor(ports: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, incarnations: NodeIncarnations, view: ReplicaPlannerDeps) {
     this.#ports = { ...ports, logger: ports.logger.scope('controller') }
     this.#view = view
-    this.#lives = lives
-    this.#duties = tables.table('nodeDuties', readDuty)
-    this.#drained = tables.table('drainedNodes', readDraining)
-    this.#rounds = new Rounds(ports.clock, ROUND_MS, () => this.#round())
+    this.#incarnations = incarnations
+    this.#profiles = tables.table('nodeDuties', readProfile)
+    this.#drained = tables.table('drainedNodes', readDrainRecord)
+    this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
   }
 
   async start(): Promise<void> {
-    await this.#duties.follow(() => undefined)
-    await this.#drained.follow(() => undefined)
+    await this.#profiles.watch(() => undefined)
+    await this.#drained.watch(() => undefined)
     this.#isLoaded = true
     await this.#round()
     this.#rounds.start()
@@ -96,11 +96,11 @@ export class NodeDuties implements Component, LeaderPlaces {
     const { voters, learners } = this.#view.conf()
     const members = [...voters, ...learners].filter((node) => !isBrokerNode(node))
     const engines = members.filter((node) => this.#has(node, 'engine')).length
-    if (engines === 0 || engines >= Math.min(WHOLE_MIN, members.length)) return undefined
-    return `the logs are under-replicated, with ${engines} of ${WHOLE_MIN} engines: add nodes with the role "engine"`
+    if (engines === 0 || engines >= Math.min(FULL_REPLICAS_MIN, members.length)) return undefined
+    return `the logs are under-replicated, with ${engines} of ${FULL_REPLICAS_MIN} engines: add nodes with the role "engine"`
   }
 
-  get drained(): ReadonlyMap<NodeId, Draining> {
+  get drained(): ReadonlyMap<NodeId, DrainRecord> {
     return new Map([...this.#drained.entries].map(([name, draining]) => [Number(name), draining]))
   }
 
@@ -115,20 +115,20 @@ export class NodeDuties implements Component, LeaderPlaces {
   }
 
   mayLead(node: NodeId): boolean {
-    return !this.#isDrained(node) && this.#duties.entries.get(String(node))?.isFull !== true
+    return !this.#isDrained(node) && this.#profiles.entries.get(String(node))?.isFull !== true
   }
 
   /** Engines that report a nearly full disk, excluding those drained for being offline. */
   fullEngines(): readonly NodeId[] {
     const { voters, learners } = this.#view.conf()
     const isFull = (name: string): boolean =>
-      this.#duties.entries.get(name)?.isFull === true && this.#drained.entries.get(name)?.by !== 'away'
+      this.#profiles.entries.get(name)?.isFull === true && this.#drained.entries.get(name)?.by !== 'away'
     return [...voters, ...learners].filter((node) => isFull(String(node)) && this.#has(node, 'engine'))
   }
 
   memberRoles(): MemberRoles {
     const { voters, learners } = this.#view.conf()
-    const hasReported = (node: NodeId): boolean => this.#duties.entries.has(String(node))
+    const hasReported = (node: NodeId): boolean => this.#profiles.entries.has(String(node))
     const replicas = [...voters, ...learners].filter((node) => hasReported(node) && hasLogs(this.rolesOf(node)))
     const engines = replicas.filter((node) => this.#has(node, 'engine'))
     return {
@@ -150,33 +150,40 @@ export class NodeDuties implements Component, LeaderPlaces {
   }
 
   orderOf({ id, conf }: { readonly id: number; readonly conf: ConfState }): readonly NodeId[] {
-    return [...(this.#places(id)?.candidates ?? []), ...inTurn(conf.voters, id)]
+    return [...(this.#placement(id)?.candidates ?? []), ...roundRobin(conf.voters, id)]
   }
 
   /** The target placement of a log group. Undefined while the metadata membership is unknown or changing. */
-  placesOf(group: number, votesMax: number): GroupPlaces | undefined {
-    const places = this.#places(group)
-    if (places === undefined) return undefined
-    const { candidates, followers, engines } = places
+  placesOf(group: number, votesMax: number): GroupPlacement | undefined {
+    const placement = this.#placement(group)
+    if (placement === undefined) return undefined
+    const { candidates, followers, engines } = placement
     const staying = candidates.filter((node) => !this.#isDrained(node))
     // Future voters become full replicas immediately.
-    const wholeMin = Math.max(votesMax, WHOLE_MIN)
-    const wanted = new Set([...candidates.slice(0, wholeMin), ...engines.slice(0, wholeMin)])
-    const keepers = engines.filter((node) => wanted.has(node) || this.#duties.entries.get(String(node))?.keepsAll === true)
-    const others = followers.filter((node) => !isBrokerNode(node) && !keepers.includes(node))
-    const alwaysPartial = others.filter((node) => !engines.includes(node))
-    return { candidates: staying.length < votesMax ? candidates : staying, followers, votesMax, keepers, others, alwaysPartial }
+    const fullReplicasMin = Math.max(votesMax, FULL_REPLICAS_MIN)
+    const wanted = new Set([...candidates.slice(0, fullReplicasMin), ...engines.slice(0, fullReplicasMin)])
+    const fullReplicas = engines.filter((node) => wanted.has(node) || this.#profiles.entries.get(String(node))?.keepsAll === true)
+    const partialReplicas = followers.filter((node) => !isBrokerNode(node) && !fullReplicas.includes(node))
+    const alwaysPartial = partialReplicas.filter((node) => !engines.includes(node))
+    return {
+      candidates: staying.length < votesMax ? candidates : staying,
+      followers,
+      votesMax,
+      fullReplicas,
+      partialReplicas,
+      alwaysPartial,
+    }
   }
 
-  #places(group: number): (Pick<GroupPlaces, 'candidates' | 'followers'> & { readonly engines: readonly NodeId[] }) | undefined {
+  #placement(group: number): (Pick<GroupPlacement, 'candidates' | 'followers'> & { readonly engines: readonly NodeId[] }) | undefined {
     const { voters, learners, outgoing } = this.#view.conf()
     // Before the roles are loaded, every member would count as an engine.
     if (!this.#isLoaded || voters.length === 0 || outgoing.length > 0) return undefined
     const members = [...voters, ...learners]
     const engines = members.filter((node) => this.#has(node, 'engine'))
     const inOrder = (nodes: readonly NodeId[]): readonly NodeId[] => {
-      const turn = inTurn(nodes, group)
-      return [...turn.filter((node) => !this.#isDrained(node)), ...turn.filter((node) => this.#isDrained(node))]
+      const rotated = roundRobin(nodes, group)
+      return [...rotated.filter((node) => !this.#isDrained(node)), ...rotated.filter((node) => this.#isDrained(node))]
     }
     return {
       engines: inOrder(engines),
@@ -201,37 +208,39 @@ export class NodeDuties implements Component, LeaderPlaces {
   /** A node that has not reported its roles, such as one running an earlier release, is assumed to have all of them. */
   rolesOf(node: NodeId): readonly string[] {
     if (isBrokerNode(node)) return ['broker']
-    return this.#duties.entries.get(String(node))?.roles ?? ALL_ROLES
+    return this.#profiles.entries.get(String(node))?.roles ?? ALL_ROLES
   }
 
   async #round(): Promise<void> {
     try {
-      await this.#tellOwn()
-      await this.#judgeAway()
+      await this.#reportProfile()
+      await this.#drainOffline()
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#ports.logger.log('debug', 'cannot update node roles and drain status yet', { reason: messageOf(error) })
     }
   }
 
-  async #tellOwn(): Promise<void> {
+  async #reportProfile(): Promise<void> {
     const { self, roles, isFull, keepsAll } = this.#view
     if (isBrokerNode(self)) return
     const own = { roles, ...(isFull() && { isFull: true }), ...(keepsAll && { keepsAll }) }
-    const told = this.#duties.entries.get(String(self))
-    if (told === undefined || JSON.stringify(told) !== JSON.stringify(own)) await this.#duties.put(String(self), own)
+    const reported = this.#profiles.entries.get(String(self))
+    if (reported === undefined || JSON.stringify(reported) !== JSON.stringify(own)) await this.#profiles.put(String(self), own)
   }
 
-  async #judgeAway(): Promise<void> {
+  async #drainOffline(): Promise<void> {
     if (!this.#view.leads()) {
       this.#deadSinceMs = new Map()
       return
     }
     const nowMs = this.#ports.clock.monotonic()
-    const lives = await this.#lives.lives()
+    const incarnations = await this.#incarnations.incarnations()
     const { voters, learners } = this.#view.conf()
     const isMember = (node: NodeId): boolean => !isBrokerNode(node) && (voters.includes(node) || learners.includes(node))
-    const dead = lives.filter((life) => isMember(life.node) && this.#lives.isFenced(life)).map(({ node }) => node)
+    const dead = incarnations
+      .filter((incarnation) => isMember(incarnation.node) && this.#incarnations.isFenced(incarnation))
+      .map(({ node }) => node)
     this.#deadSinceMs = new Map(dead.map((node) => [node, this.#deadSinceMs.get(node) ?? nowMs]))
     for (const [node, sinceMs] of this.#deadSinceMs) {
       if (nowMs - sinceMs < this.#view.replaceAfterMs() || this.#drained.entries.has(String(node))) continue
@@ -245,13 +254,13 @@ export class NodeDuties implements Component, LeaderPlaces {
 
 const ALL_ROLES: readonly string[] = ['meta', 'broker', 'engine']
 
-function readDuty(value: unknown): NodeDuty | undefined {
-  const { roles, isFull, keepsAll } = (value ?? {}) as Partial<Record<keyof NodeDuty, unknown>>
+function readProfile(value: unknown): NodeProfile | undefined {
+  const { roles, isFull, keepsAll } = (value ?? {}) as Partial<Record<keyof NodeProfile, unknown>>
   if (!Array.isArray(roles) || !roles.every((role) => typeof role === 'string')) return undefined
   return { roles, ...(isFull === true && { isFull }), ...(keepsAll === true && { keepsAll }) }
 }
 
-function readDraining(value: unknown): Draining | undefined {
-  const { by } = (value ?? {}) as Partial<Record<keyof Draining, unknown>>
+function readDrainRecord(value: unknown): DrainRecord | undefined {
+  const { by } = (value ?? {}) as Partial<Record<keyof DrainRecord, unknown>>
   return by === 'operator' || by === 'away' ? { by } : undefined
 }

@@ -3,10 +3,10 @@
 import { isPlatformError } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import { ALIVE_METHOD, ALIVE_SERVICE, EMPTY_MESSAGE } from './alive-wire.ts'
+import { EMPTY_MESSAGE, HEARTBEAT_METHOD, HEARTBEAT_SERVICE } from './alive-wire.ts'
 
 /** As long as the leader waits before it fences a silent broker and closes its sessions anyway. */
-const SILENT_TURNS_MAX = 6
+const SILENT_TICKS_MAX = 6
 /** Generous, so that a late answer from an overloaded voter still counts. */
 const POLL_MS = 5_000
 
@@ -20,7 +20,7 @@ export class QuorumWatch {
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #view: QuorumView
   /** Ticks since a quorum last responded. */
-  #silentTurns = 0
+  #silentTicks = 0
 
   constructor(client: Pick<RpcClient, 'unary'>, view: QuorumView) {
     this.#client = client
@@ -28,18 +28,18 @@ export class QuorumWatch {
   }
 
   get isLost(): boolean {
-    return this.#silentTurns >= SILENT_TURNS_MAX
+    return this.#silentTicks >= SILENT_TICKS_MAX
   }
 
   /** Called every second with the ticks since the leader last confirmed a quorum. Polls the voters after a missed heartbeat. */
-  async turn(unansweredTurns: number): Promise<void> {
-    this.#silentTurns = Math.min(this.#silentTurns + 1, unansweredTurns)
-    if (unansweredTurns <= 1) return
+  async tick(unansweredTicks: number): Promise<void> {
+    this.#silentTicks = Math.min(this.#silentTicks + 1, unansweredTicks)
+    if (unansweredTicks <= 1) return
     const voters = this.#view.voters()
     const quorum = Math.floor(voters.length / 2) + 1
     let answers = 0
     const poll = async (voter: NodeId): Promise<void> => {
-      if ((await this.#answers(voter)) && ++answers === quorum) this.#silentTurns = 0
+      if ((await this.#answers(voter)) && ++answers === quorum) this.#silentTicks = 0
     }
     await Promise.all(voters.map(poll))
   }
@@ -47,7 +47,7 @@ export class QuorumWatch {
   async #answers(voter: NodeId): Promise<boolean> {
     if (voter === this.#view.self) return true
     try {
-      await this.#client.unary(voter, `${ALIVE_SERVICE}/${ALIVE_METHOD.contact}`, EMPTY_MESSAGE, POLL_MS)
+      await this.#client.unary(voter, `${HEARTBEAT_SERVICE}/${HEARTBEAT_METHOD.contact}`, EMPTY_MESSAGE, POLL_MS)
       return true
     } catch (error) {
       if (!isPlatformError(error)) throw error

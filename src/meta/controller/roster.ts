@@ -7,19 +7,19 @@
 import { hasLogs } from '#base/broker-node'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
-import { nodeInCharge } from '#base/rendezvous'
+import { rendezvousOwner } from '#base/rendezvous'
 import type { ClusterRoster, ServingRole } from '#contract/client/cluster/cluster-roster'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 
 const ROUND_MS = 1_000
 
 export interface RosterView {
   readonly self: NodeId
-  readonly standing: Pick<ClusterStanding, 'life' | 'isFenced'>
+  readonly liveness: Pick<ClusterLiveness, 'incarnation' | 'isFenced'>
   readonly members: () => readonly NodeId[]
   readonly rolesOf: (node: NodeId) => readonly string[]
   /** Whether this node leads the root metadata group. */
@@ -28,7 +28,7 @@ export interface RosterView {
 
 export interface DutyGroup {
   readonly id: number
-  readonly leads: boolean
+  readonly isLeader: boolean
   /** 0 while no leader is known. */
   readonly leader: NodeId
 }
@@ -38,17 +38,17 @@ export class Roster implements Component, ClusterRoster {
   readonly #view: RosterView
   /** The boot epoch under which each node last served, by node id. */
   readonly #epochs: ClusterTable<number>
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
 
   /** Must start after the node's broker and engine. */
   constructor(clock: Clock, tables: ClusterTables, view: RosterView) {
     this.#view = view
     this.#epochs = tables.table('roster', (value) => (typeof value === 'number' ? value : undefined))
-    this.#rounds = new Rounds(clock, ROUND_MS, () => this.#update().catch(ignoreFailure))
+    this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#update().catch(ignoreFailure))
   }
 
   async start(): Promise<void> {
-    await this.#epochs.follow(() => undefined)
+    await this.#epochs.watch(() => undefined)
     await this.#update().catch(ignoreFailure)
     this.#rounds.start()
   }
@@ -74,21 +74,21 @@ export class Roster implements Component, ClusterRoster {
 
   isDown(node: NodeId): boolean {
     const bootEpoch = this.#epochs.entries.get(String(node))
-    return bootEpoch !== undefined && this.#view.standing.isFenced({ node, bootEpoch })
+    return bootEpoch !== undefined && this.#view.liveness.isFenced({ node, bootEpoch })
   }
 
   /** Whether this node has the group's duties. A leader that can publish keeps them; those of a meta-only leader go to a serving broker. */
-  hasDutiesOf({ id, leads, leader }: DutyGroup): boolean {
+  hasDutiesOf({ id, isLeader, leader }: DutyGroup): boolean {
     const { self, rolesOf } = this.#view
-    if (leader === 0 || hasLogs(rolesOf(leader))) return leads
+    if (leader === 0 || hasLogs(rolesOf(leader))) return isLeader
     const brokers = this.serving('broker')
-    return brokers.length > 0 && nodeInCharge(brokers, String(id)) === self
+    return brokers.length > 0 && rendezvousOwner(brokers, String(id)) === self
   }
 
   /** Records the current incarnation, which changes when a fenced node registers again. The leader also removes former members. */
   async #update(): Promise<void> {
-    const { self, standing, members, rolesOf, leads } = this.#view
-    const { bootEpoch } = standing.life
+    const { self, liveness, members, rolesOf, leads } = this.#view
+    const { bootEpoch } = liveness.incarnation
     const isServing = hasLogs(rolesOf(self)) && members().includes(self)
     if (isServing && this.#epochs.entries.get(String(self)) !== bootEpoch) await this.#epochs.put(String(self), bootEpoch)
     if (!leads()) return

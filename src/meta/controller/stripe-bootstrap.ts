@@ -6,12 +6,12 @@
 // compare-and-set, and because an engine claims only after every other node with logs on disk has reported an empty replica.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
-import { inTurn, type RaftGroup } from '#raft'
+import { type RaftGroup, roundRobin } from '#raft'
 import type { MemberRoles } from './node-duties.ts'
 
 const ROUND_MS = 500
@@ -19,7 +19,7 @@ const ROUND_MS = 500
 /** A stripe that is 'started' has had a leader and is never bootstrapped again, even if all its replicas are lost: its positions would be reused. */
 type StripeRecord = { readonly state: 'claimed'; readonly node: NodeId } | { readonly state: 'started' }
 
-type Stripe = Pick<RaftGroup, 'id' | 'leads' | 'status' | 'canBootstrap' | 'bootstrap'>
+type Stripe = Pick<RaftGroup, 'id' | 'isLeader' | 'status' | 'canBootstrap' | 'bootstrap'>
 
 export interface StripeBootstrapOptions {
   readonly self: NodeId
@@ -35,7 +35,7 @@ export class StripeBootstrap implements Component {
   readonly #logger: Ports['logger']
   readonly #options: StripeBootstrapOptions
   readonly #records: SerialTable<StripeRecord>
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
 
   constructor(
     { clock, logger }: { readonly clock: Pick<Ports['clock'], 'after'>; readonly logger: Ports['logger'] },
@@ -45,11 +45,11 @@ export class StripeBootstrap implements Component {
     this.#logger = logger.scope('controller')
     this.#options = options
     this.#records = tables.serialTable('stripeBootstrap', readRecord)
-    this.#rounds = new Rounds(clock, ROUND_MS, () => this.#round())
+    this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#round())
   }
 
   async start(): Promise<void> {
-    await this.#records.follow(() => undefined)
+    await this.#records.watch(() => undefined)
     this.#rounds.start()
   }
 
@@ -68,7 +68,7 @@ export class StripeBootstrap implements Component {
   }
 
   async #recordStarted(): Promise<void> {
-    const led = this.#options.stripes.filter(({ id, leads }) => leads && this.#records.entries.get(String(id))?.state !== 'started')
+    const led = this.#options.stripes.filter(({ id, isLeader }) => isLeader && this.#records.entries.get(String(id))?.state !== 'started')
     if (led.length > 0) await this.#record(led, { state: 'started' })
   }
 
@@ -80,7 +80,7 @@ export class StripeBootstrap implements Component {
     const claimed = stripes.filter((stripe) => this.#mayClaim(stripe) && others.every((groups) => hasEmptyReplica(groups, stripe.id)))
     if (claimed.length === 0 || !(await this.#record(claimed, { state: 'claimed', node: self })) || !this.#rounds.isRunning) return
     for (const stripe of claimed.filter(({ canBootstrap }) => canBootstrap)) {
-      const voters = [...new Set([self, ...inTurn(eligible, stripe.id)])].slice(0, votesMax(stripe.id))
+      const voters = [...new Set([self, ...roundRobin(eligible, stripe.id)])].slice(0, votesMax(stripe.id))
       stripe.bootstrap(voters)
       this.#logger.log('info', 'bootstrapped a stripe on the engines', { group: stripe.id, voters: voters.join(' ') })
     }

@@ -23,7 +23,7 @@ export class UsedTokens implements Component, JoinClaims {
   }
 
   async start(): Promise<void> {
-    await this.#table.follow(() => undefined)
+    await this.#table.watch(() => undefined)
     this.#isStarted = true
   }
 

@@ -7,12 +7,12 @@
 import { assert, assertNever } from '#base/assert'
 import { SESSION_WINDOW } from '#contract/client/kv-client'
 import {
+  decodeCachedReply,
   decodeClientSession,
   decodeCounts,
-  decodeKeptReply,
+  encodeCachedReply,
   encodeClientSession,
   encodeCounts,
-  encodeKeptReply,
 } from '../codec/client-session-codec.ts'
 import { activityOf, type GroupKeys } from '../codec/key.ts'
 import { decodeReply, encodeReply } from '../codec/reply-codec.ts'
@@ -83,7 +83,7 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
       case 'open':
         return this.#open(command.nowMs, view)
       case 'inSession':
-        return this.#once(command, view)
+        return this.#applyOnce(command, view)
       default:
         return assertNever(command)
     }
@@ -106,7 +106,7 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
     return id
   }
 
-  #once(command: RoutedInner, view: StateView): InSessionReply<unknown> {
+  #applyOnce(command: RoutedInner, view: StateView): InSessionReply<unknown> {
     const { session, sequence, nowMs } = command
     const stored = view.get(this.#keys.clientSession(session))
     if (stored === undefined) return EXPIRED
@@ -117,18 +117,18 @@ export class ClientSessionMachine implements Machine<OpenClientSessionCommand | 
       this.#end(session, lastUseMs, view)
       return EXPIRED
     }
-    this.#use(session, lastUseMs, nowMs, view)
-    const place = this.#replyKey(command)
-    const bytes = view.get(place)
-    const kept = bytes && decodeKeptReply(bytes)
-    if (kept !== undefined && kept.sequence > sequence) return SUPERSEDED
-    if (kept !== undefined && kept.sequence === sequence) return { kind: 'done', reply: decodeReply(kept.reply) }
+    this.#touch(session, lastUseMs, nowMs, view)
+    const slotKey = this.#replyKey(command)
+    const bytes = view.get(slotKey)
+    const cached = bytes && decodeCachedReply(bytes)
+    if (cached !== undefined && cached.sequence > sequence) return SUPERSEDED
+    if (cached !== undefined && cached.sequence === sequence) return { kind: 'done', reply: decodeReply(cached.reply) }
     const reply = command.machine.apply(command.command, view)
-    view.put(place, encodeKeptReply({ sequence, reply: encodeReply(reply) }))
+    view.put(slotKey, encodeCachedReply({ sequence, reply: encodeReply(reply) }))
     return { kind: 'done', reply }
   }
 
-  #use(session: number, lastUseMs: number, nowMs: number, view: StateView): void {
+  #touch(session: number, lastUseMs: number, nowMs: number, view: StateView): void {
     if (nowMs < lastUseMs + USE_GRAIN_MS) return
     view.delete(this.#keys.clientActivity(lastUseMs, session))
     view.put(this.#keys.clientActivity(nowMs, session), EMPTY)

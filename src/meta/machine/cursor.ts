@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // State machine for session cursors: one key per log, plus a holder record whose epoch fences saves from previous owners.
 import { assertNever } from '#base/assert'
-import { type CursorHolder, decodeCursor, decodeHolder, encodeHolder, epochOfHolder, holderLists } from '../codec/cursor-codec.ts'
+import { type CursorHolder, decodeCursor, decodeHolder, encodeHolder, epochOfHolder, holderHasLog } from '../codec/cursor-codec.ts'
 import { type GroupKeys, logBytes } from '../codec/key.ts'
 import { COMMAND } from '../command/command.ts'
 import { type ClaimCommand, type CursorCommand, decodeCursorCommand, type SaveCommand } from '../command/cursor-command.ts'
@@ -79,7 +79,7 @@ export class CursorMachine implements Machine<CursorCommand> {
     const collection = this.#keys.cursors(save.uid)
     for (const { log, value } of save.cursors) view.putItem(collection, logBytes(log), value)
     // Fast path: most saves add no log, and their cost must not grow with the number of logs.
-    if (bytes !== undefined && epoch === save.epoch && save.cursors.every(({ log }) => holderLists(bytes, log))) return true
+    if (bytes !== undefined && epoch === save.epoch && save.cursors.every(({ log }) => holderHasLog(bytes, log))) return true
     const logs = new Set(bytes === undefined ? [] : decodeHolder(bytes).logs)
     for (const { log } of save.cursors) logs.add(log)
     this.#hold(save.uid, { epoch: save.epoch, logs: [...logs].sort((a, b) => a - b) }, view)

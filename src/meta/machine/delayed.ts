@@ -47,7 +47,7 @@ export class DelayedMachine implements Machine<DelayedCommand> {
         return
       case 'forget':
         for (const uid of command.publishers)
-          reads.items(this.#keys.delayedReceiptsOf(uid), { key: this.#keys.delayedCounter, itemsOf: unknown })
+          reads.items(this.#keys.delayedReceiptsOf(uid), { key: this.#keys.delayedCounter, itemsOf: alwaysScan })
         return
       default:
         assertNever(command)
@@ -98,4 +98,4 @@ export class DelayedMachine implements Machine<DelayedCommand> {
   }
 }
 
-const unknown = (): 'scan' => 'scan'
+const alwaysScan = (): 'scan' => 'scan'

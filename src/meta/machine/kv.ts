@@ -53,10 +53,10 @@ export class KvMachine implements Machine<KvTransaction> {
     const head = decodeKvHead(view.get(this.#keys.kvHead))
     const succeeded = compares.every((compare) => this.#holds(compare, view))
     const actions = succeeded ? success : failure
-    if (this.#affectsTooMuch(actions, view)) return TOO_LARGE
+    if (this.#exceedsLimits(actions, view)) return TOO_LARGE
     const next = head.revision + 1
     const events: StoredEvent[] = []
-    const results = actions.map((action) => this.#act(action, next, events, view))
+    const results = actions.map((action) => this.#applyAction(action, next, events, view))
     if (events.length > 0) this.#record(head, events, view)
     return { kind: 'done', succeeded, revision: events.length > 0 ? next : head.revision, results }
   }
@@ -68,11 +68,11 @@ export class KvMachine implements Machine<KvTransaction> {
   }
 
   /** Bounds the data replaced, deleted and returned, because the events and the reply contain all of it. */
-  #affectsTooMuch(actions: readonly KvAction[], view: StateView): boolean {
+  #exceedsLimits(actions: readonly KvAction[], view: StateView): boolean {
     let bytes = 0
     for (const action of actions) {
       if (action.kind === 'deleteSpan') {
-        const found = this.#found(action, view)
+        const found = this.#readSpan(action, view)
         if (found.more) return true
         bytes += found.bytes
       } else {
@@ -82,7 +82,7 @@ export class KvMachine implements Machine<KvTransaction> {
     return bytes > KV_LIMITS.affectedBytesMax
   }
 
-  #act(action: KvAction, revision: number, events: StoredEvent[], view: StateView): KvActionResult {
+  #applyAction(action: KvAction, revision: number, events: StoredEvent[], view: StateView): KvActionResult {
     switch (action.kind) {
       case 'get': {
         const bytes = view.get(this.#keys.kvPair(action.key))
@@ -112,7 +112,7 @@ export class KvMachine implements Machine<KvTransaction> {
         return { kind: 'delete', deleted: 1 }
       }
       case 'deleteSpan': {
-        const { pairs } = this.#found(action, view)
+        const { pairs } = this.#readSpan(action, view)
         for (const { key, value } of pairs) {
           view.delete(key)
           events.push({ key: keyOfPair(key), pair: undefined, previous: value })
@@ -139,7 +139,7 @@ export class KvMachine implements Machine<KvTransaction> {
     view.put(this.#keys.kvHead, encodeKvHead({ revision: next, blockBytes: fits ? blockBytes + bytes.length : bytes.length, blocks: kept }))
   }
 
-  #found(action: Extract<KvAction, { kind: 'deleteSpan' }>, view: StateView): RangeView {
+  #readSpan(action: Extract<KvAction, { kind: 'deleteSpan' }>, view: StateView): RangeView {
     return view.range(this.#rangeOf(action))
   }
 

@@ -52,12 +52,12 @@ export class NodeMachine implements Machine<NodeCommand> {
 
   #raise({ version, members }: RaiseClusterVersionCommand, view: StateView): number {
     const current = this.#version(view)
-    if (version <= current || !members.every((node) => this.#knows(node, version, view))) return current
+    if (version <= current || !members.every((node) => this.#supports(node, version, view))) return current
     view.put(this.#keys.clusterVersion, encodeClusterVersion(version))
     return version
   }
 
-  #knows(node: number, version: number, view: StateView): boolean {
+  #supports(node: number, version: number, view: StateView): boolean {
     const stored = view.get(this.#keys.node(node))
     return stored !== undefined && decodeNode(stored).programVersion >= version
   }

@@ -43,53 +43,53 @@ export class RetainedMachine implements Machine<RetainedCommand> {
 
   apply(command: RetainedCommand, view: StateView): RetainedReply {
     const before = { count: decodeCount(view.get(this.#keys.retainedCount)), bytes: decodeCount(view.get(this.#keys.retainedBytes)) }
-    const size = { ...before }
+    const totals = { ...before }
     switch (command.kind) {
       case 'retain':
-        for (const write of command.writes) this.#store(command.tenant, write, command.nowMs, view, size)
+        for (const write of command.writes) this.#store(command.tenant, write, command.nowMs, view, totals)
         break
       case 'collect':
-        for (const { tenant, topic, dueMs } of command.dues) this.#collect(tenant, topic, dueMs, command.nowMs, view, size)
+        for (const { tenant, topic, dueMs } of command.dues) this.#collect(tenant, topic, dueMs, command.nowMs, view, totals)
         break
       default:
         return assertNever(command)
     }
-    if (size.count !== before.count) view.put(this.#keys.retainedCount, encodeCount(size.count))
-    if (size.bytes !== before.bytes) view.put(this.#keys.retainedBytes, encodeCount(size.bytes))
-    return size
+    if (totals.count !== before.count) view.put(this.#keys.retainedCount, encodeCount(totals.count))
+    if (totals.bytes !== before.bytes) view.put(this.#keys.retainedBytes, encodeCount(totals.bytes))
+    return totals
   }
 
-  #store(tenant: string, write: EncodedWrite, nowMs: number, view: StateView, size: Size): void {
+  #store(tenant: string, write: EncodedWrite, nowMs: number, view: StateView, totals: Totals): void {
     const { topic, log, position, appendTimeMs, body } = write
     const old = this.#head(tenant, topic, view)
     if (old !== undefined && isStale(write, old)) return
     if (body === undefined) {
-      this.#bury(tenant, topic, { log, position, appendTimeMs }, old, nowMs, view)
+      this.#writeTombstone(tenant, topic, { log, position, appendTimeMs }, old, nowMs, view)
     } else {
       view.put(this.#keys.retainedBody(tenant, topic), body)
       const head = { log, position, appendTimeMs, removed: false, dueMs: write.expiryMs, sizeBytes: body.length }
       this.#replace(tenant, topic, head, old, view)
     }
-    size.count += liveCount(body !== undefined) - liveCount(old !== undefined && !old.removed)
-    grow(size, (body?.length ?? 0) - (old?.sizeBytes ?? 0))
+    totals.count += liveCount(body !== undefined) - liveCount(old !== undefined && !old.removed)
+    grow(totals, (body?.length ?? 0) - (old?.sizeBytes ?? 0))
   }
 
   /** Turns an expired message into a tombstone, or deletes an expired tombstone. */
-  #collect(tenant: string, topic: string, dueMs: number, nowMs: number, view: StateView, size: Size): void {
+  #collect(tenant: string, topic: string, dueMs: number, nowMs: number, view: StateView, totals: Totals): void {
     if (dueMs > nowMs) return
     const old = this.#head(tenant, topic, view)
     if (old === undefined || old.dueMs !== dueMs) return
     if (!old.removed) {
-      this.#bury(tenant, topic, old, old, nowMs, view)
-      size.count--
-      grow(size, -old.sizeBytes)
+      this.#writeTombstone(tenant, topic, old, old, nowMs, view)
+      totals.count--
+      grow(totals, -old.sizeBytes)
       return
     }
     view.delete(this.#keys.retainedHead(tenant, topic))
     view.delete(this.#keys.retainedDue(dueMs, tenant, topic))
   }
 
-  #bury(
+  #writeTombstone(
     tenant: string,
     topic: string,
     { log, position, appendTimeMs }: Pick<RetainedHead, 'log' | 'position' | 'appendTimeMs'>,
@@ -124,14 +124,14 @@ function isStale(write: EncodedWrite, old: RetainedHead): boolean {
 const DUE = Buffer.of(1)
 
 /** Running totals while a command is applied. */
-interface Size {
+interface Totals {
   count: number
   bytes: number
 }
 
 /** Never below zero: stores written before bytes were counted begin at zero. */
-function grow(size: Size, bytes: number): void {
-  size.bytes = Math.max(0, size.bytes + bytes)
+function grow(totals: Totals, bytes: number): void {
+  totals.bytes = Math.max(0, totals.bytes + bytes)
 }
 
 const liveCount = (live: boolean): number => (live ? 1 : 0)

@@ -13,9 +13,9 @@ import {
   decodeSubscription,
   decodeWill,
   encodeSession,
-  type StoredOwedWill,
+  type StoredPendingWill,
   type StoredSession,
-  uidOfOpening,
+  uidOfFirstEpoch,
 } from '../codec/session-codec.ts'
 import { COMMAND } from '../command/command.ts'
 import {
@@ -102,21 +102,21 @@ export class SessionMachine implements Machine<SessionCommand> {
   #open(command: OpenCommand, recordKey: Buffer, previous: StoredSession | undefined, view: StateView): OpenReply | ForeignSession {
     const foreign = foreignUser(command, previous)
     if (foreign !== undefined) return { foreign }
-    const opening = decodeCount(view.get(this.#keys.sessionCounter)) + 1
-    view.put(this.#keys.sessionCounter, encodeCount(opening))
+    const epoch = decodeCount(view.get(this.#keys.sessionCounter)) + 1
+    view.put(this.#keys.sessionCounter, encodeCount(epoch))
     const subscriptions = this.#keys.subscriptions(command.key)
-    const present = !command.cleanStart && previous !== undefined && goesOn(previous, command.nowMs)
+    const present = !command.cleanStart && previous !== undefined && isResumable(previous, command.nowMs)
     if (!present) view.deleteItems(subscriptions)
     const session: StoredSession = {
-      uid: present ? previous.uid : uidOfOpening(opening, this.#ordinal, this.#groupCount),
-      epoch: opening,
+      uid: present ? previous.uid : uidOfFirstEpoch(epoch, this.#ordinal, this.#groupCount),
+      epoch: epoch,
       owner: command.owner,
       expirySeconds: command.expirySeconds,
       disconnectedAtMs: 0,
       subscribed: present && previous.subscribed,
       will: command.will,
       user: command.claim?.user,
-      owed: owedBy(command, previous, present),
+      owed: pendingWillAfter(command, previous, present),
     }
     view.put(recordKey, encodeSession(session))
     return { session, present, previous, subscriptions: present ? view.items(subscriptions) : [] }
@@ -136,25 +136,25 @@ export class SessionMachine implements Machine<SessionCommand> {
       return DONE_NONE_ENDED
     }
     view.deleteItems(this.#keys.subscriptions(command.key))
-    keep({ ...closed, subscribed: false }, recordKey, view)
+    storeOrDelete({ ...closed, subscribed: false }, recordKey, view)
     return { kind: 'done', ended: stored }
   }
 
   #takeWill(command: TakeWillCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): Buffer | undefined {
     if (stored === undefined) return undefined
     const { owed, will } = stored
-    if (owed !== undefined && isOf(owed, command)) {
-      keep({ ...stored, owed: undefined }, recordKey, view)
+    if (owed !== undefined && matchesEpoch(owed, command)) {
+      storeOrDelete({ ...stored, owed: undefined }, recordKey, view)
       return owed.will
     }
-    if (!isOf(stored, command) || will === undefined) return undefined
-    keep({ ...stored, will: undefined }, recordKey, view)
+    if (!matchesEpoch(stored, command) || will === undefined) return undefined
+    storeOrDelete({ ...stored, will: undefined }, recordKey, view)
     return will
   }
 
   #end(command: EndCommand, recordKey: Buffer, stored: StoredSession | undefined, view: StateView): CloseReply {
     if (stored === undefined) return DONE_NONE_ENDED
-    if (!isOf(stored, command)) return FENCED
+    if (!matchesEpoch(stored, command)) return FENCED
     view.delete(recordKey)
     view.deleteItems(this.#keys.subscriptions(command.key))
     return { kind: 'done', ended: stored }
@@ -183,7 +183,7 @@ const subscriptionItems = (record: Buffer | undefined): readonly Buffer[] | 'sca
   record !== undefined && decodeSession(record).subscribed ? 'scan' : NONE
 
 /** Stores the session, or deletes it if it has ended and no will message is pending. */
-function keep(session: StoredSession, recordKey: Buffer, view: StateView): void {
+function storeOrDelete(session: StoredSession, recordKey: Buffer, view: StateView): void {
   if (hasEnded(session) && session.will === undefined && session.owed === undefined) view.delete(recordKey)
   else view.put(recordKey, encodeSession(session))
 }
@@ -192,7 +192,7 @@ function keep(session: StoredSession, recordKey: Buffer, view: StateView): void 
  * The will message that this open makes due. A takeover ends the previous connection, and ending the session cancels any will delay
  * [MQTT-3.1.2-8]. If one is already pending, the connection after it was never accepted and has no will of its own.
  */
-function owedBy({ claim }: OpenCommand, previous: StoredSession | undefined, present: boolean): StoredOwedWill | undefined {
+function pendingWillAfter({ claim }: OpenCommand, previous: StoredSession | undefined, present: boolean): StoredPendingWill | undefined {
   if (previous?.owed !== undefined) return previous.owed
   // Commands from earlier releases leave the will message to the broker that opens the session.
   if (claim === undefined || previous?.will === undefined) return undefined
@@ -200,7 +200,7 @@ function owedBy({ claim }: OpenCommand, previous: StoredSession | undefined, pre
   return present && decodeWill(will).delaySeconds > 0 ? undefined : { uid, epoch, will }
 }
 
-const isOf = (session: { readonly uid: number; readonly epoch: number }, { uid, epoch }: TakeWillCommand | EndCommand): boolean =>
+const matchesEpoch = (session: { readonly uid: number; readonly epoch: number }, { uid, epoch }: TakeWillCommand | EndCommand): boolean =>
   session.uid === uid && session.epoch === epoch
 
 /** An ended session is stored only for its pending will message. */
@@ -212,12 +212,12 @@ const isFenced = (session: StoredSession, epoch: number): boolean => session.epo
 function foreignUser({ claim, nowMs }: OpenCommand, previous: StoredSession | undefined): SessionUser | undefined {
   const holder = previous?.user
   if (claim === undefined || previous === undefined || holder === undefined) return undefined
-  if (previous.owner === undefined && !goesOn(previous, nowMs)) return undefined
+  if (previous.owner === undefined && !isResumable(previous, nowMs)) return undefined
   return holder.userName === claim.user?.userName || holder.userName === claim.insteadOf ? undefined : holder
 }
 
 /** Whether the session is persistent and has not expired. */
-function goesOn(session: StoredSession, nowMs: number): boolean {
+function isResumable(session: StoredSession, nowMs: number): boolean {
   if (session.expirySeconds === 0) return false
   if (session.owner !== undefined || session.expirySeconds === EXPIRY_NEVER) return true
   return session.disconnectedAtMs + session.expirySeconds * 1000 > nowMs

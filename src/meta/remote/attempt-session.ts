@@ -2,11 +2,11 @@
 // Assigns sequence numbers to a client session's writes, limiting those in flight to the window of cached replies.
 import { SESSION_WINDOW } from '#contract/client/kv-client'
 
-export class AttemptSession {
+export class SequenceWindow {
   readonly id: number
   #last = 0
   /** Sequences in flight, ascending. */
-  readonly #open = new Set<number>()
+  readonly #inFlight = new Set<number>()
   #queue: (() => void)[] = []
 
   constructor(id: number) {
@@ -14,27 +14,27 @@ export class AttemptSession {
   }
 
   /** Resolves with the next sequence once it fits in the window. */
-  async begin(): Promise<number> {
-    while (!this.#hasRoom()) {
+  async acquire(): Promise<number> {
+    while (!this.#hasCapacity()) {
       await new Promise<void>((resolve) => {
         this.#queue.push(resolve)
       })
     }
     this.#last++
-    this.#open.add(this.#last)
+    this.#inFlight.add(this.#last)
     return this.#last
   }
 
   /** Releases a sequence whose outcome is no longer awaited. */
-  end(sequence: number): void {
-    this.#open.delete(sequence)
+  release(sequence: number): void {
+    this.#inFlight.delete(sequence)
     const queue = this.#queue
     this.#queue = []
     for (const resolve of queue) resolve()
   }
 
-  #hasRoom(): boolean {
-    const [lowest] = this.#open
+  #hasCapacity(): boolean {
+    const [lowest] = this.#inFlight
     return lowest === undefined || this.#last + 1 < lowest + SESSION_WINDOW
   }
 }

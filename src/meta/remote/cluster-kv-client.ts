@@ -22,20 +22,20 @@ import type {
   KvWriteOptions,
 } from '#contract/client/kv-client'
 import { KvWrites } from '../kv/kv-writes.ts'
-import { AttemptSession } from './attempt-session.ts'
+import { SequenceWindow } from './attempt-session.ts'
 import { ClusterKvWatch } from './cluster-kv-watch.ts'
 
 const DEADLINE_MS = 10_000
 const RETRY_DELAY_MS = 50
 /** Timeout per attempt when other nodes are available. */
-const TRY_MS_MAX = 3000
+const ATTEMPT_MS_MAX = 3000
 
 export class ClusterKvClient extends KvWrites implements KvClient {
   readonly #nodes: ReadonlyMap<NodeId, KvClient>
   readonly #order: readonly NodeId[]
   readonly #clock: Clock
   #preferred: NodeId
-  #session: Promise<AttemptSession> | undefined
+  #session: Promise<SequenceWindow> | undefined
 
   /** `nodes` are the nodes with a replica, in order of preference. */
   constructor(nodes: ReadonlyMap<NodeId, KvClient>, clock: Clock) {
@@ -47,30 +47,30 @@ export class ClusterKvClient extends KvWrites implements KvClient {
   }
 
   get(key: Buffer, options: KvReadOptions = {}): Promise<KvGetReply> {
-    return this.#retried(options, (node, deadlineMs) => node.get(key, { ...options, deadlineMs }))
+    return this.#withRetries(options, (node, deadlineMs) => node.get(key, { ...options, deadlineMs }))
   }
 
   range(request: KvRangeRequest, options: KvReadOptions = {}): Promise<KvRangeReply> {
-    return this.#retried(options, (node, deadlineMs) => node.range(request, { ...options, deadlineMs }))
+    return this.#withRetries(options, (node, deadlineMs) => node.range(request, { ...options, deadlineMs }))
   }
 
   async transaction(transaction: KvTransaction, options: KvWriteOptions = {}): Promise<KvTransactionReply> {
-    if (options.attempt !== undefined) return this.#attempted(transaction, options.attempt, options)
-    const giveUpAtMs = this.#clock.monotonic() + (options.deadlineMs ?? DEADLINE_MS)
+    if (options.attempt !== undefined) return this.#sendAttempt(transaction, options.attempt, options)
+    const deadlineAtMs = this.#clock.monotonic() + (options.deadlineMs ?? DEADLINE_MS)
     for (;;) {
-      const session = await this.#currentSession(giveUpAtMs)
-      const sequence = await session.begin()
+      const session = await this.#currentSession(deadlineAtMs)
+      const sequence = await session.acquire()
       const trace = { unknown: false }
       try {
         const attempt = { session: session.id, sequence }
-        return await this.#attempted(transaction, attempt, { deadlineMs: giveUpAtMs - this.#clock.monotonic() }, trace)
+        return await this.#sendAttempt(transaction, attempt, { deadlineMs: deadlineAtMs - this.#clock.monotonic() }, trace)
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.sessionExpired)) throw error
         this.#session = undefined
         if (trace.unknown)
           throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the session ended before the outcome of a write was known', { cause: error })
       } finally {
-        session.end(sequence)
+        session.release(sequence)
       }
     }
   }
@@ -79,40 +79,40 @@ export class ClusterKvClient extends KvWrites implements KvClient {
     return new ClusterKvWatch(
       request,
       (at) => this.#preferredNode().watch(at),
-      () => this.#next(undefined),
+      () => this.#failOver(undefined),
       this.#clock,
     )
   }
 
   openSession(options: KvCallOptions = {}): Promise<number> {
-    return this.#retried(options, (node, deadlineMs) => node.openSession({ deadlineMs }))
+    return this.#withRetries(options, (node, deadlineMs) => node.openSession({ deadlineMs }))
   }
 
-  #attempted(
+  #sendAttempt(
     transaction: KvTransaction,
     attempt: KvAttempt,
     options: KvCallOptions,
     trace?: { unknown: boolean },
   ): Promise<KvTransactionReply> {
-    return this.#retried(options, (node, deadlineMs) => node.transaction(transaction, { attempt, deadlineMs }), trace)
+    return this.#withRetries(options, (node, deadlineMs) => node.transaction(transaction, { attempt, deadlineMs }), trace)
   }
 
   /** `call` must be safe to retry: a read, opening a session, or a write with a sequence number. */
-  async #retried<T>(
+  async #withRetries<T>(
     options: KvCallOptions,
     call: (node: KvClient, deadlineMs: number) => Promise<T>,
     trace = { unknown: false },
   ): Promise<T> {
-    const giveUpAtMs = this.#clock.monotonic() + (options.deadlineMs ?? DEADLINE_MS)
+    const deadlineAtMs = this.#clock.monotonic() + (options.deadlineMs ?? DEADLINE_MS)
     for (let failures = 1; ; failures++) {
-      const leftMs = giveUpAtMs - this.#clock.monotonic()
+      const leftMs = deadlineAtMs - this.#clock.monotonic()
       try {
-        return await call(this.#preferredNode(), this.#order.length === 1 ? leftMs : Math.min(leftMs, TRY_MS_MAX))
+        return await call(this.#preferredNode(), this.#order.length === 1 ? leftMs : Math.min(leftMs, ATTEMPT_MS_MAX))
       } catch (error) {
-        if (!isPlatformError(error) || !RETRIED.includes(error.code)) throw error
+        if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
         trace.unknown ||= error.code === ERROR_CODES.outcomeUnknown
-        this.#next(error)
-        if (this.#clock.monotonic() + RETRY_DELAY_MS >= giveUpAtMs) throw trace.unknown ? unknownBecause(error) : error
+        this.#failOver(error)
+        if (this.#clock.monotonic() + RETRY_DELAY_MS >= deadlineAtMs) throw trace.unknown ? unknownBecause(error) : error
       }
       // Try every node before pausing: most failures affect only one.
       if (failures % this.#order.length === 0) await sleep(this.#clock, RETRY_DELAY_MS)
@@ -120,7 +120,7 @@ export class ClusterKvClient extends KvWrites implements KvClient {
   }
 
   /** Switches to the leader named in the error, or else to the next node. */
-  #next(error: PlatformError | undefined): void {
+  #failOver(error: PlatformError | undefined): void {
     const leader = error?.detail['leader']
     const isHint = typeof leader === 'number' && leader !== this.#preferred && this.#nodes.has(leader)
     const after = this.#order[(this.#order.indexOf(this.#preferred) + 1) % this.#order.length]
@@ -131,9 +131,9 @@ export class ClusterKvClient extends KvWrites implements KvClient {
     return must(this.#nodes.get(this.#preferred), 'the preferred node is one of those there are')
   }
 
-  #currentSession(giveUpAtMs: number): Promise<AttemptSession> {
-    this.#session ??= this.openSession({ deadlineMs: giveUpAtMs - this.#clock.monotonic() }).then(
-      (id) => new AttemptSession(id),
+  #currentSession(deadlineAtMs: number): Promise<SequenceWindow> {
+    this.#session ??= this.openSession({ deadlineMs: deadlineAtMs - this.#clock.monotonic() }).then(
+      (id) => new SequenceWindow(id),
       (error: unknown) => {
         this.#session = undefined
         throw error
@@ -143,7 +143,7 @@ export class ClusterKvClient extends KvWrites implements KvClient {
   }
 }
 
-const RETRIED: readonly unknown[] = [
+const RETRIABLE: readonly unknown[] = [
   ERROR_CODES.notLeader,
   ERROR_CODES.notReady,
   ERROR_CODES.unreachable,

@@ -11,38 +11,40 @@ const RETRY_DELAY_MS = 50
 export class ClusterKvWatch implements KvWatch {
   readonly #request: KvWatchRequest
   readonly #open: (request: KvWatchRequest) => KvWatch
-  readonly #moveOn: () => void
+  readonly #failOver: () => void
   readonly #sleeper: Sleeper
   /** The last revision received; undefined until the starting revision is known. */
-  #told: KvRevision | undefined
+  #lastRevision: KvRevision | undefined
   #watch: KvWatch | undefined
   #closed = false
 
-  constructor(request: KvWatchRequest, open: (request: KvWatchRequest) => KvWatch, moveOn: () => void, clock: Clock) {
+  constructor(request: KvWatchRequest, open: (request: KvWatchRequest) => KvWatch, failOver: () => void, clock: Clock) {
     this.#request = request
-    this.#told = request.fromRevision === undefined ? undefined : request.fromRevision - 1
+    this.#lastRevision = request.fromRevision === undefined ? undefined : request.fromRevision - 1
     this.#open = open
-    this.#moveOn = moveOn
+    this.#failOver = failOver
     this.#sleeper = new Sleeper(clock)
   }
 
   async next(): Promise<KvWatchMessage | undefined> {
     while (!this.#closed) {
       try {
-        this.#watch ??= this.#open(this.#told === undefined ? this.#request : { ...this.#request, fromRevision: this.#told + 1 })
+        this.#watch ??= this.#open(
+          this.#lastRevision === undefined ? this.#request : { ...this.#request, fromRevision: this.#lastRevision + 1 },
+        )
         const message = await this.#watch.next()
         if (message === undefined || message.kind === 'compacted') {
           this.close()
           return message
         }
-        this.#told = message.revision
+        this.#lastRevision = message.revision
         return message
       } catch (error) {
-        if (!isPlatformError(error) || !MOVED.includes(error.code)) throw error
+        if (!isPlatformError(error) || !FAILOVER_CODES.includes(error.code)) throw error
       }
       this.#watch?.close()
       this.#watch = undefined
-      this.#moveOn()
+      this.#failOver()
       if (!this.#closed) await this.#sleeper.sleep(RETRY_DELAY_MS)
     }
     return undefined
@@ -64,7 +66,7 @@ export class ClusterKvWatch implements KvWatch {
 }
 
 /** Errors that mean that the serving node is unavailable. */
-const MOVED: readonly unknown[] = [
+const FAILOVER_CODES: readonly unknown[] = [
   ERROR_CODES.unreachable,
   ERROR_CODES.stopping,
   ERROR_CODES.notReady,

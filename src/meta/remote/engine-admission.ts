@@ -8,7 +8,7 @@ import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/broker-node'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import { leavingOf } from '#base/replacement'
+import { removedNodeAdvice } from '#base/replacement'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MetaAdminClient, MetaMember } from '#contract/client/meta-admin-client'
 import { ASSIGNED_ENGINES_SINCE } from '../program-version.ts'
@@ -39,8 +39,8 @@ export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine
     throw refused(
       `this cluster did not assign the id ${node} to the data in data_path: correct meta_addrs, or start with an empty data_path`,
     )
-  const standing = await access.member.standing(node)
-  if (standing === 'removed' || (standing === 'stranger' && engine.node !== undefined)) throw refused(leavingOf(node))
+  const status = await access.member.standing(node)
+  if (status === 'removed' || (status === 'stranger' && engine.node !== undefined)) throw refused(removedNodeAdvice(node))
   const before = members.find((member) => member.node === node && member.address !== '')
   if (before !== undefined && before.address !== engine.address && (await access.isRunning(before)))
     throw notYet(`node ${node} is already running at ${before.address}: every engine needs its own data_path, not a shared or copied one`)

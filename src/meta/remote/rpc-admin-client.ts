@@ -2,7 +2,7 @@
 // RPC client for another node's MetaAdmin service.
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, Standing } from '#contract/client/meta-admin-client'
+import type { MemberChange, MembershipStatus, MetaAdminClient, MetaGroupStatus, MetaMembers } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../wire/admin-wire.ts'
 
@@ -40,8 +40,8 @@ export class RpcAdminClient implements MetaAdminClient {
     return wire.decodeMembersReply(await this.#call(wire.ADMIN_METHOD.members, Buffer.alloc(0)))
   }
 
-  async standing(node: NodeId): Promise<Standing> {
-    return wire.decodeStandingReply(await this.#call(wire.ADMIN_METHOD.standing, proto.StandingRequest.encode({ node })))
+  async standing(node: NodeId): Promise<MembershipStatus> {
+    return wire.decodeMembershipReply(await this.#call(wire.ADMIN_METHOD.standing, proto.StandingRequest.encode({ node })))
   }
 
   async setAddress(node: NodeId, address: string): Promise<void> {

@@ -70,7 +70,7 @@ class RpcWatch implements KvWatch, RpcStreamHandler {
   readonly #stream: RpcStream
   readonly #queue: KvWatchMessage[] = []
   #paused = false
-  #over: { readonly error: PlatformError | undefined } | undefined
+  #ended: { readonly error: PlatformError | undefined } | undefined
   #wake: (() => void) | undefined
 
   constructor(open: (handler: RpcStreamHandler) => RpcStream) {
@@ -85,8 +85,8 @@ class RpcWatch implements KvWatch, RpcStreamHandler {
         if (this.#paused && this.#queue.length === 0) this.#resume()
         return message
       }
-      if (this.#over !== undefined) {
-        if (this.#over.error !== undefined) throw this.#over.error
+      if (this.#ended !== undefined) {
+        if (this.#ended.error !== undefined) throw this.#ended.error
         return undefined
       }
       await new Promise<void>((resolve) => {
@@ -97,8 +97,8 @@ class RpcWatch implements KvWatch, RpcStreamHandler {
   }
 
   close(): void {
-    if (this.#over !== undefined) return
-    this.#over = { error: undefined }
+    if (this.#ended !== undefined) return
+    this.#ended = { error: undefined }
     this.#queue.length = 0
     this.#stream.cancel()
     this.#wake?.()
@@ -113,7 +113,7 @@ class RpcWatch implements KvWatch, RpcStreamHandler {
   }
 
   onMessage(bytes: Buffer): void {
-    if (this.#over !== undefined) return
+    if (this.#ended !== undefined) return
     try {
       this.#queue.push(wire.decodeWatchMessage(bytes))
     } catch (error) {
@@ -130,12 +130,12 @@ class RpcWatch implements KvWatch, RpcStreamHandler {
   }
 
   onEnd(error: PlatformError | undefined): void {
-    this.#over ??= { error }
+    this.#ended ??= { error }
     this.#wake?.()
   }
 
   #resume(): void {
     this.#paused = false
-    if (this.#over === undefined) this.#stream.resume()
+    if (this.#ended === undefined) this.#stream.resume()
   }
 }

@@ -21,7 +21,7 @@ export class AppliedCount {
     this.#crash = crash
     const { signal } = group
     this.#replacements = signal.replacements
-    this.#stopListening = [signal.follow((writes) => this.#written(writes)), signal.listen(() => this.#review())]
+    this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(() => this.#reloadAfterSnapshot())]
   }
 
   get value(): number {
@@ -38,7 +38,7 @@ export class AppliedCount {
     for (const stopListening of this.#stopListening) stopListening()
   }
 
-  #written(writes: readonly KvOperation[]): void {
+  #onWrites(writes: readonly KvOperation[]): void {
     for (const { key, value } of writes) {
       if (key.length !== this.#key.length || !key.equals(this.#key)) continue
       this.#writes++
@@ -47,7 +47,7 @@ export class AppliedCount {
   }
 
   /** Reloads after a snapshot, which reports no individual writes. */
-  #review(): void {
+  #reloadAfterSnapshot(): void {
     const { isReplacing, replacements } = this.#group.signal
     if (isReplacing || replacements === this.#replacements) return
     this.#replacements = replacements

@@ -105,7 +105,7 @@ export class DelayedService implements DelayedClient {
   }
 
   #byGroup(keys: readonly DelayedKey[]): readonly (readonly [GroupClient, readonly DelayedKey[]])[] {
-    const ordinal = (key: DelayedKey): number => placeOfDelayed(key, this.#groups.length)
+    const ordinal = (key: DelayedKey): number => ordinalOfDelayed(key, this.#groups.length)
     return this.#groups
       .map((group, at) => [group, keys.filter((key) => ordinal(key) === at)] as const)
       .filter(([, part]) => part.length > 0)
@@ -124,7 +124,7 @@ async function page(group: GroupClient, after: DelayedKey | undefined, count: nu
 }
 
 /** Ordinal of the data group that assigned the id. */
-const placeOfDelayed = ({ id }: DelayedKey, groups: number): number => (id - 1) % groups
+const ordinalOfDelayed = ({ id }: DelayedKey, groups: number): number => (id - 1) % groups
 
 /** For `StateWatchService`. */
 export const delayedTable = (groups: number): WatchedTable<DelayedKey, DelayedEntry> => ({
@@ -132,5 +132,5 @@ export const delayedTable = (groups: number): WatchedTable<DelayedKey, DelayedEn
   row: (keys, key) => keys.delayedHead(key),
   keyOf: delayedKeyOf,
   decode: (key, value) => ({ ...key, ...decodeDelayedHead(value) }),
-  placeOf: (key) => placeOfDelayed(key, groups),
+  ordinalOf: (key) => ordinalOfDelayed(key, groups),
 })

@@ -13,25 +13,25 @@ import { UID_NONE } from '../command/session-command.ts'
 import type { GroupClient } from './group-client.ts'
 
 /** Looks up each session's uid; undefined if the session has ended or does not exist. */
-type LivingUids = (keys: readonly SessionKey[]) => Promise<readonly (number | undefined)[]>
+type LiveUids = (keys: readonly SessionKey[]) => Promise<readonly (number | undefined)[]>
 
 const COLLECT_PAGE = 500
 
 export class ExclusiveService implements ExclusiveClient {
   readonly #groups: readonly GroupClient[]
-  readonly #livingUids: LivingUids
+  readonly #liveUids: LiveUids
 
-  constructor(groups: readonly GroupClient[], livingUids: LivingUids) {
+  constructor(groups: readonly GroupClient[], liveUids: LiveUids) {
     this.#groups = groups
-    this.#livingUids = livingUids
+    this.#liveUids = liveUids
   }
 
   async claim(filter: string, owner: ExclusiveOwner): Promise<ExclusiveClaim> {
     const group = this.#groupOf(owner.tenant, filter)
     const { claim, holder } = await group.submit(claimExclusive(filter, owner, UID_NONE))
     if (holder === undefined) return claim
-    const [living] = await this.#livingUids([holder])
-    if (living === holder.uid) return 'held'
+    const [live] = await this.#liveUids([holder])
+    if (live === holder.uid) return 'held'
     // Uids are never reused, so the holder cannot return. A concurrent claim may still win.
     return (await group.submit(claimExclusive(filter, owner, holder.uid))).claim
   }
@@ -65,10 +65,10 @@ export class ExclusiveService implements ExclusiveClient {
 
   async #collectPage(group: GroupClient, pairs: readonly KvPair[]): Promise<void> {
     const owners = pairs.map(({ value }) => decodeExclusiveOwner(value))
-    const living = await this.#livingUids(owners)
+    const live = await this.#liveUids(owners)
     const ended = pairs.flatMap(({ key }, at) => {
       const owner = must(owners[at], 'there is an owner for each key')
-      return living[at] === owner.uid ? [] : [releaseExclusive([filterOfExclusive(key)], owner)]
+      return live[at] === owner.uid ? [] : [releaseExclusive([filterOfExclusive(key)], owner)]
     })
     await Promise.all(ended.map((command) => group.submit(command)))
   }

@@ -23,27 +23,27 @@ const RETRY_MS = 5000
 const RETRY_DELAY_MS = 50
 
 /** How long reads wait for a leader. */
-export class ReadPatience {
+export class LeaderTimeout {
   ms = RETRY_MS
 
   /** Waits indefinitely until `reset`. Used during start-up. */
-  beginEndless(): void {
+  disable(): void {
     this.ms = Number.POSITIVE_INFINITY
   }
 
-  end(): void {
+  reset(): void {
     this.ms = RETRY_MS
   }
 
   /** Makes waiting reads fail. */
-  giveUp(): void {
+  abort(): void {
     this.ms = 0
   }
 }
 
 /** Dependencies shared by all group clients of a node. */
 export interface GroupClientPorts {
-  readonly patience: ReadPatience
+  readonly leaderTimeout: LeaderTimeout
   readonly kv: Kv
   readonly clock: Clock
   readonly gate: VersionGate
@@ -58,7 +58,7 @@ export interface GroupCounters {
 
 interface Submitted extends RawCommand {
   /** Whether to propose the command again if the group has no leader. */
-  readonly isRepeated: boolean
+  readonly isRetriable: boolean
   readonly resolve: (reply: unknown) => void
   readonly reject: (error: PlatformError) => void
 }
@@ -72,20 +72,25 @@ export class GroupClient {
   readonly #clock: Clock
   readonly #gate: VersionGate
   readonly #share: LoopShare
-  readonly #patience: ReadPatience
+  readonly #leaderTimeout: LeaderTimeout
   readonly #counters: GroupCounters
   /** Commands to propose at the end of this event-loop turn (D-335). */
   #submitted: Submitted[] = []
   #inFlight = 0
   /** Applied entries whose replies are being delivered, oldest first. */
-  readonly #answered: Answered[] = []
+  readonly #applied: AppliedEntry[] = []
   #stopping = false
   #idle: (() => void) | undefined
   /** Scheduled retries. They run immediately when the service stops. */
-  readonly #delayed = new Map<() => void, Timer>()
+  readonly #retries = new Map<() => void, Timer>()
 
-  constructor(proposer: Proposer, signal: AppliedSignal, { kv, clock, gate, share, patience }: GroupClientPorts, counters: GroupCounters) {
-    this.#patience = patience
+  constructor(
+    proposer: Proposer,
+    signal: AppliedSignal,
+    { kv, clock, gate, share, leaderTimeout }: GroupClientPorts,
+    counters: GroupCounters,
+  ) {
+    this.#leaderTimeout = leaderTimeout
     this.keys = new GroupKeys(proposer.id)
     this.kv = new ReplicaReads(kv, signal)
     this.signal = signal
@@ -98,12 +103,12 @@ export class GroupClient {
 
   /** Whether this node leads the group and therefore runs its singleton tasks. */
   get leads(): boolean {
-    return this.#proposer.leads
+    return this.#proposer.isLeader
   }
 
   /** True during start-up, when reads wait for a leader without a timeout. */
-  get isEndlesslyPatient(): boolean {
-    return this.#patience.ms === Number.POSITIVE_INFINITY
+  get waitsIndefinitely(): boolean {
+    return this.#leaderTimeout.ms === Number.POSITIVE_INFINITY
   }
 
   /** Resolves with the reply once the command is committed and applied. */
@@ -116,13 +121,13 @@ export class GroupClient {
     return this.#submit(command, false)
   }
 
-  #submit<Reply>(command: Command<Reply>, isRepeated: boolean): Promise<Reply> {
+  #submit<Reply>(command: Command<Reply>, isRetriable: boolean): Promise<Reply> {
     if (this.#stopping) return Promise.reject(stopping())
     const refusal = this.#gate.refusal(command)
     if (refusal !== undefined) return Promise.reject(refusal)
     return new Promise((resolve, reject) => {
       if (this.#submitted.length === 0) this.#clock.endOfTurn(() => this.#flush())
-      this.#submitted.push({ type: command.type, body: command.body, isRepeated, resolve: resolve as (reply: unknown) => void, reject })
+      this.#submitted.push({ type: command.type, body: command.body, isRetriable, resolve: resolve as (reply: unknown) => void, reject })
       this.#inFlight++
     })
   }
@@ -135,20 +140,20 @@ export class GroupClient {
       try {
         return await this.#proposer.readIndex()
       } catch (error) {
-        if (!isPlatformError(error) || !this.mayRetry(error, sinceMs + this.#patience.ms)) throw error
+        if (!isPlatformError(error) || !this.mayRetry(error, sinceMs + this.#leaderTimeout.ms)) throw error
       }
-      await new Promise<void>((resolve) => this.later(resolve))
+      await new Promise<void>((resolve) => this.scheduleRetry(resolve))
     }
   }
 
   /** Refuses new commands; resolves when the outcome of all earlier ones is known. */
   stop(): Promise<void> {
     this.#stopping = true
-    for (const [again, timer] of this.#delayed) {
+    for (const [retry, timer] of this.#retries) {
       timer.cancel()
-      again()
+      retry()
     }
-    this.#delayed.clear()
+    this.#retries.clear()
     if (this.#inFlight === 0) return Promise.resolve()
     return new Promise((resolve) => {
       this.#idle = resolve
@@ -156,27 +161,27 @@ export class GroupClient {
   }
 
   /** Whether the attempt had no effect for lack of a leader, and time remains. */
-  mayRetry({ code }: PlatformError, giveUpAtMs: number): boolean {
-    const undone = code === ERROR_CODES.notLeader || code === ERROR_CODES.notReady
-    return undone && !this.#stopping && this.#clock.monotonic() < giveUpAtMs
+  mayRetry({ code }: PlatformError, deadlineAtMs: number): boolean {
+    const hadNoEffect = code === ERROR_CODES.notLeader || code === ERROR_CODES.notReady
+    return hadNoEffect && !this.#stopping && this.#clock.monotonic() < deadlineAtMs
   }
 
-  later(again: () => void): void {
+  scheduleRetry(retry: () => void): void {
     const timer = this.#clock.after(RETRY_DELAY_MS, () => {
-      this.#delayed.delete(again)
-      again()
+      this.#retries.delete(retry)
+      retry()
     })
-    this.#delayed.set(again, timer)
+    this.#retries.set(retry, timer)
   }
 
   /** Delivers the replies in order, yielding to the event loop if there are many. */
-  answer(commands: readonly Submitted[], replies: readonly unknown[]): void {
-    this.#answered.push({ commands, replies })
-    if (this.#answered.length === 1) void this.#answerAll()
+  deliverReplies(commands: readonly Submitted[], replies: readonly unknown[]): void {
+    this.#applied.push({ commands, replies })
+    if (this.#applied.length === 1) void this.#deliverAll()
   }
 
-  async #answerAll(): Promise<void> {
-    for (let first = this.#answered[0]; first !== undefined; first = this.#answered[0]) {
+  async #deliverAll(): Promise<void> {
+    for (let first = this.#applied[0]; first !== undefined; first = this.#applied[0]) {
       const { commands, replies } = first
       for (let at = 0; at < commands.length; at++) {
         const turn = this.#share.enter()
@@ -184,7 +189,7 @@ export class GroupClient {
         must(commands[at], 'below the length').resolve(replies[at])
       }
       this.settled(commands.length)
-      this.#answered.shift()
+      this.#applied.shift()
     }
   }
 
@@ -217,7 +222,7 @@ export class GroupClient {
   }
 }
 
-interface Answered {
+interface AppliedEntry {
   readonly commands: readonly Submitted[]
   readonly replies: readonly unknown[]
 }
@@ -228,14 +233,14 @@ class EntryWaiter implements ProposalWaiter {
   readonly #proposer: Proposer
   readonly #commands: readonly Submitted[]
   readonly #data: Buffer
-  readonly #giveUpAtMs: number
+  readonly #deadlineAtMs: number
 
-  constructor(client: GroupClient, proposer: Proposer, commands: readonly Submitted[], giveUpAtMs: number) {
+  constructor(client: GroupClient, proposer: Proposer, commands: readonly Submitted[], deadlineAtMs: number) {
     this.#client = client
     this.#proposer = proposer
     this.#commands = commands
     this.#data = encodeEntry(commands)
-    this.#giveUpAtMs = giveUpAtMs
+    this.#deadlineAtMs = deadlineAtMs
   }
 
   propose(): void {
@@ -245,20 +250,20 @@ class EntryWaiter implements ProposalWaiter {
   committed(_index: number, reply: unknown): void {
     const replies = reply as readonly unknown[]
     assert(replies.length === this.#commands.length, 'an entry has one reply for each command')
-    this.#client.answer(this.#commands, replies)
+    this.#client.deliverReplies(this.#commands, replies)
   }
 
   failed(error: PlatformError): void {
-    const mayRetry = this.#client.mayRetry(error, this.#giveUpAtMs)
-    const repeated: Submitted[] = []
+    const mayRetry = this.#client.mayRetry(error, this.#deadlineAtMs)
+    const retried: Submitted[] = []
     for (const command of this.#commands) {
-      if (mayRetry && command.isRepeated) repeated.push(command)
+      if (mayRetry && command.isRetriable) retried.push(command)
       else command.reject(error)
     }
-    const rejectedCount = this.#commands.length - repeated.length
-    if (repeated.length > 0) {
-      const next = rejectedCount === 0 ? this : new EntryWaiter(this.#client, this.#proposer, repeated, this.#giveUpAtMs)
-      this.#client.later(() => next.propose())
+    const rejectedCount = this.#commands.length - retried.length
+    if (retried.length > 0) {
+      const next = rejectedCount === 0 ? this : new EntryWaiter(this.#client, this.#proposer, retried, this.#deadlineAtMs)
+      this.#client.scheduleRetry(() => next.propose())
     }
     this.#client.settled(rejectedCount)
   }

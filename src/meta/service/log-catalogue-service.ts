@@ -27,12 +27,12 @@ export class LogCatalogueService {
 
   async list(): Promise<LogCatalogue> {
     await this.#group.barrier()
-    return await this.listHere()
+    return await this.listLocal()
   }
 
   /** Reads the local replica, which may be stale. */
-  async listHere(): Promise<LogCatalogue> {
-    return await this.#group.kv.whole((kv) => this.#read(kv))
+  async listLocal(): Promise<LogCatalogue> {
+    return await this.#group.kv.stableRead((kv) => this.#read(kv))
   }
 
   async #read(kv: Kv): Promise<LogCatalogue> {

@@ -3,7 +3,7 @@
 // does not depend on the number of logs.
 import { assert } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
-import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
+import type { CataloguedLog, CatalogueListener, LogCatalogue, LogDirectory, LogEntry } from '#contract/client/cluster/log-catalogue'
 import { catalogueLogOf, checkName, type KeyRange } from '../codec/key.ts'
 import { decodeCatalogueLog } from '../codec/log-codec.ts'
 import { enterLog } from '../command/log-command.ts'
@@ -19,7 +19,7 @@ export class LogDirectoryService implements LogDirectory {
   readonly #crash: (reason: Error) => void
   readonly #range: KeyRange
   #known: Logs = new Map()
-  #follower: LogFollower | undefined
+  #listener: CatalogueListener | undefined
   /** Catalogue writes observed so far. A write during a full read invalidates that read. */
   #changes = 0
   /** The number of snapshot installations at the last full read. */
@@ -34,25 +34,25 @@ export class LogDirectoryService implements LogDirectory {
     this.#range = group.keys.catalogueLogs()
   }
 
-  async enter(log: LogEntry): Promise<void> {
+  async addLog(log: LogEntry): Promise<void> {
     checkName(log.topic, 'topic')
     await this.#group.submit(enterLog(log))
     await this.#reading
   }
 
-  async strike(log: CataloguedLog): Promise<void> {
+  async removeLog(log: CataloguedLog): Promise<void> {
     await this.#catalogue.remove(log)
     await this.#reading
   }
 
-  async follow(follower: LogFollower): Promise<LogCatalogue> {
+  async watch(listener: CatalogueListener): Promise<LogCatalogue> {
     assert(this.#stopListening.length === 0, 'the catalogue has one follower')
     const { signal } = this.#group
     await this.#group.barrier()
-    this.#stopListening = [signal.follow((writes) => this.#written(writes)), signal.listen(() => this.#review())]
-    const { catalogue, logs } = await this.#readWhole()
+    this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(() => this.#reloadAfterSnapshot())]
+    const { catalogue, logs } = await this.#readAll()
     this.#known = logs
-    this.#follower = follower
+    this.#listener = listener
     return catalogue
   }
 
@@ -65,14 +65,14 @@ export class LogDirectoryService implements LogDirectory {
     for (const stop of this.#stopListening) stop()
   }
 
-  #written(writes: readonly KvOperation[]): void {
+  #onWrites(writes: readonly KvOperation[]): void {
     const { gte, lt } = this.#range
     const changed = writes.filter(({ key }) => key.compare(gte) >= 0 && key.compare(lt) < 0)
     if (changed.length === 0) return
     this.#changes++
     // A full read in progress will pick up these changes.
-    if (this.#follower === undefined || this.#reading !== undefined) return
-    this.#tell(
+    if (this.#listener === undefined || this.#reading !== undefined) return
+    this.#notify(
       changed.map(({ key, value }) => [
         key.toString('latin1'),
         value === undefined ? undefined : { ...catalogueLogOf(key), ...decodeCatalogueLog(value) },
@@ -81,25 +81,25 @@ export class LogDirectoryService implements LogDirectory {
   }
 
   /** Rereads the catalogue after a snapshot, which reports no individual writes. */
-  #review(): void {
+  #reloadAfterSnapshot(): void {
     const { signal } = this.#group
-    if (this.#follower === undefined || this.#reading !== undefined) return
+    if (this.#listener === undefined || this.#reading !== undefined) return
     if (signal.isReplacing || signal.replacements === this.#replacements) return
-    this.#reading = this.#readWhole().then(
+    this.#reading = this.#readAll().then(
       ({ logs }) => {
         this.#reading = undefined
         const gone = [...this.#known.keys()].filter((name) => !logs.has(name)).map((name) => [name, undefined] as const)
-        this.#tell([...gone, ...logs])
+        this.#notify([...gone, ...logs])
       },
       (error: Error) => this.#crash(error),
     )
   }
 
-  async #readWhole(): Promise<{ readonly catalogue: LogCatalogue; readonly logs: Logs }> {
+  async #readAll(): Promise<{ readonly catalogue: LogCatalogue; readonly logs: Logs }> {
     for (;;) {
       const changes = this.#changes
       const { replacements } = this.#group.signal
-      const catalogue = await this.#catalogue.listHere()
+      const catalogue = await this.#catalogue.listLocal()
       if (changes !== this.#changes || replacements !== this.#group.signal.replacements) continue
       this.#replacements = replacements
       const nameOf = ({ storage, topic }: CataloguedLog): string => this.#group.keys.catalogueLog(storage, topic).toString('latin1')
@@ -108,18 +108,18 @@ export class LogDirectoryService implements LogDirectory {
   }
 
   /** Reports the differences between `changes` and the known logs. */
-  #tell(changes: readonly (readonly [name: string, log: CataloguedLog | undefined])[]): void {
+  #notify(changes: readonly (readonly [name: string, log: CataloguedLog | undefined])[]): void {
     const added: CataloguedLog[] = []
     for (const [name, log] of changes) {
       const before = this.#known.get(name)
       if (before?.id === log?.id) continue
-      if (before !== undefined) this.#follower?.removed(before.id)
+      if (before !== undefined) this.#listener?.removed(before.id)
       if (log === undefined) this.#known.delete(name)
       else {
         this.#known.set(name, log)
         added.push(log)
       }
     }
-    if (added.length > 0) this.#follower?.added(added.sort((a, b) => a.id - b.id))
+    if (added.length > 0) this.#listener?.added(added.sort((a, b) => a.id - b.id))
   }
 }

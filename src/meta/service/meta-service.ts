@@ -33,16 +33,16 @@ import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import type { CursorSave } from '../command/cursor-command.ts'
 import {
   ARCHIVES_SINCE,
+  FORWARDING_PROBES_SINCE,
   LOG_FENCES_SINCE,
   PARTIAL_REPLICAS_SINCE,
   PARTITIONS_SINCE,
-  PASSING_PROBES_SINCE,
   type ProgramVersion,
   THIS_PROGRAM,
 } from '../program-version.ts'
 import { DelayedService, delayedTable } from './delayed-service.ts'
 import { ExclusiveService } from './exclusive-service.ts'
-import { GroupClient, type GroupClientPorts, ReadPatience } from './group-client.ts'
+import { GroupClient, type GroupClientPorts, LeaderTimeout } from './group-client.ts'
 import { KvService } from './kv/kv-service.ts'
 import { KvTables } from './kv/kv-table.ts'
 import { LogCatalogueService } from './log-catalogue-service.ts'
@@ -106,7 +106,7 @@ export class MetaService implements MetaClient, Component {
   readonly #nodes: NodeService
   readonly #catalogue: LogCatalogueService
   readonly #groups: readonly GroupClient[]
-  readonly #patience = new ReadPatience()
+  readonly #leaderTimeout = new LeaderTimeout()
   readonly #sessions: SessionService
   readonly #retained: RetainedService
   readonly #watches: readonly { stop(): void }[]
@@ -126,7 +126,7 @@ export class MetaService implements MetaClient, Component {
     const { signals } = groups
     const signal = signals?.metadata ?? new AppliedSignal()
     const clientsOf = (kind: MetaGroupKind, of: readonly Proposer[], signalsOf: readonly AppliedSignal[] = []): readonly GroupClient[] =>
-      createClients(kind, of, signalsOf, ports, { ...ports, gate, share, patience: this.#patience })
+      createClients(kind, of, signalsOf, ports, { ...ports, gate, share, leaderTimeout: this.#leaderTimeout })
     const offset = clientsOf('offset', groups.offset, signals?.offset)
     const data = clientsOf('data', groups.data, signals?.data)
     const [metadata] = clientsOf('metadata', [groups.metadata], [signal]) as [GroupClient]
@@ -148,7 +148,7 @@ export class MetaService implements MetaClient, Component {
     this.sessionWatch = sessionWatch
     this.delayedWatch = delayedWatch
     this.#watches = [sessionWatch, delayedWatch, logDirectory]
-    this.exclusive = new ExclusiveService(data, (keys) => this.#sessions.livingUids(keys))
+    this.exclusive = new ExclusiveService(data, (keys) => this.#sessions.liveUids(keys))
     ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, including expired ones that are not deleted yet.', () =>
       this.#retained.count(),
     )
@@ -182,14 +182,14 @@ export class MetaService implements MetaClient, Component {
    * Lets `components` wait indefinitely for meta leaders during start-up, since failing would only restart the node. Returns a
    * component that restores the normal timeout and must start last.
    */
-  waitedForBy(components: readonly Component[]): Component {
-    this.#patience.beginEndless()
+  awaitLeadersDuringStart(components: readonly Component[]): Component {
+    this.#leaderTimeout.disable()
     const interrupt = (): void => {
-      this.#patience.giveUp()
+      this.#leaderTimeout.abort()
       this.tables.interrupt()
     }
     for (const component of components) component.interrupt ??= interrupt
-    return { name: 'patience', start: async () => this.#patience.end(), stop: async () => {} }
+    return { name: 'patience', start: async () => this.#leaderTimeout.reset(), stop: async () => {} }
   }
 
   routes(): readonly ApiRoute[] {
@@ -197,24 +197,24 @@ export class MetaService implements MetaClient, Component {
   }
 
   /** The `supports…` getters report whether every member runs a version with the feature. */
-  get knowsPartialReplicas(): boolean {
+  get supportsPartialReplicas(): boolean {
     return this.#gate.clusterVersion >= PARTIAL_REPLICAS_SINCE
   }
 
-  get knowsPartitions(): boolean {
+  get supportsPartitions(): boolean {
     return this.#gate.clusterVersion >= PARTITIONS_SINCE
   }
 
-  get knowsArchives(): boolean {
+  get supportsArchives(): boolean {
     return this.#gate.clusterVersion >= ARCHIVES_SINCE
   }
 
-  get knowsLogFences(): boolean {
+  get supportsLogFences(): boolean {
     return this.#gate.clusterVersion >= LOG_FENCES_SINCE
   }
 
-  get knowsPassingProbes(): boolean {
-    return this.#gate.clusterVersion >= PASSING_PROBES_SINCE
+  get supportsForwardingProbes(): boolean {
+    return this.#gate.clusterVersion >= FORWARDING_PROBES_SINCE
   }
 
   get kv(): KvClient {

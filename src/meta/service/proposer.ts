@@ -12,7 +12,7 @@ export interface Proposer {
   /** The group id, which prefixes the group's keys. */
   readonly id: number
   /** Whether this node is the leader. May change at any time. */
-  readonly leads: boolean
+  readonly isLeader: boolean
   /** Calls the waiter exactly once. The caller must not modify `data` afterwards. */
   propose(data: Buffer, waiter: ProposalWaiter): void
   /** Resolves when everything committed before the call is applied locally. */

@@ -15,19 +15,19 @@ export class ReplicaReads implements StateReads {
   }
 
   get(key: Buffer): Promise<Buffer | undefined> {
-    return this.whole((kv) => kv.get(key))
+    return this.stableRead((kv) => kv.get(key))
   }
 
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return this.whole((kv) => kv.getMany(keys))
+    return this.stableRead((kv) => kv.getMany(keys))
   }
 
   scan(range: KvRange): Promise<readonly KvPair[]> {
-    return this.whole((kv) => kv.scan(range))
+    return this.stableRead((kv) => kv.scan(range))
   }
 
   /** Repeats `read` until a run does not overlap a snapshot installation. */
-  async whole<T>(read: (kv: Kv) => Promise<T>): Promise<T> {
+  async stableRead<T>(read: (kv: Kv) => Promise<T>): Promise<T> {
     for (;;) {
       if (this.#signal.isReplacing) await this.#replaced()
       const { replacements } = this.#signal

@@ -28,7 +28,7 @@ import {
   encodeWill,
   type StoredSession as SessionRecord,
   sessionOf,
-  uidOfOpening,
+  uidOfFirstEpoch,
   uidOfSession,
 } from '../codec/session-codec.ts'
 import type { Command } from '../command/command.ts'
@@ -44,9 +44,9 @@ import { readSession, readSharedMembers } from './stored-sessions.ts'
 /** Bounds the size of a command that saves or deletes cursors. */
 const COMMAND_SESSIONS_MAX = 256
 /** Attempts to open a session while the outcome remains unknown. */
-const OPENINGS_MAX = 5
+const OPEN_ATTEMPTS_MAX = 5
 /** `isRecovered`: see `OpenedSession`. */
-type Opening = command.OpenReply & { readonly isRecovered?: true }
+type OpenResult = command.OpenReply & { readonly isRecovered?: true }
 
 const DONE: SessionWrite = Object.freeze({ kind: 'done' })
 const NONE: readonly number[] = Object.freeze([])
@@ -91,30 +91,30 @@ export class SessionService {
   }
 
   async open(request: OpenSessionRequest, displace?: Displace): Promise<OpenedSession> {
-    return this.#opened(request, await this.#submitOpening(request, command.openSession(request)), displace)
+    return this.#opened(request, await this.#submitOpen(request, command.openSession(request)), displace)
   }
 
   async openOwn(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession> {
     const own = command.openOwnSession(request, claim)
     // Sessions are not bound to users until all members support it.
     if (this.#gate.refusal(own) !== undefined) return this.open(request, displace)
-    const reply = await this.#submitOpening(request, own)
+    const reply = await this.#submitOpen(request, own)
     return 'foreign' in reply ? reply : this.#opened(request, reply, displace)
   }
 
   /** Submits an open. If the outcome is unknown, checks whether it was applied and retries if not. */
-  async #submitOpening<Reply extends command.OpenReply | ForeignSession>(
+  async #submitOpen<Reply extends command.OpenReply | ForeignSession>(
     request: OpenSessionRequest,
     opening: Command<Reply>,
-  ): Promise<Reply | Opening> {
+  ): Promise<Reply | OpenResult> {
     const epochBefore = this.#epochBefore(this.#groupOf(request))
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#groupOf(request).submit(opening)
       } catch (error) {
-        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPENINGS_MAX) throw error
-        await this.#passBehind(request)
-        const found = await this.#openingAfter(epochBefore, request)
+        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPEN_ATTEMPTS_MAX) throw error
+        await this.#writeBarrier(request)
+        const found = await this.#recoverOpen(epochBefore, request)
         // Another broker has opened the session, possibly after this attempt, or has ended it and published its will message. A retry
         // must not take it back.
         if (found === 'others') throw error
@@ -130,24 +130,24 @@ export class SessionService {
   }
 
   /** Commits a no-op. Commands reach the log in order, so no earlier one is in flight afterwards; a read barrier would not ensure that. */
-  async #passBehind(key: SessionKey): Promise<void> {
+  async #writeBarrier(key: SessionKey): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       try {
         await this.#groupOf(key).submit(command.takeWill(key, command.UID_NONE, 0))
         return
       } catch (error) {
-        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPENINGS_MAX) throw error
+        if (!isPlatformError(error, ERROR_CODES.outcomeUnknown) || attempt === OPEN_ATTEMPTS_MAX) throw error
       }
     }
   }
 
   /** Whether the session is still in the epoch that created it. */
-  #hasBegunWith({ uid, epoch }: Pick<Session, 'uid' | 'epoch'>, key: SessionKey): boolean {
-    return uid === uidOfOpening(epoch, this.#data.indexOf(this.#groupOf(key)), this.#data.length)
+  #isFirstEpoch({ uid, epoch }: Pick<Session, 'uid' | 'epoch'>, key: SessionKey): boolean {
+    return uid === uidOfFirstEpoch(epoch, this.#data.indexOf(this.#groupOf(key)), this.#data.length)
   }
 
   /** Reconstructs the reply to an open with an unknown outcome. Returns undefined if retrying is safe. */
-  async #openingAfter(epoch: number, request: OpenSessionRequest): Promise<Opening | 'others' | undefined> {
+  async #recoverOpen(epoch: number, request: OpenSessionRequest): Promise<OpenResult | 'others' | undefined> {
     const group = this.#groupOf(request)
     // A reply can be ahead of the local replica.
     await group.barrier()
@@ -157,7 +157,7 @@ export class SessionService {
     if (session.epoch <= epoch) return undefined
     this.#lastEpochs.set(group, Math.max(this.#lastEpochs.get(group) ?? 0, session.epoch))
     if (!isSame(session.owner, request.owner)) return 'others'
-    if (!isAsAsked(session, request)) {
+    if (!matchesRequest(session, request)) {
       // This open belongs to an earlier connection that was refused after a timeout. Its will message must not be published.
       await group.submit(command.takeWill(request, session.uid, session.epoch))
       return undefined
@@ -167,7 +167,7 @@ export class SessionService {
       subscriptions.push(value)
       return true
     })
-    return { session, present: !this.#hasBegunWith(session, request), previous: undefined, isRecovered: true, subscriptions }
+    return { session, present: !this.#isFirstEpoch(session, request), previous: undefined, isRecovered: true, subscriptions }
   }
 
   /** Whether the group has opened any session after `epoch`. An ended session leaves no other trace. */
@@ -175,7 +175,7 @@ export class SessionService {
     return decodeCount(await group.kv.get(group.keys.sessionCounter)) > epoch
   }
 
-  async #opened(request: OpenSessionRequest, reply: Opening, displace: Displace | undefined): Promise<OpenedSession> {
+  async #opened(request: OpenSessionRequest, reply: OpenResult, displace: Displace | undefined): Promise<OpenedSession> {
     const { present } = reply
     const session = sessionOf(request, reply.session)
     const group = this.#groupOf(request)
@@ -251,8 +251,8 @@ export class SessionService {
   async collectCursors(): Promise<number> {
     const uids = new Set<number>()
     for (const group of this.#collected) if (!group.leads) this.#collected.delete(group)
-    const owed = this.#offset.filter((group) => group.leads && !this.#collected.has(group))
-    for (const group of owed) {
+    const uncollected = this.#offset.filter((group) => group.leads && !this.#collected.has(group))
+    for (const group of uncollected) {
       await group.barrier()
       await scanRange(group.kv, group.keys.cursorHolders(), ({ key }) => {
         uids.add(uidOfHolder(key))
@@ -267,12 +267,12 @@ export class SessionService {
       })
     }
     for (const [group, part] of this.#byOffsetGroup([...uids], (uid) => uid)) await group.submit(forgetCursors(part))
-    for (const group of owed) this.#collected.add(group)
+    for (const group of uncollected) this.#collected.add(group)
     return uids.size
   }
 
   /** Looks up each session's uid; undefined if the session has ended or does not exist. */
-  async livingUids(keys: readonly SessionKey[]): Promise<readonly (number | undefined)[]> {
+  async liveUids(keys: readonly SessionKey[]): Promise<readonly (number | undefined)[]> {
     const groups = keys.map((key) => this.#groupOf(key))
     await Promise.all([...new Set(groups)].map((group) => group.barrier()))
     const values = await Promise.all(
@@ -309,7 +309,7 @@ export class SessionService {
   /** Best effort: `collectCursors` deletes whatever remains. */
   #forgetCursors(ended: Pick<Session, 'uid' | 'epoch' | 'expirySeconds'>, key: SessionKey): void {
     // A session that lasted for only one connection has no cursors.
-    if (ended.expirySeconds === 0 && this.#hasBegunWith(ended, key)) return
+    if (ended.expirySeconds === 0 && this.#isFirstEpoch(ended, key)) return
     const { uid } = ended
     this.#offsetGroupOf(uid)
       .submit(forgetCursors([uid]))
@@ -322,7 +322,7 @@ export class SessionService {
   #groupOf(key: SessionKey): GroupClient {
     checkName(key.tenant, 'tenant')
     checkName(key.clientId, 'client id')
-    return must(this.#data[placeOfSession(key, this.#data.length)], 'there is a data group')
+    return must(this.#data[ordinalOfSession(key, this.#data.length)], 'there is a data group')
   }
 
   #offsetGroupOf(uid: number): GroupClient {
@@ -347,7 +347,7 @@ export class SessionService {
 }
 
 /** Ordinal of the data group that holds a session. */
-const placeOfSession = ({ tenant, clientId }: SessionKey, groups: number): number => crc32c(placementBytes(tenant, clientId)) % groups
+const ordinalOfSession = ({ tenant, clientId }: SessionKey, groups: number): number => crc32c(placementBytes(tenant, clientId)) % groups
 
 /** For `StateWatchService`. */
 export const sessionTable = (groups: number): WatchedTable<SessionKey, Session> => ({
@@ -355,11 +355,11 @@ export const sessionTable = (groups: number): WatchedTable<SessionKey, Session> 
   row: (keys, key) => keys.session(key),
   keyOf: sessionKeyOf,
   decode: (key, value) => sessionOf(key, decodeSession(value)),
-  placeOf: (key) => placeOfSession(key, groups),
+  ordinalOf: (key) => ordinalOfSession(key, groups),
 })
 
 /** Whether the stored session is indistinguishable from one opened by this request. */
-const isAsAsked = ({ will, expirySeconds }: SessionRecord, request: OpenSessionRequest): boolean =>
+const matchesRequest = ({ will, expirySeconds }: SessionRecord, request: OpenSessionRequest): boolean =>
   expirySeconds === request.expirySeconds &&
   (request.will === undefined ? will === undefined : will !== undefined && encodeWill(request.will).equals(will))
 

@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import { errorOf } from '#base/error'
 import type { KvOperation } from '#base/port/kv'
-import type { StateFollower, StateWatch } from '#contract/client/cluster/state-watch'
+import type { StateListener, StateWatch } from '#contract/client/cluster/state-watch'
 import type { GroupKeys, KeyRange } from '../codec/key.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
@@ -15,7 +15,7 @@ export interface WatchedTable<Key, Value> {
   keyOf(row: Buffer): Key
   decode(key: Key, value: Buffer): Value
   /** Ordinal of the group that holds the key. */
-  placeOf(key: Key): number
+  ordinalOf(key: Key): number
 }
 
 export class StateWatchService<Key, Value> implements StateWatch<Key, Value> {
@@ -38,20 +38,20 @@ export class StateWatchService<Key, Value> implements StateWatch<Key, Value> {
   }
 
   groupOf(key: Key): number {
-    return this.#table.placeOf(key)
+    return this.#table.ordinalOf(key)
   }
 
   upToDate(group: number): Promise<void> {
     return this.#clientOf(group).barrier()
   }
 
-  async follow(follower: StateFollower<Key, Value>): Promise<void> {
-    const feeds = this.#groups.map((group, ordinal) => new GroupFeed(group, ordinal, this.#table, follower, this.#crash))
+  async watch(listener: StateListener<Key, Value>): Promise<void> {
+    const feeds = this.#groups.map((group, ordinal) => new GroupFeed(group, ordinal, this.#table, listener, this.#crash))
     this.#feeds.push(...feeds)
     await Promise.all(feeds.map((feed) => feed.load()))
   }
 
-  retell(): void {
+  replay(): void {
     for (const feed of this.#feeds) feed.retell()
   }
 
@@ -69,38 +69,38 @@ class GroupFeed<Key, Value> {
   readonly #group: GroupClient
   readonly #ordinal: number
   readonly #table: WatchedTable<Key, Value>
-  readonly #follower: StateFollower<Key, Value>
+  readonly #listener: StateListener<Key, Value>
   readonly #rows: KeyRange
   readonly #crash: (reason: Error) => void
   readonly #stopListening: readonly (() => void)[]
   /** Rows already reported during the current scan, which may read older values for them. */
-  #told: Set<string> | undefined
+  #reported: Set<string> | undefined
   /** The number of snapshot installations that the listener has caught up with. */
   #replacements: number
   /** A scan or rescan is needed. */
-  #isDue = false
+  #needsScan = false
   #isStopped = false
 
   constructor(
     group: GroupClient,
     ordinal: number,
     table: WatchedTable<Key, Value>,
-    follower: StateFollower<Key, Value>,
+    listener: StateListener<Key, Value>,
     crash: (reason: Error) => void,
   ) {
     this.#group = group
     this.#ordinal = ordinal
     this.#table = table
-    this.#follower = follower
+    this.#listener = listener
     this.#rows = table.rows(group.keys)
     this.#crash = crash
     const { signal } = group
     this.#replacements = signal.replacements
-    const review = (): void => {
+    const reloadAfterSnapshot = (): void => {
       const isReplaced = !signal.isReplacing && signal.replacements !== this.#replacements
-      if (isReplaced && this.#told === undefined) this.retell()
+      if (isReplaced && this.#reported === undefined) this.retell()
     }
-    this.#stopListening = [signal.follow((writes) => this.#written(writes)), signal.listen(review)]
+    this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(reloadAfterSnapshot)]
   }
 
   stop(): void {
@@ -114,42 +114,42 @@ class GroupFeed<Key, Value> {
 
   /** Reports every row, and starts over if a snapshot intervenes. If a scan is running, schedules another and returns immediately. */
   async load(): Promise<void> {
-    this.#isDue = true
-    if (this.#told !== undefined) return
+    this.#needsScan = true
+    if (this.#reported !== undefined) return
     const { signal, kv } = this.#group
-    while (this.#isDue && !this.#isStopped) {
-      this.#isDue = false
+    while (this.#needsScan && !this.#isStopped) {
+      this.#needsScan = false
       const { replacements } = signal
-      const told = new Set<string>()
-      this.#told = told
+      const reported = new Set<string>()
+      this.#reported = reported
       await scanRange(kv, this.#rows, ({ key, value }) => {
         const name = key.toString('latin1')
-        if (!told.has(name)) {
-          told.add(name)
-          this.#tell(key, value, false)
+        if (!reported.has(name)) {
+          reported.add(name)
+          this.#notify(key, value, false)
         }
         return !this.#isStopped
       })
-      if (signal.replacements !== replacements) this.#isDue = true
+      if (signal.replacements !== replacements) this.#needsScan = true
       else if (replacements !== this.#replacements && !this.#isStopped) {
         this.#replacements = replacements
-        this.#follower.complete(this.#ordinal, (key) => told.has(this.#table.row(this.#group.keys, key).toString('latin1')))
+        this.#listener.complete(this.#ordinal, (key) => reported.has(this.#table.row(this.#group.keys, key).toString('latin1')))
       }
     }
-    this.#told = undefined
+    this.#reported = undefined
   }
 
-  #written(writes: readonly KvOperation[]): void {
+  #onWrites(writes: readonly KvOperation[]): void {
     const { gte, lt } = this.#rows
     for (const { key, value } of writes) {
       if (key.compare(gte) < 0 || key.compare(lt) >= 0) continue
-      this.#told?.add(key.toString('latin1'))
-      this.#tell(key, value, true)
+      this.#reported?.add(key.toString('latin1'))
+      this.#notify(key, value, true)
     }
   }
 
-  #tell(row: Buffer, value: Buffer | undefined, isNews: boolean): void {
+  #notify(row: Buffer, value: Buffer | undefined, isChange: boolean): void {
     const key = this.#table.keyOf(row)
-    this.#follower.changed(key, value && this.#table.decode(key, value), isNews)
+    this.#listener.changed(key, value && this.#table.decode(key, value), isChange)
   }
 }

@@ -3,7 +3,7 @@
 // made on any node.
 //
 //   key := 'topic-settings/' name        value := JSON {"version": 1, "order": integer, "table": {…}}
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,7 +14,7 @@ import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
 import { TOPIC_ENTRIES_MAX, type TopicEntry, type TopicSettingsClient, type TopicTable } from '#contract/client/topic-settings-client'
 
-type Follower = (entries: readonly TopicEntry[]) => void
+type Listener = (entries: readonly TopicEntry[]) => void
 
 const PREFIX = 'topic-settings/'
 /** '0' sorts immediately after '/'. */
@@ -27,12 +27,12 @@ export class TopicSettingsService implements TopicSettingsClient {
   readonly #kv: KvClient
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #followers: Follower[] = []
-  readonly #demands: ((table: TopicRow) => string | undefined)[] = []
+  readonly #listeners: Listener[] = []
+  readonly #validators: ((table: TopicRow) => string | undefined)[] = []
   #watch: KvWatch | undefined
-  #keepsUp = false
+  #isWatching = false
   /** Serializes notifications, so that listeners never see an older state after a newer one. */
-  #telling: Promise<unknown> = Promise.resolve()
+  #notifying: Promise<unknown> = Promise.resolve()
   #stopped = false
 
   constructor(kv: KvClient, clock: Clock, logger: Logger) {
@@ -46,14 +46,14 @@ export class TopicSettingsService implements TopicSettingsClient {
     this.#watch?.close()
   }
 
-  demand(problemOf: (table: TopicRow) => string | undefined): void {
-    this.#demands.push(problemOf)
+  validateWith(validate: (table: TopicRow) => string | undefined): void {
+    this.#validators.push(validate)
   }
 
   async set(entry: TopicEntry): Promise<void> {
     const { name, order, table } = entry
     const row = readEntry(entry)
-    const problem = this.#demands.map((problemOf) => problemOf(row)).find((found) => found !== undefined)
+    const problem = this.#validators.map((validate) => validate(row)).find((found) => found !== undefined)
     if (problem !== undefined) throw refused([`topic settings '${name}': ${problem}`])
     const { filter } = row
     const others = (await this.list()).filter((other) => other.name !== name)
@@ -63,13 +63,13 @@ export class TopicSettingsService implements TopicSettingsClient {
     if (others.length >= TOPIC_ENTRIES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the limit of ${TOPIC_ENTRIES_MAX} topic settings is reached; remove one first`)
     await this.#kv.put(keyOf(name), Buffer.from(JSON.stringify({ version: VERSION, order, table })))
-    await this.#tell()
+    await this.#notify()
   }
 
   async remove(name: string): Promise<boolean> {
     if (!NAME.test(name)) return false
     const { deleted } = await this.#kv.delete(keyOf(name))
-    if (deleted > 0) await this.#tell()
+    if (deleted > 0) await this.#notify()
     return deleted > 0
   }
 
@@ -77,23 +77,23 @@ export class TopicSettingsService implements TopicSettingsClient {
     return (await this.#read()).entries
   }
 
-  async follow(follower: Follower): Promise<void> {
-    this.#followers.push(follower)
-    const revision = await this.#tell()
-    if (this.#keepsUp) return
-    this.#keepsUp = true
-    void this.#keepUp(revision)
+  async watch(listener: Listener): Promise<void> {
+    this.#listeners.push(listener)
+    const revision = await this.#notify()
+    if (this.#isWatching) return
+    this.#isWatching = true
+    void this.#watchLoop(revision)
   }
 
   /** Sends the current list to all listeners and resolves with the revision to watch from. */
-  #tell(): Promise<KvRevision> {
-    const telling = this.#telling.then(async () => {
+  #notify(): Promise<KvRevision> {
+    const notifying = this.#notifying.then(async () => {
       const { revision, entries } = await this.#read()
-      if (!this.#stopped) for (const follower of this.#followers) follower(entries)
+      if (!this.#stopped) for (const listener of this.#listeners) listener(entries)
       return revision
     })
-    this.#telling = telling.catch(() => undefined)
-    return telling
+    this.#notifying = notifying.catch(() => undefined)
+    return notifying
   }
 
   async #read(): Promise<{ readonly revision: KvRevision; readonly entries: readonly TopicEntry[] }> {
@@ -121,14 +121,14 @@ export class TopicSettingsService implements TopicSettingsClient {
     return undefined
   }
 
-  async #keepUp(revision: KvRevision): Promise<void> {
+  async #watchLoop(revision: KvRevision): Promise<void> {
     let seen = revision
     while (!this.#stopped) {
       try {
         this.#watch = this.#kv.watch({ ...SPAN, fromRevision: seen + 1 })
         for await (const message of this.#watch) {
           if (message.kind !== 'compacted') seen = message.revision
-          if (message.kind !== 'progress') seen = Math.max(seen, await this.#tell())
+          if (message.kind !== 'progress') seen = Math.max(seen, await this.#notify())
         }
       } catch (error) {
         if (!isPlatformError(error)) throw error
@@ -153,7 +153,7 @@ function readEntry({ name, order, table }: TopicEntry): TopicRow {
   if (!NAME.test(name)) problems.push(`topic settings '${name}': expected a name of 1 to 128 letters, digits, '.', '_' and '-'`)
   if (!Number.isSafeInteger(order)) problems.push(`topic settings '${name}': order = ${order}: expected an integer`)
   const reading = readTopicTable(name, table)
-  if (reading.kind === 'refused') problems.push(...reading.problems.map(formatProblem))
+  if (reading.kind === 'refused') problems.push(...reading.problems.map(formatConfigError))
   if (reading.kind === 'refused' || problems.length > 0) throw refused(problems)
   return reading.row
 }

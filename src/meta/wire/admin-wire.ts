@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Method names of the MetaAdmin service, and conversions for the messages of meta.proto that differ from the client types.
 import type { NodeId } from '#base/port/peer-transport'
-import type { MemberChange, MetaMembers, Standing } from '#contract/client/meta-admin-client'
+import type { MemberChange, MembershipStatus, MetaMembers } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import { unknownValue } from '#contract/proto/message-codec'
 
@@ -21,7 +21,7 @@ export const ADMIN_METHOD = Object.freeze({
 })
 
 const CHANGES: readonly MemberChange[] = ['addLearner', 'promote', 'remove']
-const STANDINGS: readonly Standing[] = ['member', 'removed', 'stranger']
+const MEMBERSHIP_STATUSES: readonly MembershipStatus[] = ['member', 'removed', 'stranger']
 
 export interface ChangeMembersRequest {
   readonly group: number
@@ -52,11 +52,12 @@ export const encodeNumbersReply = (numbers: ReadonlyMap<string, number>): Buffer
 export const decodeNumbersReply = (message: Buffer): ReadonlyMap<string, number> =>
   new Map(proto.NumbersReply.decode(message).numbers.map(({ key, value }) => [key, value]))
 
-export const encodeStandingReply = (status: Standing): Buffer => proto.StandingReply.encode({ standing: STANDINGS.indexOf(status) + 1 })
+export const encodeMembershipReply = (status: MembershipStatus): Buffer =>
+  proto.StandingReply.encode({ standing: MEMBERSHIP_STATUSES.indexOf(status) + 1 })
 
-export function decodeStandingReply(message: Buffer): Standing {
+export function decodeMembershipReply(message: Buffer): MembershipStatus {
   const code = proto.StandingReply.decode(message).standing
-  const status = STANDINGS[code - 1]
+  const status = MEMBERSHIP_STATUSES[code - 1]
   if (status === undefined) throw unknownValue('membership status', code)
   return status
 }

@@ -7,15 +7,15 @@ import type { Brokers } from './cluster/brokers.ts'
 import type { KafkaContext } from './context.ts'
 import { FETCH, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from './fetch/fetch-api.ts'
 import { FetchService } from './fetch/fetch-service.ts'
-import { GrowthWaiters } from './fetch/growth-waiters.ts'
-import { LossNotice } from './fetch/loss-notice.ts'
+import { DelayedFetches } from './fetch/growth-waiters.ts'
+import { BrokerLossNotifier } from './fetch/loss-notice.ts'
 import { OffsetService } from './fetch/offset-service.ts'
 import { PartitionEnds } from './fetch/partition-ends.ts'
 import { PartitionLookup } from './fetch/partition-lookup.ts'
 import { PartitionReader } from './fetch/partition-reader.ts'
 import { TimeSearch } from './fetch/time-search.ts'
 import { ViewScanner } from './fetch/view-scanner.ts'
-import { AlarmHold } from './produce/alarm-hold.ts'
+import { AlarmGate } from './produce/alarm-hold.ts'
 import { INIT_PRODUCER_ID, PRODUCE } from './produce/produce-api.ts'
 import { ProduceService } from './produce/produce-service.ts'
 import { ProducerIds } from './produce/producer-ids.ts'
@@ -23,32 +23,32 @@ import { ViewBatches } from './record/view-batches.ts'
 import { type Service, serve } from './service.ts'
 import type { KafkaTopics } from './topic/topic.ts'
 
-export interface RecordParts {
+export interface RecordComponents {
   readonly services: readonly Service[]
   readonly ends: PartitionEnds
   readonly search: TimeSearch
 }
 
 export function composeRecords(
-  { ports, shared, partitions, kv, standing }: KafkaContext,
+  { ports, shared, partitions, kv, liveness }: KafkaContext,
   topics: KafkaTopics,
   brokers: Brokers,
-): RecordParts {
+): RecordComponents {
   const { clock, compression, memory, metrics } = ports
   const { store } = shared
-  const produce = new ProduceService({ ports, store, topics, standing, alarms: new AlarmHold([shared.diskAlarm, shared.memoryAlarm]) })
+  const produce = new ProduceService({ ports, store, topics, liveness, alarms: new AlarmGate([shared.diskAlarm, shared.memoryAlarm]) })
   const producerIds = new ProducerIds(kv)
 
   const ends = new PartitionEnds(store, partitions, topics, new ViewScanner(clock, store))
   const slicer = new Slicer(clock)
-  const lookup = new PartitionLookup(topics, standing, slicer)
+  const lookup = new PartitionLookup(topics, liveness, slicer)
   const reader = new PartitionReader(clock, store, new ViewBatches())
   const share = new LoopShare(clock)
-  const waiters = new GrowthWaiters(partitions, store)
-  topics.follow((removed) => {
+  const waiters = new DelayedFetches(partitions, store)
+  topics.watch((removed) => {
     if (removed.length > 0) waiters.wakeAll()
   })
-  const losses = new LossNotice(clock, brokers, waiters)
+  const losses = new BrokerLossNotifier(clock, brokers, waiters)
   const fetches = new FetchService({ clock, memory, metrics, topics, ends, reader, share, lookup, waiters, losses })
   const search = new TimeSearch({ compression, store, partitions, reader, share, slicer })
   const offsets = new OffsetService({ topics, lookup, ends, search, share })

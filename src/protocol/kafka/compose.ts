@@ -8,17 +8,17 @@ import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
 import { kafkaTopicRoutes } from './admin/kafka-topics-admin.ts'
 import { LiveBrokers, servesKafka } from './cluster/live-brokers.ts'
 import { composeRecords } from './compose-records.ts'
-import { type ConnectionGround, KafkaConnection } from './connection/connection.ts'
+import { KafkaConnection, type KafkaConnectionDeps } from './connection/connection.ts'
 import { createConnectionMetrics } from './connection/connection-metrics.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
-import { FrameMemory } from './connection/frame-memory.ts'
+import { FramePool } from './connection/frame-memory.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
 import { KafkaFormat } from './record/kafka-format.ts'
 import { describeAcls } from './security/describe-acls.ts'
 import type { Service } from './service.ts'
 import { topicServices } from './topic/request/topic-services.ts'
-import { topicSideOf } from './topic/topic-side.ts'
+import { topicDepsOf } from './topic/topic-side.ts'
 import { Topics } from './topic/topics.ts'
 
 const NAME = 'kafka'
@@ -32,20 +32,20 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
     kv: meta.kv,
     tables: meta.tables,
     nodes,
-    standing: cluster?.standing,
+    liveness: cluster?.liveness,
     roster: cluster?.roster,
   }
   const brokers = new LiveBrokers(context)
   const topics = new Topics(context)
-  const topicSide = topicSideOf(context, topics, brokers)
+  const topicDeps = topicDepsOf(context, topics, brokers)
   const records = composeRecords(context, topics, brokers)
   const groups = composeGroups(context, topics, brokers, records)
-  const services = [...topicServices(topicSide), ...records.services, ...groups.services]
+  const services = [...topicServices(topicDeps), ...records.services, ...groups.services]
   return {
     name: NAME,
     components: [topics, brokers, ...groups.components],
     routes: [
-      ...kafkaTopicRoutes(topicSide),
+      ...kafkaTopicRoutes(topicDeps),
       ...kafkaGroupRoutes(groups.directory),
       ...kafkaConnectionRoutes(nodes, shared.connections, NAME),
     ],
@@ -55,12 +55,12 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
   }
 }
 
-function createFrontend({ ports, shared, config, standing }: KafkaContext, brokers: LiveBrokers, services: readonly Service[]): Frontend {
+function createFrontend({ ports, shared, config, liveness }: KafkaContext, brokers: LiveBrokers, services: readonly Service[]): Frontend {
   const { clock, crash } = ports
   const { security, refusals, deadlines, connections, memoryBudget } = shared
   const accept: Endpoint['accept'] = (channel) => {
     const connection: KafkaConnection = new KafkaConnection(deps, channel, () => connections.remove(connection))
-    if (standing?.isIsolated === true) clock.endOfJob(() => connection.evict('failover'))
+    if (liveness?.isIsolated === true) clock.endOfJob(() => connection.evict('failover'))
     return connection
   }
   // Kafka has no registered ALPN identifier.
@@ -74,7 +74,7 @@ function createFrontend({ ports, shared, config, standing }: KafkaContext, broke
     requestBytes: () => requestPool.bytes,
     responseBytes: () => responsePool.bytes,
   })
-  const deps: ConnectionGround = {
+  const deps: KafkaConnectionDeps = {
     clock,
     crash,
     security,
@@ -84,7 +84,7 @@ function createFrontend({ ports, shared, config, standing }: KafkaContext, broke
     requestBytesMax,
     requestPool,
     responsePool,
-    frameMemory: new FrameMemory(),
+    frameMemory: new FramePool(),
     share: new LoopShare(clock),
     dispatcher: new Dispatcher(ports, [...services, describeAcls(clock, () => security.rules)]),
     allowsPlaintextSecrets: () => config().kafka.plainWithoutTls,

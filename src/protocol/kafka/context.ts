@@ -2,11 +2,11 @@
 // Dependencies shared by a node's Kafka components.
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
-import type { SharedParts } from '#broker'
+import type { SharedServices } from '#broker'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { KvClient } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 
@@ -16,13 +16,13 @@ export interface KafkaContext {
   /** The current configuration. */
   readonly config: () => Config
   /** Services shared with other protocols: logs, security, limits, alarms. */
-  readonly shared: SharedParts
+  readonly shared: SharedServices
   readonly partitions: PartitionClient
   readonly kv: KvClient
   readonly tables: ClusterTables
-  readonly nodes: EveryNode
+  readonly nodes: ClusterQueries
   /** Undefined on a standalone node. */
-  readonly standing: ClusterStanding | undefined
+  readonly liveness: ClusterLiveness | undefined
   /** Undefined on a standalone node. */
   readonly roster?: ClusterRoster | undefined
 }

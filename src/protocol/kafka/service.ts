@@ -4,9 +4,9 @@ import type { Api } from './codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from './codec/field.ts'
 
 /** A client's current permissions. The `may` methods count and log denials. */
-export interface Rights {
+export interface KafkaPermissions {
   /** Whether the client may describe the topic, which read or write permission implies. */
-  sees(topic: string, filter?: string): boolean
+  canDescribe(topic: string, filter?: string): boolean
   /** For a view, requires permission to subscribe to all of `filter` and no deny rule on the name. */
   mayRead(topic: string, filter?: string): boolean
   /** Whoever may write to a topic may also create it. */
@@ -16,13 +16,13 @@ export interface Rights {
   /** The results of `mayRead` and `mayWrite`, without logging. */
   grants(topic: string, filter?: string): { readonly read: boolean; readonly write: boolean }
   /** Whether the client may list the group. */
-  seesGroup(group: string): boolean
+  canDescribeGroup(group: string): boolean
   mayUseGroup(group: string): boolean
 }
 
 /** Whether ACL rules keep the client from reading or writing some topics. Such a client has a partition quota. */
-export function isRestricted(rights: Rights): boolean {
-  const { read, write } = rights.grants('+')
+export function isRestricted(permissions: KafkaPermissions): boolean {
+  const { read, write } = permissions.grants('+')
   return !(read && write)
 }
 
@@ -33,7 +33,7 @@ export interface Caller {
   /** Undefined for an anonymous client. */
   readonly userName: string | undefined
   readonly isSuperuser?: boolean
-  readonly rights: Rights
+  readonly permissions: KafkaPermissions
   /** Selects which listener is advertised to the client. */
   readonly isTls: boolean
   /** The address of this node to which it has connected, without the port. */
@@ -45,7 +45,7 @@ export interface Caller {
   /** Ends the connection once all earlier answers have left, and logs why. */
   close(why: string): void
   /** Logs a rejection, at most once a minute per client and message. */
-  refused(sentence: string, fields?: Readonly<Record<string, string | number | undefined>>): void
+  refused(message: string, fields?: Readonly<Record<string, string | number | undefined>>): void
 }
 
 export interface Call {

@@ -14,46 +14,46 @@ import {
   sessionAdminRoutes,
 } from '#broker'
 import { EXPIRY_NEVER } from '#contract/record/session'
-import { SESSION_SERVICE, SessionYields, yieldService } from '#messaging'
+import { SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
 import {
+  BufferPool,
   LargePayloads,
   OutgoingPublish,
   PACKET_SIZE_MAX,
   PropertyCursor,
   prepareReplies,
   READER_LIMITS,
-  SpareBuffers,
 } from './codec/index.ts'
 import { Connection } from './connection/connection.ts'
-import type { BrokerContext, MqttSettings } from './context.ts'
-import { AwaySessions, type SharedPresence } from './presence/away-sessions.ts'
+import type { MqttContext, MqttSettings } from './context.ts'
+import { OfflineSessions, type SharedPresence } from './presence/away-sessions.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
 import { WillPublisher } from './presence/will.ts'
-import { FeedTurns } from './retained/feed-turns.ts'
-import { tellClaims } from './session/session-claims.ts'
+import { FeedScheduler } from './retained/feed-turns.ts'
+import { reportSessionHolds } from './session/session-claims.ts'
 import { AutoSubscriber } from './topic/auto-subscribe.ts'
 import { TopicRewriter } from './topic/rewrite.ts'
 
 const NAME = 'mqtt'
 
 /** Only this file may replace the settings. */
-type OwnedContext = Omit<BrokerContext, 'config'> & { config: MqttSettings }
+type OwnedContext = Omit<MqttContext, 'config'> & { config: MqttSettings }
 
 export function mqttProtocol(services: BrokerServices): Protocol {
   prepareReplies()
   const { ports, cluster } = services
-  const yields = cluster && new SessionYields(cluster.client, ports.clock, cluster.standing)
+  const yields = cluster && new SessionTakeovers(cluster.client, ports.clock, cluster.liveness)
   const context = createContext(services, yields)
-  const { sessions, away, rewriter, autoSubscriber, connections } = context
+  const { sessions, offlineSessions, rewriter, autoSubscriber, connections } = context
   cluster?.server.register(
     SESSION_SERVICE,
-    yieldService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
+    takeoverService(({ clientId }, epoch) => sessions.displace(clientId, epoch)),
   )
   ports.metrics.gauge('robustmq_connections', 'Open MQTT connections.', () => connections.count(NAME))
 
   const lifecycle: Component = {
     name: NAME,
-    start: () => away.start(context.identity()),
+    start: () => offlineSessions.start(context.identity()),
     reload: (config) => {
       context.config = settingsOf(config)
       rewriter.setRules(config.mqtt.rewrite)
@@ -62,7 +62,7 @@ export function mqttProtocol(services: BrokerServices): Protocol {
     stop: async () => {
       // An expiring session waits for its delayed messages, which are retried until this call.
       await context.delayed.stop()
-      await away.stop()
+      await offlineSessions.stop()
       yields?.stop()
     },
   }
@@ -70,16 +70,16 @@ export function mqttProtocol(services: BrokerServices): Protocol {
   return {
     name: NAME,
     components: [lifecycle],
-    routes: sessionAdminRoutes(services, { sessions, expiry: away, traced }),
+    routes: sessionAdminRoutes(services, { sessions, expiry: offlineSessions, traced }),
     // A node without the broker role still publishes will messages and expires sessions.
     frontend: services.config().roles.includes('broker') ? createFrontend(services, context) : undefined,
-    sessions: { connected: () => sessions.connected, offline: () => away.size },
-    setTopics: () => rewriter.renew(),
-    reportRetentionHolds: (sink) => tellClaims(context, sink),
+    sessions: { connected: () => sessions.connected, offline: () => offlineSessions.size },
+    setTopics: () => rewriter.invalidate(),
+    reportRetentionHolds: (sink) => reportSessionHolds(context, sink),
   }
 }
 
-function createContext({ ports, shared, cluster, config }: BrokerServices, yields: SessionYields | undefined): OwnedContext {
+function createContext({ ports, shared, cluster, config }: BrokerServices, yields: SessionTakeovers | undefined): OwnedContext {
   const { clock, logger, meta, publisher, router, producerSequences, durableLogs, delayed, shares, events, security } = shared
   const settings = settingsOf(config())
   const { topicLevelsMax } = settings
@@ -89,36 +89,36 @@ function createContext({ ports, shared, cluster, config }: BrokerServices, yield
   )
   // A session's sequences outlive the session while one of its delayed messages is being published.
   const sequences = { forget: (uids: readonly number[]) => delayed.forget(uids, () => producerSequences.forget(uids)) }
-  const emitExpired: BrokerEvents['tell'] = (...event) => {
+  const emitExpired: BrokerEvents['emit'] = (...event) => {
     shared.metrics.sessionsExpired.add(1)
-    events.tell(...event)
+    events.emit(...event)
   }
   const presence: SharedPresence | undefined = cluster && {
     watch: cluster.sessionWatch,
-    standing: cluster.standing,
+    liveness: cluster.liveness,
     onChange: ({ clientId, epoch }) => void sessions.displace(clientId, epoch),
   }
   return {
     ...shared,
     random: ports.random.stream('broker'),
     config: settings,
-    feedTurns: new FeedTurns(),
+    feedScheduler: new FeedScheduler(),
     sessions,
     sequences,
     displace: yields?.displace,
-    away: new AwaySessions(meta, sequences, wills, shares, { tell: emitExpired }, clock, logger, presence),
+    offlineSessions: new OfflineSessions(meta, sequences, wills, shares, { emit: emitExpired }, clock, logger, presence),
     wills,
     rewriter: new TopicRewriter(topicLevelsMax, settings.rewrite),
     autoSubscriber: new AutoSubscriber(settings.autoSubscribe),
     readerLimits: { ...READER_LIMITS, packetSizeMax: settings.maxPacketSize, topicLevelsMax },
     propertyCursor: new PropertyCursor(READER_LIMITS.userPropertiesMax),
     outgoingPublish: new OutgoingPublish(),
-    spareBuffers: new SpareBuffers(),
+    bufferPool: new BufferPool(),
     largePayloads: new LargePayloads(),
   }
 }
 
-function createFrontend({ ports, config }: BrokerServices, context: BrokerContext): Frontend {
+function createFrontend({ ports, config }: BrokerServices, context: MqttContext): Frontend {
   const { clock, logger, metrics, connections } = context
   const { connectionsMax, maxPacketSize } = config().mqtt
   const closed = closedListeners(config()).join(' ')

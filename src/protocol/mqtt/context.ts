@@ -2,15 +2,15 @@
 // The services and settings that all MQTT connections of a node share.
 import type { Config } from '#base/config/schema'
 import type { Random } from '#base/port/random'
-import type { SharedParts } from '#broker'
+import type { SharedServices } from '#broker'
 import type { Displace } from '#contract/client/meta-client'
 import type { ExpirySeconds } from '#contract/record/session'
 import type { OfflineLimit, ShardSequences } from '#messaging'
-import type { LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits, SpareBuffers } from './codec/index.ts'
-import type { AwaySessions } from './presence/away-sessions.ts'
+import type { BufferPool, LargePayloads, OutgoingPublish, PropertyCursor, ReaderLimits } from './codec/index.ts'
+import type { OfflineSessions } from './presence/away-sessions.ts'
 import type { SessionRegistry } from './presence/session-registry.ts'
 import type { WillPublisher } from './presence/will.ts'
-import type { FeedTurns } from './retained/feed-turns.ts'
+import type { FeedScheduler } from './retained/feed-turns.ts'
 import type { AutoSubscriber } from './topic/auto-subscribe.ts'
 import type { TopicRewriter } from './topic/rewrite.ts'
 
@@ -22,17 +22,17 @@ export type MqttSettings = Config['mqtt'] & {
   readonly offline: OfflineLimit
 }
 
-export interface BrokerContext extends SharedParts {
+export interface MqttContext extends SharedServices {
   readonly random: Random
   /** Replaced on reload, so it must not be cached. */
   readonly config: MqttSettings
-  readonly feedTurns: FeedTurns
+  readonly feedScheduler: FeedScheduler
   readonly sessions: SessionRegistry
   /** Drops the QoS 2 state of ended sessions. A cluster delays this, since another node may still have one of their messages in flight. */
   readonly sequences: Pick<ShardSequences, 'forget'>
   /** Asks another broker to release a session that is being taken over. Undefined on a single node. */
   readonly displace: Displace | undefined
-  readonly away: AwaySessions
+  readonly offlineSessions: OfflineSessions
   readonly wills: WillPublisher
   readonly rewriter: TopicRewriter
   readonly autoSubscriber: AutoSubscriber
@@ -41,6 +41,6 @@ export interface BrokerContext extends SharedParts {
   readonly propertyCursor: PropertyCursor
   /** Reused for every outgoing message. */
   readonly outgoingPublish: OutgoingPublish
-  readonly spareBuffers: SpareBuffers
+  readonly bufferPool: BufferPool
   readonly largePayloads: LargePayloads
 }

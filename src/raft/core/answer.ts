@@ -3,7 +3,7 @@
 import type { AppendResponse, LogIndex, Message, NodeId, Term } from './message.ts'
 
 /** Sends a response as soon as all earlier writes are durable. */
-export type Answer = (message: Message) => void
+export type Respond = (message: Message) => void
 
 /** Reports that the log of `from` matches the leader's up to `index`. */
 export const acknowledgement = (from: NodeId, to: NodeId, term: Term, index: LogIndex, sequence: number): AppendResponse => ({

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Follower behaviour: handles the appends, heartbeats and snapshots of the current leader.
-import { type Answer, acknowledgement } from './answer.ts'
+import { acknowledgement, type Respond } from './answer.ts'
 import type { RaftLog } from './log.ts'
 import type { Membership } from './membership.ts'
 import {
@@ -20,7 +20,7 @@ export interface FollowerOptions {
   readonly log: RaftLog
   readonly membership: Membership
   readonly outbox: Outbox
-  readonly answer: Answer
+  readonly respond: Respond
 }
 
 export class Follower {
@@ -31,20 +31,20 @@ export class Follower {
   }
 
   onAppendRequest({ from, term, previousIndex, previousTerm, entries, commit, sequence }: AppendRequest): void {
-    const { log, answer } = this.#options
+    const { log, respond } = this.#options
     // Committed entries are identical in every log, so there is nothing to compare or replace.
     if (previousIndex < log.commit) {
-      answer(this.#accepted(from, term, log.commit, sequence))
+      respond(this.#accepted(from, term, log.commit, sequence))
       return
     }
     if (log.term(previousIndex) !== previousTerm) {
-      answer(this.#refused(from, term, previousIndex, previousTerm, sequence))
+      respond(this.#refused(from, term, previousIndex, previousTerm, sequence))
       return
     }
     this.#accept(entries)
     const verified = previousIndex + entries.length
     log.commitTo(Math.min(commit, verified))
-    answer(this.#accepted(from, term, verified, sequence))
+    respond(this.#accepted(from, term, verified, sequence))
   }
 
   /** Whether the leader claims that this replica acknowledged a committed entry which it does not have. */
@@ -65,12 +65,12 @@ export class Follower {
    * that log, and the rest follows as entries.
    */
   onSnapshotOffer({ from, term, start }: SnapshotOffer): void {
-    const { log, membership, answer } = this.#options
+    const { log, membership, respond } = this.#options
     if (this.wouldInstall(start.index, start.term)) {
       log.restore(start)
       membership.restore(start)
     } else if (log.term(start.index) === start.term) log.commitTo(start.index)
-    answer(this.#accepted(from, term, log.commit, 0))
+    respond(this.#accepted(from, term, log.commit, 0))
   }
 
   /** Whether a snapshot contains entries that this log lacks. */

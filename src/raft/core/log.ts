@@ -37,7 +37,7 @@ export class RaftLog {
   readonly #window: EntryWindow
   #lastIndex: LogIndex
   /** The last index submitted for writing. */
-  #handedIndex: LogIndex
+  #submittedIndex: LogIndex
   /** The last durable index. */
   #stableIndex: LogIndex
   #commit: LogIndex
@@ -62,7 +62,7 @@ export class RaftLog {
     this.#start = start
     this.#window = new EntryWindow(lastIndex + 1)
     this.#lastIndex = lastIndex
-    this.#handedIndex = lastIndex
+    this.#submittedIndex = lastIndex
     this.#stableIndex = lastIndex
     this.#commit = commit
     this.#applied = applied
@@ -104,12 +104,12 @@ export class RaftLog {
     return this.#uncommittedBytes
   }
 
-  get hasUnhanded(): boolean {
-    return this.#handedIndex < this.#lastIndex
+  get hasUnsubmitted(): boolean {
+    return this.#submittedIndex < this.#lastIndex
   }
 
   /** The first index in memory. */
-  get heldFrom(): LogIndex {
+  get firstInMemory(): LogIndex {
     return this.#window.first
   }
 
@@ -129,7 +129,7 @@ export class RaftLog {
   }
 
   /** Whether a log with this last entry is at least as up to date as this one. */
-  isCoveredBy(lastIndex: LogIndex, lastTerm: Term): boolean {
+  isUpToDate(lastIndex: LogIndex, lastTerm: Term): boolean {
     const own = this.lastTerm
     return lastTerm > own || (lastTerm === own && lastIndex >= this.#lastIndex)
   }
@@ -165,26 +165,26 @@ export class RaftLog {
   }
 
   /** In-memory entries starting at `from`, limited to `bytesMax` but at least one. */
-  heldEntries(from: LogIndex, bytesMax: number, last = this.#lastIndex): readonly Entry[] {
+  entriesInMemory(from: LogIndex, bytesMax: number, last = this.#lastIndex): readonly Entry[] {
     return this.#window.slice(from, this.#pageEnd(from, last + 1, bytesMax))
   }
 
   /** The entries not yet submitted for writing. */
-  unhanded(): readonly Entry[] {
-    return this.#window.slice(this.#handedIndex + 1, this.#lastIndex + 1)
+  unsubmitted(): readonly Entry[] {
+    return this.#window.slice(this.#submittedIndex + 1, this.#lastIndex + 1)
   }
 
   /** Returns the entries to write next, and marks them as submitted. */
-  handOut(): readonly Entry[] {
-    const entries = this.unhanded()
-    this.#handedIndex = this.#lastIndex
+  takeUnsubmitted(): readonly Entry[] {
+    const entries = this.unsubmitted()
+    this.#submittedIndex = this.#lastIndex
     return entries
   }
 
   /** Marks the log durable up to this entry. Ignored if the entry has been replaced since. */
   stableTo(index: LogIndex, term: Term): void {
     if (this.term(index) !== term || index <= this.#stableIndex) return
-    assert(index <= this.#handedIndex, 'only entries that were submitted become durable')
+    assert(index <= this.#submittedIndex, 'only entries that were submitted become durable')
     this.#stableIndex = index
     this.#release()
   }
@@ -235,7 +235,7 @@ export class RaftLog {
     this.#installing = start
     this.#window.reset(start.index + 1)
     this.#lastIndex = start.index
-    this.#handedIndex = start.index
+    this.#submittedIndex = start.index
     this.#stableIndex = start.index
     this.#releasedIndex = start.index
     this.#commit = start.index
@@ -291,7 +291,7 @@ export class RaftLog {
     }
     if (index < this.#window.first) this.#window.reset(index)
     this.#lastIndex = index - 1
-    this.#handedIndex = Math.min(this.#handedIndex, index - 1)
+    this.#submittedIndex = Math.min(this.#submittedIndex, index - 1)
     this.#stableIndex = Math.min(this.#stableIndex, index - 1)
     this.#releasedIndex = Math.min(this.#releasedIndex, index - 1)
   }

@@ -23,7 +23,7 @@ export interface RaftTiming {
   readonly electionTicks: number
   readonly heartbeatTicks: number
   /** The heartbeat interval of an idle group; must be well below `electionTicks`. Read at every tick. */
-  readonly restingHeartbeatTicks?: () => number
+  readonly idleHeartbeatTicks?: () => number
   /** Each further leaderless term doubles the election timeout, up to this factor (default 1). Read at every tick. */
   readonly backoffMax?: () => number
 }

@@ -41,7 +41,7 @@ const OVER_LIMIT = Object.freeze({ kind: 'refused', reason: 'overLimit' } as con
 const TRANSFERRING = Object.freeze({ kind: 'refused', reason: 'transferring' } as const)
 
 /** After a leader has exited, its followers campaign in id order, this many ticks apart. */
-const GONE_TICKS = 2
+const CAMPAIGN_STAGGER_TICKS = 2
 
 /**
  * The driver's loop is: call `ready`; write its `entries`, `hardState` and `start` atomically, synced if `mustSync`; call `advance`;
@@ -84,10 +84,10 @@ export class RaftCore {
     const log = new RaftLog({ stable, start, lastIndex, commit, applied })
     assert(log.lastTerm <= hardState.term, 'no entry is of a later term than the replica')
     const membership = new Membership(node, start, applied, confEntries)
-    const drawTimeout = (): number => random(timing.electionTicks, 2 * timing.electionTicks - 1)
-    const election = new Election(node, hardState.term, hardState.vote, drawTimeout, timing.backoffMax)
+    const randomTimeout = (): number => random(timing.electionTicks, 2 * timing.electionTicks - 1)
+    const election = new Election(node, hardState.term, hardState.vote, randomTimeout, timing.backoffMax)
     const outbox = this.#outbox
-    const answer = (message: Message): void => this.#answer(message)
+    const respond = (message: Message): void => this.#respond(message)
     const replication = new Replication({ node, log, membership, outbox, limits, skipsAhead })
     this.#log = log
     this.#membership = membership
@@ -97,8 +97,8 @@ export class RaftCore {
     this.#guard = new VoteGuard(timing.electionTicks)
     if (options.hadTornTail === true) this.#guard.arm()
     const { rejoinIndex = INDEX_NONE } = options
-    this.#candidacy = new Candidacy({ node, log, election, guard: this.#guard, membership, outbox, answer, rejoinIndex })
-    this.#follower = new Follower({ node, log, membership, outbox, answer })
+    this.#candidacy = new Candidacy({ node, log, election, guard: this.#guard, membership, outbox, respond, rejoinIndex })
+    this.#follower = new Follower({ node, log, membership, outbox, respond })
     this.#leadership = new Leadership({ node, log, election, membership, replication, outbox, timing })
     this.#persisted = new Persisted(hardState, start)
   }
@@ -135,7 +135,7 @@ export class RaftCore {
 
   /** On a leader, the members that are unresponsive or well behind the commit index. */
   get absent(): readonly NodeId[] {
-    return this.#replication.absent
+    return this.#replication.laggingPeers
   }
 
   /** A snapshot has replaced the log but is not yet in the state machine. */
@@ -233,7 +233,7 @@ export class RaftCore {
   }
 
   #dispatch(message: Exclude<Message, { kind: 'logLost' }>): void {
-    if (this.#isForgetful(message) || this.#disturbs(message)) return
+    if (this.#isFromLostLog(message) || this.#isDisruptive(message)) return
     if (message.term > this.term) {
       if (raisesTerm(message)) this.#follow(message.term)
     } else if (message.term < this.term) {
@@ -290,7 +290,7 @@ export class RaftCore {
     if (this.isTransferring) return TRANSFERRING
     if (this.#isOverLimit(data)) return OVER_LIMIT
     const { index, term } = this.#log.append(this.term, 'normal', data)
-    this.#replication.touch()
+    this.#replication.markDirty()
     return { kind: 'appended', index, term }
   }
 
@@ -303,7 +303,7 @@ export class RaftCore {
     return { kind: 'appended', index: this.#leadership.appendConf(change), term: this.term }
   }
 
-  get hearsLeader(): boolean {
+  get hasLiveLeader(): boolean {
     return this.role === 'leader' || (this.leader !== NODE_NONE && !this.#election.isTimedOut)
   }
 
@@ -336,9 +336,9 @@ export class RaftCore {
   }
 
   /** Whether a replica is in 'replicate' state and has the log up to `index`. Always false on a non-leader. */
-  follows(node: NodeId, index: LogIndex): boolean {
+  isReplicating(node: NodeId, index: LogIndex): boolean {
     const progress = this.#replication.progress(node)
-    return progress?.state === 'replicate' && progress.counted >= index
+    return progress?.state === 'replicate' && progress.quorumMatch >= index
   }
 
   /** Starts a linearizable read. `takeReads` reports it once everything committed by now is applied. */
@@ -359,10 +359,10 @@ export class RaftCore {
   }
 
   /** Reports that a node's process has exited. If it was the leader, the followers campaign early, staggered to avoid a split vote. */
-  gone(node: NodeId): void {
+  peerExited(node: NodeId): void {
     if (this.role !== 'follower' || this.leader !== node) return
     const rank = this.conf.voters.filter((voter) => voter !== node && voter < this.#node).length
-    this.#election.loseLeader(rank * GONE_TICKS)
+    this.#election.loseLeader(rank * CAMPAIGN_STAGGER_TICKS)
   }
 
   /** Completes an `EntryLoad` with at least one entry. */
@@ -386,8 +386,8 @@ export class RaftCore {
   }
 
   /** Returns the replicas newly found to have lost acknowledged entries. */
-  takeForgetful(): readonly NodeId[] {
-    return this.#replication.takeForgetful()
+  takeLostLogPeers(): readonly NodeId[] {
+    return this.#replication.takeLostLogPeers()
   }
 
   hasOutput(): boolean {
@@ -405,12 +405,12 @@ export class RaftCore {
   }
 
   get hasEntriesAhead(): boolean {
-    return this.role === 'leader' && this.#log.hasUnhanded
+    return this.role === 'leader' && this.#log.hasUnsubmitted
   }
 
   /** Entries of the next `Ready` that may be written early. Only a leader has any, since its term, vote and snapshot are durable. */
   entriesAhead(): readonly Entry[] {
-    const entries = this.hasEntriesAhead ? this.#log.unhanded() : []
+    const entries = this.hasEntriesAhead ? this.#log.unsubmitted() : []
     this.#aheadIndex = entries.at(-1)?.index ?? 0
     return entries
   }
@@ -420,7 +420,7 @@ export class RaftCore {
     assert(this.#inFlight === undefined, 'a ready is advanced before the next is taken')
     const log = this.#log
     const isBehind = this.#isBehind()
-    const entries = log.handOut()
+    const entries = log.takeUnsubmitted()
     const { lastIndex, lastTerm } = log
     // The leader counts itself only once its own write is durable.
     if (this.role === 'leader' && entries.length > 0)
@@ -494,18 +494,18 @@ export class RaftCore {
   }
 
   #hasUnwritten(): boolean {
-    return this.#log.hasUnhanded || this.#isBehind()
+    return this.#log.hasUnsubmitted || this.#isBehind()
   }
 
   /** A candidate that lacks entries which it acknowledged to this replica gets no vote. */
-  #isForgetful(message: Message): boolean {
+  #isFromLostLog(message: Message): boolean {
     if (message.kind !== 'preVoteRequest' && message.kind !== 'voteRequest') return false
     const term = message.kind === 'voteRequest' ? message.term : message.term - 1
-    return this.#replication.accuses(message.from, message.lastIndex, term)
+    return this.#replication.detectLogLoss(message.from, message.lastIndex, term)
   }
 
   /** Whether a vote request would disrupt a live leader that did not ask for a transfer. */
-  #disturbs(message: Message): boolean {
+  #isDisruptive(message: Message): boolean {
     if (message.kind !== 'preVoteRequest' && message.kind !== 'voteRequest') return false
     if (message.term <= this.term || (message.kind === 'voteRequest' && message.transfer)) return false
     return this.role === 'leader' || (this.leader !== NODE_NONE && this.#election.elapsedTicks < this.#timing.electionTicks)
@@ -514,11 +514,11 @@ export class RaftCore {
   /** Handles a message of an older term, which may be this replica's own delayed acknowledgement. */
   #onStale(message: Message): void {
     // The stale leader must learn the new term, or this replica could never rejoin it.
-    if (isFromLeader(message)) this.#answer(acknowledgement(this.#node, message.from, this.term, INDEX_NONE, 0))
+    if (isFromLeader(message)) this.#respond(acknowledgement(this.#node, message.from, this.term, INDEX_NONE, 0))
     else if (message.kind === 'preVoteRequest') this.#candidacy.onPreVoteRequest(message)
   }
 
-  #answer(message: Message): void {
+  #respond(message: Message): void {
     const isDurable = this.#inFlight === undefined && !this.#hasUnwritten() && !this.#outbox.hasAfterPersist
     if (isDurable) this.#outbox.send(message)
     else this.#outbox.sendAfterPersist(message)
@@ -543,6 +543,6 @@ export class RaftCore {
 
   /** Keeps only entries that a follower needs. Others would be promoted to V8's old generation and cause full collections (D-203). */
   #keepTrailing(): void {
-    this.#log.keepTrailing(this.#limits.trailingBytes, this.#replication.firstLacked)
+    this.#log.keepTrailing(this.#limits.trailingBytes, this.#replication.firstUnacknowledged)
   }
 }

@@ -36,7 +36,7 @@ export class Persisted {
   #hardState: HardState
   #start: LogStart
   /** The minimum commit index that must be persisted. */
-  #commitOwed: LogIndex = INDEX_NONE
+  #commitRequired: LogIndex = INDEX_NONE
 
   constructor(hardState: HardState, start: LogStart) {
     this.#hardState = hardState
@@ -46,7 +46,7 @@ export class Persisted {
   /** Whether a write is needed. A new commit index alone waits for the next write, since a restart relearns it from peers (D-207). */
   isBehind(term: Term, vote: NodeId, start: LogStart): boolean {
     const { term: writtenTerm, vote: writtenVote, commit } = this.#hardState
-    return writtenTerm !== term || writtenVote !== vote || this.#start !== start || commit < this.#commitOwed
+    return writtenTerm !== term || writtenVote !== vote || this.#start !== start || commit < this.#commitRequired
   }
 
   /**
@@ -54,7 +54,7 @@ export class Persisted {
    * relearn it.
    */
   changedMembership(index: LogIndex): void {
-    this.#commitOwed = index
+    this.#commitRequired = index
   }
 
   /** Returns the hard state to write, or undefined if it is unchanged. */

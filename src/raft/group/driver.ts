@@ -18,12 +18,12 @@ import {
 import { RaftCore } from '../core/raft-core.ts'
 import type { Ready } from '../core/ready.ts'
 import type { ReadLog, RecoveredGroup } from '../log-store.ts'
-import { stepOrEnd } from '../member/amnesia.ts'
-import { handOver, transferTo } from '../member/hand-over.ts'
+import { stepOrCrash } from '../member/amnesia.ts'
+import { transferTo, transferToAny } from '../member/hand-over.ts'
 import type { GroupPeers } from '../peer/group-peers.ts'
 import { Installation } from '../peer/installation.ts'
 import type { SnapshotGroup } from '../peer/snapshot-exchange.ts'
-import { type GroupStatus, NOTHING_KNOWN, type RaftGroup } from '../raft-group.ts'
+import { type GroupStatus, INITIAL_STATUS, type RaftGroup } from '../raft-group.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { Conditions } from '../waiting/conditions.ts'
 import type { ProposalWaiter } from '../waiting/pending-proposals.ts'
@@ -59,7 +59,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#machine = machine
     this.#store = store
     this.#options = options
-    this.#requests = new GroupRequests(machine, options, { core: () => this.#core, touch: (core) => this.#touch(core) })
+    this.#requests = new GroupRequests(machine, options, { core: () => this.#core, afterStep: (core) => this.#afterStep(core) })
     this.#peers = this.#requests.peers
     const { id, link, crash } = options
     this.#applier = new Applier(machine, store, {
@@ -69,17 +69,17 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
       appliedIndex: () => this.applied,
       applied: (entries, replies) => this.#applied(entries, replies),
       conflicted: () => this.#quarantine(this.#restored()),
-      settled: () => this.#conditions.look(),
+      settled: () => this.#conditions.check(),
       crash,
     })
     this.pause = new Pause(this.#applier, this.#conditions, {
-      isStill: () => this.#inFlight === undefined && this.#installation?.isBusy !== true && this.#loads.isIdle,
-      goOn: () => {
+      isQuiescent: () => this.#inFlight === undefined && this.#installation?.isBusy !== true && this.#loads.isIdle,
+      resume: () => {
         this.applyCommitted()
         options.schedule(this)
       },
     })
-    this.#loads = new EntryLoads(store, options, this.#applier, this.#moved)
+    this.#loads = new EntryLoads(store, options, this.#applier, this.#onProgress)
     if (link !== undefined) {
       const onInstalled = (): void => options.schedule(this)
       this.#installation = new Installation({ applier: this.#applier, conditions: this.#conditions, link, onInstalled, crash })
@@ -94,7 +94,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return this.#machine
   }
 
-  get leads(): boolean {
+  get isLeader(): boolean {
     return this.#announcedTerm !== TERM_NONE
   }
 
@@ -125,12 +125,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   status(): GroupStatus {
-    const { role, term, leader, commit, applied, lastIndex, conf, absent } = this.#core ?? NOTHING_KNOWN
+    const { role, term, leader, commit, applied, lastIndex, conf, absent } = this.#core ?? INITIAL_STATUS
     return { id: this.id, role, term, leader, commit, applied, lastIndex, conf, absent }
   }
 
   follows(node: NodeId, index: LogIndex): boolean {
-    return this.#core?.follows(node, index) ?? false
+    return this.#core?.isReplicating(node, index) ?? false
   }
 
   propose(data: Buffer, waiter: ProposalWaiter): void {
@@ -142,7 +142,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   get hearsLeader(): boolean {
-    return this.#core?.hearsLeader ?? false
+    return this.#core?.hasLiveLeader ?? false
   }
 
   get canBootstrap(): boolean {
@@ -152,7 +152,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   bootstrap(voters: readonly NodeId[]): void {
     const core = this.#restored()
     core.bootstrap(voters)
-    this.#touch(core)
+    this.#afterStep(core)
     this.applyCommitted()
   }
 
@@ -163,7 +163,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   async transferLeadership(to: NodeId): Promise<void> {
     const core = this.#core
     if (core === undefined) throw this.#requests.unavailable()
-    await transferTo(to, core, this.id, this.#conditions, this.#moved)
+    await transferTo(to, core, this.id, this.#conditions, this.#onProgress)
   }
 
   /** Creates the core from the recovered log, and replays the committed entries above `applied`. */
@@ -185,10 +185,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#peers?.tick()
     if (core.role === 'leader') {
       const others = membersOf(core.conf).filter((node) => node !== this.#options.node)
-      this.#peers?.tellHash(core.applied, others)
-      for (const node of core.takeForgetful()) this.#options.onForgetful(node)
+      this.#peers?.sendHash(core.applied, others)
+      for (const node of core.takeLostLogPeers()) this.#options.onPeerLogLost(node)
     }
-    this.#moved(core)
+    this.#onProgress(core)
   }
 
   /** Handles a message from this group's driver on another node. */
@@ -210,7 +210,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   gone(node: NodeId): void {
-    this.#core?.gone(node)
+    this.#core?.peerExited(node)
   }
 
   /** Sends all output that need not wait for a write. */
@@ -226,8 +226,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   collect(): Ready | undefined {
     const core = this.#restored()
-    if (this.pause.isOn) return undefined
-    if (this.#installation?.isUnderWay === true) {
+    if (this.pause.isActive) return undefined
+    if (this.#installation?.isInProgress === true) {
       this.#inFlight = this.#installation.take()
       return this.#inFlight
     }
@@ -239,7 +239,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   entriesAhead(): readonly Entry[] {
-    return this.pause.isOn ? [] : this.#restored().entriesAhead()
+    return this.pause.isActive ? [] : this.#restored().entriesAhead()
   }
 
   written(): void {
@@ -255,22 +255,22 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     for (const message of ready.messagesAfterPersist) {
       if (message.to !== this.#options.node) this.#peers?.send(message, core.conf)
     }
-    this.#touch(core)
+    this.#afterStep(core)
   }
 
   applyCommitted(): void {
     this.#applier.run()
-    this.#conditions.look()
+    this.#conditions.check()
   }
 
   /** Resolves when this replica leads or has caught up with the leader. Rejects with stopping once the group is closed. */
   async serving(): Promise<void> {
     const core = this.#restored()
-    const isKnown = (): boolean => this.leads || this.#requests.wayToLeader(core) !== undefined
+    const isKnown = (): boolean => this.isLeader || this.#requests.routeToLeader(core) !== undefined
     for (;;) {
       await this.#conditions.until(() => isKnown() || this.#requests.isClosed)
       if (this.#requests.isClosed) throw this.#requests.unavailable()
-      if (this.leads || (await this.#hasCaughtUp())) return
+      if (this.isLeader || (await this.#hasCaughtUp())) return
     }
   }
 
@@ -285,22 +285,22 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   /** Refuses all further proposals and reads. */
-  refuse(): void {
+  close(): void {
     this.#requests.close()
-    this.#conditions.look()
+    this.#conditions.check()
   }
 
   /** Resolves when no apply or store read is in flight. Call it only once no new input can arrive. */
-  quiet(): Promise<void> {
+  drained(): Promise<void> {
     return this.#conditions.until(() => this.#loads.isIdle && (this.#applier.isIdle || this.#applier.isHalted))
   }
 
   /** Campaigns as soon as all committed entries are applied, without waiting for an election timeout. */
-  async stand(): Promise<void> {
+  async campaign(): Promise<void> {
     const core = this.#restored()
     await this.#conditions.until(() => core.applied >= core.commit || this.#requests.isClosed)
     core.campaign()
-    this.#touch(core)
+    this.#afterStep(core)
   }
 
   /**
@@ -308,16 +308,16 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
    * no new input can arrive.
    */
   async abandon(): Promise<void> {
-    this.refuse()
+    this.close()
     this.#requests.abandon()
     await this.#conditions.until(() => this.#inFlight === undefined && !this.#restored().hasReady() && this.#installation?.isBusy !== true)
-    await this.quiet()
+    await this.drained()
   }
 
   /** If this replica leads, tries for `ticksMax` to transfer leadership to another voter. */
-  async handOver(ticksMax: number): Promise<void> {
+  async yieldLeadership(ticksMax: number): Promise<void> {
     if (this.#peers !== undefined)
-      await handOver(this.#restored(), this.#options.node, this.#peers, ticksMax, this.#conditions, this.#moved)
+      await transferToAny(this.#restored(), this.#options.node, this.#peers, ticksMax, this.#conditions, this.#onProgress)
   }
 
   /** Resolves when all accepted requests are durable, applied and answered. In a cluster it also resolves after `ticksMax`. */
@@ -327,7 +327,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     const end = (peers?.now ?? 0) + ticksMax
     const isOver = (): boolean => peers !== undefined && peers.now >= end
     const isWritten = (): boolean => this.#inFlight === undefined && !core.hasReady()
-    return this.#conditions.until(() => this.#applier.isIdle && ((isWritten() && this.#requests.owesNothing) || isOver()))
+    return this.#conditions.until(() => this.#applier.isIdle && ((isWritten() && this.#requests.isIdle) || isOver()))
   }
 
   /** Stops applying and responding, because the process is exiting. */
@@ -350,7 +350,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   snapshotDone(to: NodeId, index: LogIndex | undefined): void {
     const core = this.#restored()
     core.snapshotDone(to, index)
-    this.#touch(core)
+    this.#afterStep(core)
   }
 
   wouldInstall(offer: SnapshotOffer): boolean {
@@ -359,8 +359,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   async offered(offer: SnapshotOffer): Promise<void> {
     const core = this.#restored()
-    this.#orCrash(() => stepOrEnd(core, offer, this.#options))
-    this.#touch(core)
+    this.#orCrash(() => stepOrCrash(core, offer, this.#options))
+    this.#afterStep(core)
     await this.#conditions.until(() => !core.isInstalling && this.#installation?.isBusy !== true)
   }
 
@@ -371,8 +371,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   #onConsensus(core: RaftCore, message: Message): void {
     // An offer is valid only at the head of a snapshot stream: here there would be nothing to install.
     if (message.kind === 'snapshotOffer') this.#options.onRejected(message.from, 'malformed')
-    else if (stepOrEnd(core, message, this.#options)) {
-      this.#touch(core)
+    else if (stepOrCrash(core, message, this.#options)) {
+      this.#afterStep(core)
       this.applyCommitted()
     }
   }
@@ -382,11 +382,11 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     assert(this.#peers !== undefined, 'every entry of a group without peers continues its state')
     this.#options.onRejected(core.leader, 'conflictingState')
     core.quarantine()
-    this.#touch(core)
+    this.#afterStep(core)
   }
 
   /** Acts on the core's new state. Must follow every input to the core. */
-  #touch(core: RaftCore): void {
+  #afterStep(core: RaftCore): void {
     if (this.#requests.hasWaiting) this.#requests.admitWaiting(core)
     if (core.hasReady() || core.hasEntriesAhead) this.#options.schedule(this)
     this.#requests.settleReads(core)
@@ -399,9 +399,9 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     }
   }
 
-  readonly #moved = (core: RaftCore): void => {
-    this.#touch(core)
-    this.#conditions.look()
+  readonly #onProgress = (core: RaftCore): void => {
+    this.#afterStep(core)
+    this.#conditions.check()
   }
 
   /** Waits until the leader's commit index is applied here. Returns false, one tick later, if the leader was unreachable. */
@@ -411,8 +411,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
       return true
     } catch (error) {
       if (this.#applier.isHalted) throw error
-      const asked = this.#peers?.now ?? 0
-      await this.#conditions.until(() => this.#requests.isClosed || (this.#peers?.now ?? 0) > asked)
+      const failedAt = this.#peers?.now ?? 0
+      await this.#conditions.until(() => this.#requests.isClosed || (this.#peers?.now ?? 0) > failedAt)
       return false
     }
   }
@@ -426,7 +426,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     this.#requests.settleReads(core)
     const peers = this.#peers
     if (peers?.hashes.differs(core) === true) this.#quarantine(core)
-    if (peers !== undefined || this.#requests.hasWaiting) this.#touch(core)
+    if (peers !== undefined || this.#requests.hasWaiting) this.#afterStep(core)
   }
 
   /** Notifies the state machine when leadership starts or ends. */

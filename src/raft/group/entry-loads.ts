@@ -33,10 +33,10 @@ export class EntryLoads {
   /** A lagging voter gets its entries at once, since the next failure may need it. A learner is throttled. */
   begin(core: RaftCore, { to, from, end }: EntryLoad): void {
     const { id, limits, link, onLoaded, crash } = this.#options
-    const isPaced = link !== undefined && !hasVote(core.conf, to)
+    const isThrottled = link !== undefined && !hasVote(core.conf, to)
     this.#count++
     this.#store
-      .read(id, from, end, isPaced ? Math.min(PIECE_BYTES, limits.messageBytesMax) : limits.messageBytesMax)
+      .read(id, from, end, isThrottled ? Math.min(PIECE_BYTES, limits.messageBytesMax) : limits.messageBytesMax)
       .then(
         (entries) => {
           this.#count--
@@ -47,8 +47,8 @@ export class EntryLoads {
             core.loaded(to, entries)
             this.#loaded(core)
           }
-          if (!isPaced) return send()
-          link.pace({ to, bytes, senders: core.conf.voters.length, send })
+          if (!isThrottled) return send()
+          link.throttle({ to, bytes, senders: core.conf.voters.length, send })
           // A stopping group waits for the store read, but not for the throttle.
           if (!this.#applier.isHalted) this.#loaded(core)
         },

@@ -7,7 +7,7 @@ import type { PeerLink } from '../peer/group-peers.ts'
 import type { WritingGroup } from '../writing/write-pipeline.ts'
 
 /** How many election timeouts to wait for a peer's response. */
-export const ANSWER_TIMEOUTS = 3
+export const RESPONSE_TIMEOUTS = 3
 
 export interface GroupOptions {
   readonly id: GroupId
@@ -32,7 +32,7 @@ export interface GroupOptions {
   /** The known leader has changed, possibly to NODE_NONE. */
   readonly onLeader: (leader: NodeId, term: Term) => void
   /** A replica lost acknowledged entries, and is excluded from quorums while this one leads. */
-  readonly onForgetful: (node: NodeId) => void
+  readonly onPeerLogLost: (node: NodeId) => void
   /** Input from a peer was rejected. `peer` is NODE_NONE for an entry whose sender is no longer known. */
   readonly onRejected: (peer: NodeId, reason: Rejection) => void
   readonly crash: (reason: Error) => void

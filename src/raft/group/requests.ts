@@ -5,38 +5,38 @@ import { isPlatformError, type PlatformError } from '#base/error'
 import type { ConfChange } from '../core/conf-change.ts'
 import { type Entry, type LogIndex, NODE_NONE, type NodeId } from '../core/message.ts'
 import { NOT_LEADER, type RaftCore } from '../core/raft-core.ts'
-import { GroupPeers, type Leading } from '../peer/group-peers.ts'
+import { type ForwardedHandlers, GroupPeers } from '../peer/group-peers.ts'
 import { type GroupRefusal, groupRefusal } from '../refusal.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { PendingProposals, type ProposalWaiter } from '../waiting/pending-proposals.ts'
 import { ReadWaiters } from '../waiting/read-waiters.ts'
-import { WaitingProposals } from '../waiting/waiting-proposals.ts'
-import { ANSWER_TIMEOUTS, type GroupOptions } from './options.ts'
+import { ProposalQueue } from '../waiting/waiting-proposals.ts'
+import { type GroupOptions, RESPONSE_TIMEOUTS } from './options.ts'
 
-interface Driving {
+interface DriverAccess {
   /** Undefined until the group is restored. */
   core(): RaftCore | undefined
   /** Must follow every input to the core. */
-  touch(core: RaftCore): void
+  afterStep(core: RaftCore): void
 }
 
-export class GroupRequests implements Leading {
+export class GroupRequests implements ForwardedHandlers {
   /** Undefined on a standalone node. */
   readonly peers: GroupPeers | undefined
   readonly #machine: StateMachine
   readonly #options: GroupOptions
-  readonly #driver: Driving
+  readonly #driver: DriverAccess
   readonly #proposals = new PendingProposals()
-  readonly #waiting: WaitingProposals
+  readonly #waiting: ProposalQueue
   readonly #reads = new ReadWaiters()
   #isClosed = false
 
-  constructor(machine: StateMachine, options: GroupOptions, driver: Driving) {
+  constructor(machine: StateMachine, options: GroupOptions, driver: DriverAccess) {
     const { id, link, limits, timing, random } = options
     this.#machine = machine
     this.#options = options
     this.#driver = driver
-    this.#waiting = new WaitingProposals(options.waitingBytesMax)
+    this.#waiting = new ProposalQueue(options.waitingBytesMax)
     this.peers =
       link &&
       new GroupPeers({
@@ -45,7 +45,7 @@ export class GroupRequests implements Leading {
         link,
         proposals: this.#proposals,
         reads: this.#reads,
-        answerTicks: ANSWER_TIMEOUTS * timing.electionTicks,
+        responseTicks: RESPONSE_TIMEOUTS * timing.electionTicks,
         requestsMax: limits.readsMax,
         random,
       })
@@ -60,7 +60,7 @@ export class GroupRequests implements Leading {
     return !this.#waiting.isEmpty
   }
 
-  get owesNothing(): boolean {
+  get isIdle(): boolean {
     return this.#waiting.isEmpty && this.#proposals.count === 0 && this.#reads.count === 0 && (this.peers?.count ?? 0) === 0
   }
 
@@ -70,7 +70,7 @@ export class GroupRequests implements Leading {
       this.#refuse(waiter, this.unavailable())
       return
     }
-    if (this.#waiting.isEmpty && this.#take(core, data, waiter)) return
+    if (this.#waiting.isEmpty && this.#submit(core, data, waiter)) return
     if (!this.#waiting.add(data, waiter)) this.#refuse(waiter, this.#refusal('overLimit'))
   }
 
@@ -80,10 +80,10 @@ export class GroupRequests implements Leading {
     const outcome = core.readIndex()
     if (outcome.kind === 'accepted') {
       const decided = this.#reads.decided(outcome.read)
-      this.#driver.touch(core)
+      this.#driver.afterStep(core)
       return decided
     }
-    const peers = outcome.reason === 'notLeader' ? this.wayToLeader(core) : undefined
+    const peers = outcome.reason === 'notLeader' ? this.routeToLeader(core) : undefined
     if (peers === undefined) throw this.#refusal(outcome.reason)
     return peers.read(core.leader, () => core.applied)
   }
@@ -95,12 +95,12 @@ export class GroupRequests implements Leading {
     if (outcome.kind === 'refused') return Promise.reject(this.#refusal(outcome.reason))
     return new Promise((resolve, reject) => {
       this.#proposals.add(outcome.index, outcome.term, { committed: () => resolve(), failed: reject }, this.peers?.now)
-      this.#driver.touch(core)
+      this.#driver.afterStep(core)
     })
   }
 
   /** Proposes a command that a follower has forwarded. */
-  proposeFor(from: NodeId, data: Buffer): ReturnType<Leading['proposeFor']> {
+  proposeForwarded(from: NodeId, data: Buffer): ReturnType<ForwardedHandlers['proposeForwarded']> {
     const core = this.#driver.core()
     if (core === undefined || this.#isClosed) return { kind: 'refused', reason: 'stopping' }
     try {
@@ -113,12 +113,12 @@ export class GroupRequests implements Leading {
     }
     const outcome = core.propose(data)
     if (outcome.kind === 'refused') return { kind: 'refused', reason: outcome.reason === 'overLimit' ? 'overLimit' : 'notLeader' }
-    this.#driver.touch(core)
+    this.#driver.afterStep(core)
     return outcome
   }
 
   /** Serves a follower's ReadIndex request. */
-  async readableFor(): Promise<LogIndex> {
+  async readForwarded(): Promise<LogIndex> {
     const core = this.#driver.core()
     if (core?.role !== 'leader') throw this.#refusal('notLeader')
     await this.readIndex()
@@ -126,13 +126,13 @@ export class GroupRequests implements Leading {
   }
 
   /** Undefined unless another node is known to lead. */
-  wayToLeader({ leader }: RaftCore): GroupPeers | undefined {
+  routeToLeader({ leader }: RaftCore): GroupPeers | undefined {
     return leader === NODE_NONE || leader === this.#options.node ? undefined : this.peers
   }
 
   /** Submits queued proposals as far as the core's limits allow. */
   admitWaiting(core: RaftCore): void {
-    this.#waiting.admit((data, waiter) => this.#take(core, data, waiter))
+    this.#waiting.admit((data, waiter) => this.#submit(core, data, waiter))
   }
 
   settleProposals(entries: readonly Entry[], replies: readonly unknown[]): void {
@@ -172,15 +172,15 @@ export class GroupRequests implements Leading {
   }
 
   /** Returns false if the core is at its limits. Otherwise the waiter will get a result. */
-  #take(core: RaftCore, data: Buffer, waiter: ProposalWaiter): boolean {
+  #submit(core: RaftCore, data: Buffer, waiter: ProposalWaiter): boolean {
     const outcome = waiter.term === undefined || waiter.term === core.term ? core.propose(data) : NOT_LEADER
     if (outcome.kind === 'appended') {
       this.#proposals.add(outcome.index, outcome.term, waiter, this.peers?.now)
-      this.#driver.touch(core)
+      this.#driver.afterStep(core)
       return true
     }
     if (outcome.reason === 'overLimit') return false
-    const peers = outcome.reason === 'notLeader' && waiter.term === undefined ? this.wayToLeader(core) : undefined
+    const peers = outcome.reason === 'notLeader' && waiter.term === undefined ? this.routeToLeader(core) : undefined
     if (peers === undefined) this.#refuse(waiter, this.#refusal(outcome.reason))
     else peers.propose(core.leader, data, waiter)
     return true

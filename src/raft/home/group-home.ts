@@ -5,7 +5,7 @@ import type { Lane } from '../lane.ts'
 import type { EntryPiece, ReadLog } from '../log-store.ts'
 import type { WritingGroup } from '../writing/write-pipeline.ts'
 
-export class GroupHome implements ReadLog {
+export class LogLocation implements ReadLog {
   lane: Lane
 
   constructor(lane: Lane) {

@@ -7,7 +7,7 @@ import type { GroupDriver } from '../group/driver.ts'
 import type { Lane } from '../lane.ts'
 import type { EntryPiece } from '../log-store.ts'
 import type { RaftGroup } from '../raft-group.ts'
-import type { GroupHome } from './group-home.ts'
+import type { LogLocation } from './group-home.ts'
 import { laneOf, moveLog } from './log-move.ts'
 
 export interface GroupReader {
@@ -20,25 +20,25 @@ export type SharedStore = 'durable' | 'retained'
 
 const SHARED: readonly string[] = ['durable', 'retained'] satisfies SharedStore[]
 
-export class GroupHomes {
+export class LogLocations {
   /** The host's live list of lanes. */
   readonly #lanes: readonly Lane[]
-  readonly #homes = new WeakMap<RaftGroup, GroupHome>()
+  readonly #locations = new WeakMap<RaftGroup, LogLocation>()
 
   constructor(lanes: readonly Lane[]) {
     this.#lanes = lanes
   }
 
-  add(group: GroupDriver, home: GroupHome): void {
-    this.#homes.set(group, home)
+  add(group: GroupDriver, location: LogLocation): void {
+    this.#locations.set(group, location)
   }
 
   /** Returns a reader that follows the group's log across moves. */
   reader(group: RaftGroup): GroupReader {
-    const home = this.#homeOf(group)
+    const location = this.#locationOf(group)
     return {
-      read: (from, to, bytesMax) => home.read(group.id, from, to, bytesMax),
-      readPieces: (pieces) => home.readPieces(group.id, pieces),
+      read: (from, to, bytesMax) => location.read(group.id, from, to, bytesMax),
+      readPieces: (pieces) => location.readPieces(group.id, pieces),
     }
   }
 
@@ -48,13 +48,13 @@ export class GroupHomes {
     const target = this.#lanes.find(({ name }) => name === to)
     const group = from?.groups.get(id)
     if (from === undefined || group === undefined || target === undefined || !SHARED.includes(from.name)) return
-    await moveLog(group, this.#homeOf(group), target)
+    await moveLog(group, this.#locationOf(group), target)
   }
 
   /** Finds the lane that has a group's log, which may have moved before the last restart. */
-  async find(group: GroupDriver, begun: Lane): Promise<Lane> {
-    const lane = await laneOf(group.id, begun, this.#lanes)
-    this.#homeOf(group).lane = lane
+  async find(group: GroupDriver, initial: Lane): Promise<Lane> {
+    const lane = await laneOf(group.id, initial, this.#lanes)
+    this.#locationOf(group).lane = lane
     return lane
   }
 
@@ -68,7 +68,7 @@ export class GroupHomes {
       }
   }
 
-  #homeOf(group: RaftGroup): GroupHome {
-    return must(this.#homes.get(group), 'the log of a group is somewhere')
+  #locationOf(group: RaftGroup): LogLocation {
+    return must(this.#locations.get(group), 'the log of a group is somewhere')
   }
 }

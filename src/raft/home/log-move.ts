@@ -5,13 +5,13 @@ import type { Entry, GroupId } from '../core/message.ts'
 import type { GroupDriver } from '../group/driver.ts'
 import type { Lane } from '../lane.ts'
 import type { GroupWrite } from '../log-store.ts'
-import type { GroupHome } from './group-home.ts'
+import type { LogLocation } from './group-home.ts'
 
 const READ_BYTES = 1024 * 1024
 
 /** Compacts first, so only entries that the state machine needs are copied. Resolves when the move is durable. */
-export async function moveLog(group: GroupDriver, home: GroupHome, to: Lane): Promise<void> {
-  const from = home.lane
+export async function moveLog(group: GroupDriver, location: LogLocation, to: Lane): Promise<void> {
+  const from = location.lane
   if (from === to) return
   await group.compact()
   await group.pause.begin()
@@ -19,7 +19,7 @@ export async function moveLog(group: GroupDriver, home: GroupHome, to: Lane): Pr
   from.pipeline.forget(group)
   from.groups.delete(group.id)
   to.groups.set(group.id, group)
-  home.lane = to
+  location.lane = to
   await from.pipeline.writeOnce({ group: group.id, entries: [], dropped: true })
   group.pause.end()
 }

@@ -78,7 +78,7 @@ export class BoundedDisk implements Disk {
     const [longest] = this.#idle
     assert(longest !== undefined, 'a set that is too large has a first')
     this.#idle.delete(longest)
-    longest.rest()
+    longest.closeDescriptor()
   }
 
   #onClosed(file: BoundedFile): void {
@@ -103,7 +103,7 @@ class BoundedFile implements DiskFile {
   /** Undefined while the descriptor is closed. */
   #handle: Promise<DiskFile> | undefined
   /** The pending close of the previous descriptor. */
-  #resting: Promise<void> = Promise.resolve()
+  #closing: Promise<void> = Promise.resolve()
   #users = 0
   #isDirty = false
   /** Number of writes and truncations started. */
@@ -151,7 +151,7 @@ class BoundedFile implements DiskFile {
     this.#owner.closed(this)
     const handle = this.#handle
     this.#handle = undefined
-    await this.#resting
+    await this.#closing
     await (await handle)?.close()
   }
 
@@ -162,10 +162,10 @@ class BoundedFile implements DiskFile {
   }
 
   /** Closes the idle descriptor. A failure is ignored, since all data is synced. */
-  rest(): void {
+  closeDescriptor(): void {
     const handle = this.#handle
     this.#handle = undefined
-    this.#resting = this.#resting.then(async () => (await handle)?.close()).catch(() => undefined)
+    this.#closing = this.#closing.then(async () => (await handle)?.close()).catch(() => undefined)
   }
 
   #change(work: (file: DiskFile) => Promise<void>): Promise<void> {
@@ -188,7 +188,7 @@ class BoundedFile implements DiskFile {
 
   async #open(): Promise<DiskFile> {
     try {
-      await this.#resting
+      await this.#closing
       return await this.#owner.open()
     } catch (error) {
       this.#handle = undefined

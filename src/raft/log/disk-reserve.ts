@@ -3,13 +3,13 @@
 // synchronously, from the last measurement and the bytes admitted since.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { diskLimits, STORED_GROWTH } from '#base/disk-limits'
+import { diskLimits, SPACE_AMPLIFICATION } from '#base/disk-limits'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 
 /** A request triggers a new measurement when the last one is this old. */
-const LOOK_MS = 100
+const MEASURE_INTERVAL_MS = 100
 
 export class DiskReserve implements Component {
   readonly name = 'reserve'
@@ -25,8 +25,8 @@ export class DiskReserve implements Component {
    */
   #recentBytes = 0
   #earlierBytes = 0
-  #lookedMs = 0
-  #looking: Promise<void> | undefined
+  #measuredAtMs = 0
+  #measuring: Promise<void> | undefined
 
   /** `freeMinBytes`: limits.disk_free_min. */
   constructor(disk: Pick<Disk, 'space'>, clock: Pick<Clock, 'monotonic'>, freeMinBytes: number) {
@@ -36,11 +36,11 @@ export class DiskReserve implements Component {
   }
 
   start(): Promise<void> {
-    return this.#look()
+    return this.#measure()
   }
 
   async stop(): Promise<void> {
-    await this.#looking
+    await this.#measuring
   }
 
   reload({ limits }: Config): void {
@@ -48,40 +48,41 @@ export class DiskReserve implements Component {
   }
 
   /** Reserves space for a batch that a leader appends. Returns false if there is too little. */
-  takesNew(bytes: number): boolean {
-    return this.#takes(bytes, this.#newWaitsBelow)
+  tryReserve(bytes: number): boolean {
+    return this.#reserve(bytes, this.#newWaitsBelow)
   }
 
   /**
    * Reserves space for replicated batches. The threshold is lower than a leader's, so a follower can keep up with a leader on an equal
    * disk.
    */
-  takesCopies(bytes: number): boolean {
-    return this.#takes(bytes, this.#copiesWaitBelow)
+  reserveForReplica(bytes: number): boolean {
+    return this.#reserve(bytes, this.#copiesWaitBelow)
   }
 
-  #takes(bytes: number, waitsBelow: number): boolean {
-    const hasRoom = waitsBelow === 0 || this.#freeBytes - this.#earlierBytes - this.#recentBytes - bytes >= waitsBelow
-    if (hasRoom) this.#recentBytes += bytes * STORED_GROWTH
-    if (this.#looking === undefined && this.#clock.monotonic() - this.#lookedMs >= LOOK_MS) this.#looking = this.#look()
-    return hasRoom
+  #reserve(bytes: number, waitsBelow: number): boolean {
+    const hasSpace = waitsBelow === 0 || this.#freeBytes - this.#earlierBytes - this.#recentBytes - bytes >= waitsBelow
+    if (hasSpace) this.#recentBytes += bytes * SPACE_AMPLIFICATION
+    if (this.#measuring === undefined && this.#clock.monotonic() - this.#measuredAtMs >= MEASURE_INTERVAL_MS)
+      this.#measuring = this.#measure()
+    return hasSpace
   }
 
-  async #look(): Promise<void> {
+  async #measure(): Promise<void> {
     const beforeBytes = this.#recentBytes
     try {
       const { freeBytes, sizeBytes } = await this.#disk.space()
-      const { appendsWaitBelow, copiesWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+      const { appendsWaitBelow, replicationWaitsBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
       this.#freeBytes = freeBytes
       this.#newWaitsBelow = appendsWaitBelow
-      this.#copiesWaitBelow = copiesWaitBelow
+      this.#copiesWaitBelow = replicationWaitsBelow
     } catch (error) {
       // Keep the old measurement: a write that hits a full disk retries by itself.
       if (!isPlatformError(error)) throw error
     }
     this.#earlierBytes = beforeBytes
     this.#recentBytes -= beforeBytes
-    this.#lookedMs = this.#clock.monotonic()
-    this.#looking = undefined
+    this.#measuredAtMs = this.#clock.monotonic()
+    this.#measuring = undefined
   }
 }

@@ -7,12 +7,12 @@ import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 
-const AGAIN_MS = 250
+const RETRY_MS = 250
 
 /** Called after each write that hit a full disk. It may free space; the retry waits for it. */
 export type OnFull = () => Promise<void>
 
-export class PatientDisk implements Disk {
+export class RetryingDisk implements Disk {
   readonly #disk: Disk
   readonly #clock: Pick<Clock, 'after'>
   readonly #onFull: OnFull
@@ -24,7 +24,7 @@ export class PatientDisk implements Disk {
   }
 
   async open(path: string, mode: 'create' | 'open'): Promise<DiskFile> {
-    return new PatientFile(await this.#untilRoom(() => this.#disk.open(path, mode)), this.#untilRoom)
+    return new RetryingFile(await this.#retryWhileFull(() => this.#disk.open(path, mode)), this.#retryWhileFull)
   }
 
   exists(path: string): Promise<boolean> {
@@ -40,7 +40,7 @@ export class PatientDisk implements Disk {
   }
 
   makeDirectory(directory: string): Promise<void> {
-    return this.#untilRoom(() => this.#disk.makeDirectory(directory))
+    return this.#retryWhileFull(() => this.#disk.makeDirectory(directory))
   }
 
   remove(path: string): Promise<void> {
@@ -52,7 +52,7 @@ export class PatientDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return this.#untilRoom(() => this.#disk.rename(from, to))
+    return this.#retryWhileFull(() => this.#disk.rename(from, to))
   }
 
   syncDirectory(directory: string): Promise<void> {
@@ -63,30 +63,30 @@ export class PatientDisk implements Disk {
     return this.#disk.space()
   }
 
-  readonly #untilRoom: UntilRoom = async (work) => {
+  readonly #retryWhileFull: RetryWhileFull = async (work) => {
     for (;;) {
       try {
         return await work()
       } catch (error) {
         if (!isPlatformError(error, ERROR_CODES.diskFull)) throw error
         await this.#onFull()
-        await sleep(this.#clock, AGAIN_MS)
+        await sleep(this.#clock, RETRY_MS)
       }
     }
   }
 }
 
-type UntilRoom = <Result>(work: () => Promise<Result>) => Promise<Result>
+type RetryWhileFull = <Result>(work: () => Promise<Result>) => Promise<Result>
 
-class PatientFile implements DiskFile {
+class RetryingFile implements DiskFile {
   readonly path: string
   readonly #file: DiskFile
-  readonly #untilRoom: UntilRoom
+  readonly #retryWhileFull: RetryWhileFull
 
-  constructor(file: DiskFile, untilRoom: UntilRoom) {
+  constructor(file: DiskFile, retryWhileFull: RetryWhileFull) {
     this.path = file.path
     this.#file = file
-    this.#untilRoom = untilRoom
+    this.#retryWhileFull = retryWhileFull
   }
 
   size(): Promise<number> {
@@ -102,7 +102,7 @@ class PatientFile implements DiskFile {
   }
 
   write(offset: number, buffers: readonly Buffer[]): Promise<void> {
-    return this.#untilRoom(() => this.#file.write(offset, buffers))
+    return this.#retryWhileFull(() => this.#file.write(offset, buffers))
   }
 
   sync(): Promise<void> {
@@ -110,7 +110,7 @@ class PatientFile implements DiskFile {
   }
 
   truncate(size: number): Promise<void> {
-    return this.#untilRoom(() => this.#file.truncate(size))
+    return this.#retryWhileFull(() => this.#file.truncate(size))
   }
 
   close(): Promise<void> {

@@ -9,27 +9,27 @@ import type { Disk } from '#base/port/disk'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
 import type { OnFull } from './patient-disk.ts'
 
-const AGAIN_MS = 250
+const RETRY_MS = 250
 /** Free space is checked after this many bytes or this much time, whichever comes first. */
-const UNSEEN_BYTES_MAX = 256 * 1024
-const UNSEEN_MS_MAX = 50
+const CHECK_INTERVAL_BYTES = 256 * 1024
+const CHECK_INTERVAL_MS = 50
 
-interface Waiting {
+interface PausedWrite {
   readonly batch: readonly KvOperation[]
   readonly sync: boolean
   readonly resolve: (written: Promise<void>) => void
 }
 
-export class PatientKv implements Kv {
+export class SpaceGuardedKv implements Kv {
   readonly #kv: Kv
   readonly #disk: Pick<Disk, 'space'>
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #onFull: OnFull
-  #unseenBytes = 0
-  #seenMs = Number.NEGATIVE_INFINITY
-  #isLooking = false
+  #uncheckedBytes = 0
+  #checkedAtMs = Number.NEGATIVE_INFINITY
+  #isChecking = false
   /** Paused writes. Undefined while the disk has space. */
-  #waiting: Waiting[] | undefined
+  #waiting: PausedWrite[] | undefined
 
   constructor(kv: Kv, disk: Pick<Disk, 'space'>, clock: Pick<Clock, 'after' | 'monotonic'>, onFull: OnFull) {
     this.#kv = kv
@@ -41,9 +41,12 @@ export class PatientKv implements Kv {
   write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
     const waiting = this.#waiting
     if (waiting !== undefined) return new Promise((resolve) => waiting.push({ batch, sync: options.sync, resolve }))
-    for (const { value } of batch) if (value !== undefined) this.#unseenBytes += value.length
-    if (!this.#isLooking && (this.#unseenBytes > UNSEEN_BYTES_MAX || this.#clock.monotonic() - this.#seenMs > UNSEEN_MS_MAX))
-      void this.#look()
+    for (const { value } of batch) if (value !== undefined) this.#uncheckedBytes += value.length
+    if (
+      !this.#isChecking &&
+      (this.#uncheckedBytes > CHECK_INTERVAL_BYTES || this.#clock.monotonic() - this.#checkedAtMs > CHECK_INTERVAL_MS)
+    )
+      void this.#checkSpace()
     return this.#kv.write(batch, options)
   }
 
@@ -79,16 +82,16 @@ export class PatientKv implements Kv {
     return this.#kv.close()
   }
 
-  async #look(): Promise<void> {
-    this.#isLooking = true
-    this.#unseenBytes = 0
+  async #checkSpace(): Promise<void> {
+    this.#isChecking = true
+    this.#uncheckedBytes = 0
     while (await this.#isFull()) {
       this.#waiting ??= []
       await this.#onFull()
-      await sleep(this.#clock, AGAIN_MS)
+      await sleep(this.#clock, RETRY_MS)
     }
-    this.#seenMs = this.#clock.monotonic()
-    this.#isLooking = false
+    this.#checkedAtMs = this.#clock.monotonic()
+    this.#isChecking = false
     const waiting = this.#waiting ?? []
     this.#waiting = undefined
     for (const { batch, sync, resolve } of waiting) resolve(this.write(batch, { sync }))

@@ -56,7 +56,7 @@ export class SpareFile implements Component {
     if (!this.#isFull)
       this.#ports.logger.log('error', 'the disk is full: writes are paused until space is freed', { path: this.#ports.disk.fullPath('') })
     this.#isFull = true
-    await giveUp(this.#ports.disk)
+    await removeSpareFile(this.#ports.disk)
   }
 
   #schedule(): void {
@@ -71,7 +71,7 @@ export class SpareFile implements Component {
     try {
       const { freeBytes, sizeBytes } = await disk.space()
       const { spareBytes, publishersWaitBelow } = diskLimits(sizeBytes, Number.POSITIVE_INFINITY)
-      if (freeBytes < spareBytes) await giveUp(disk)
+      if (freeBytes < spareBytes) await removeSpareFile(disk)
       if (freeBytes < publishersWaitBelow + 2 * spareBytes) return
       if (this.#isFull) logger.log('info', 'the disk has free space again', { free: freeBytes })
       this.#isFull = false
@@ -100,12 +100,15 @@ export class SpareFile implements Component {
 }
 
 /** Resolves when the disk has enough space to start the node. Meanwhile `onWaiting` is called periodically with the reason. */
-export async function roomToStart({ disk, clock }: Pick<SparePorts, 'disk' | 'clock'>, onWaiting: (reason: string) => void): Promise<void> {
+export async function waitForDiskSpace(
+  { disk, clock }: Pick<SparePorts, 'disk' | 'clock'>,
+  onWaiting: (reason: string) => void,
+): Promise<void> {
   for (;;) {
     const { freeBytes, sizeBytes } = await disk.space()
     const needed = metadataWaitsBelow(sizeBytes)
     if (freeBytes >= needed) return
-    if (await giveUp(disk)) continue
+    if (await removeSpareFile(disk)) continue
     onWaiting(
       `the disk of ${disk.fullPath('')} is full: ${freeBytes} bytes are free, and starting needs ${needed}. The node starts as soon as space is freed`,
     )
@@ -114,7 +117,7 @@ export async function roomToStart({ disk, clock }: Pick<SparePorts, 'disk' | 'cl
 }
 
 /** Returns false if the file did not exist. */
-async function giveUp(disk: Disk): Promise<boolean> {
+async function removeSpareFile(disk: Disk): Promise<boolean> {
   try {
     await disk.remove(NAME)
     return true

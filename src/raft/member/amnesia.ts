@@ -5,7 +5,7 @@ import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
-import { replacementOf } from '#base/replacement'
+import { lostNodeAdvice } from '#base/replacement'
 import { LogLost } from '../core/log-lost.ts'
 import type { GroupId, Message, NodeId } from '../core/message.ts'
 import type { RaftCore } from '../core/raft-core.ts'
@@ -23,7 +23,7 @@ interface Replica {
 }
 
 /** Steps the core and reports a rejected message. Crashes the node and returns false if the message proves that it lost entries. */
-export function stepOrEnd(core: RaftCore, message: Message, { id, node, onRejected, crash }: Replica): boolean {
+export function stepOrCrash(core: RaftCore, message: Message, { id, node, onRejected, crash }: Replica): boolean {
   try {
     const rejection = core.step(message)
     if (rejection !== undefined) onRejected(message.from, rejection)
@@ -62,4 +62,4 @@ export async function recordLoss(disk: Disk, logger: Logger, reason: Error): Pro
   }
 }
 
-const remedyFor = (node: NodeId): string => `It must not vote any more. ${replacementOf(node)}`
+const remedyFor = (node: NodeId): string => `It must not vote any more. ${lostNodeAdvice(node)}`

@@ -14,7 +14,7 @@ export interface Ticks {
  * Transfers leadership to any eligible voter. Resolves when this replica no longer leads, or after `ticksMax`. `touch` is called when
  * the core has output.
  */
-export async function handOver(
+export async function transferToAny(
   core: RaftCore,
   node: NodeId,
   ticks: Ticks,

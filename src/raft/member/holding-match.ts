@@ -3,46 +3,46 @@
 import type { ConfState, GroupId, NodeId } from '../core/message.ts'
 
 /** 'whole': a full replica. 'newest': keeps only recent records. 'filling': is backfilling older records, and not yet full. */
-export type ReplicaHolding = 'whole' | 'newest' | 'filling'
+export type ReplicaMode = 'whole' | 'newest' | 'filling'
 
 /** The replica modes, as stored in the state machines of the groups that this node leads. */
-export interface ReplicaHoldings {
+export interface ReplicaModes {
   /** False while some member's version lacks partial replicas. All replicas are full then. */
-  readonly areKnown: () => boolean
-  readonly of: (group: GroupId, node: NodeId) => ReplicaHolding
+  readonly areSupported: () => boolean
+  readonly of: (group: GroupId, node: NodeId) => ReplicaMode
   /** Resolves when it is committed, and applied here. */
-  readonly set: (group: GroupId, node: NodeId, holding: 'newest' | 'filling') => Promise<void>
+  readonly set: (group: GroupId, node: NodeId, mode: 'newest' | 'filling') => Promise<void>
 }
 
-export const ALL_WHOLE: ReplicaHoldings = Object.freeze({ areKnown: () => false, of: () => 'whole', set: async () => {} })
+export const ALL_FULL: ReplicaModes = Object.freeze({ areSupported: () => false, of: () => 'whole', set: async () => {} })
 
-export interface HoldingTarget {
+export interface ModeTarget {
   /** Nodes that should be full replicas, including all voters. */
-  readonly keepers: readonly NodeId[]
+  readonly fullReplicas: readonly NodeId[]
   /** Nodes that need only recent records. */
-  readonly others: readonly NodeId[]
-  readonly holdingOf: (node: NodeId) => ReplicaHolding
+  readonly partialReplicas: readonly NodeId[]
+  readonly modeOf: (node: NodeId) => ReplicaMode
   /** Whether a replica is reachable, caught up and full. */
   readonly isReady: (node: NodeId) => boolean
   /** Whether a replica has been surplus for long enough to drop its older records. */
   readonly isSpare: (node: NodeId) => boolean
 }
 
-export interface HoldingStep {
+export interface ModeChange {
   readonly node: NodeId
-  readonly holding: 'newest' | 'filling'
+  readonly mode: 'newest' | 'filling'
 }
 
 /** The next mode change towards the target, if any. No replica drops records before all intended full replicas have them. */
-export function holdingTowards({ voters, learners, outgoing }: ConfState, target: HoldingTarget): HoldingStep | undefined {
-  const { keepers, others, holdingOf, isReady, isSpare } = target
+export function nextModeChange({ voters, learners, outgoing }: ConfState, target: ModeTarget): ModeChange | undefined {
+  const { fullReplicas, partialReplicas, modeOf, isReady, isSpare } = target
   if (outgoing.length > 0) return undefined
-  const lacking = keepers.find((node) => holdingOf(node) === 'newest')
-  if (lacking !== undefined) return { node: lacking, holding: 'filling' }
+  const lacking = fullReplicas.find((node) => modeOf(node) === 'newest')
+  if (lacking !== undefined) return { node: lacking, mode: 'filling' }
   // A new replica starts as partial, instead of receiving records that it would drop again.
-  const stranger = others.find((node) => !voters.includes(node) && !learners.includes(node) && holdingOf(node) !== 'newest')
-  if (stranger !== undefined) return { node: stranger, holding: 'newest' }
-  if (!keepers.every(isReady)) return undefined
-  const spare = others.find((node) => learners.includes(node) && holdingOf(node) !== 'newest' && isSpare(node))
-  return spare === undefined ? undefined : { node: spare, holding: 'newest' }
+  const newcomer = partialReplicas.find((node) => !voters.includes(node) && !learners.includes(node) && modeOf(node) !== 'newest')
+  if (newcomer !== undefined) return { node: newcomer, mode: 'newest' }
+  if (!fullReplicas.every(isReady)) return undefined
+  const spare = partialReplicas.find((node) => learners.includes(node) && modeOf(node) !== 'newest' && isSpare(node))
+  return spare === undefined ? undefined : { node: spare, mode: 'newest' }
 }

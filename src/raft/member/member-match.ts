@@ -3,19 +3,19 @@
 // departed ones, and promotes or demotes voters.
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { Ports } from '#base/port/ports'
 import type { ConfChange, ConfOperation } from '../core/conf-change.ts'
 import type { ConfState, GroupId, LogIndex, NodeId } from '../core/message.ts'
 import type { RaftGroup } from '../raft-group.ts'
-import { ALL_WHOLE, holdingTowards, type ReplicaHolding, type ReplicaHoldings } from './holding-match.ts'
+import { ALL_FULL, nextModeChange, type ReplicaMode, type ReplicaModes } from './holding-match.ts'
 
 const ROUND_MS = 1_000
 /** Groups changed concurrently, so that their writes share fsyncs. */
 const CHANGES_MAX = 16
 
 /** The desired replicas of a group. */
-export interface GroupPlaces {
+export interface GroupPlacement {
   /** Eligible voters, in order of preference. */
   readonly candidates: readonly NodeId[]
   /** The desired number of voters. */
@@ -23,47 +23,47 @@ export interface GroupPlaces {
   /** Nodes that need a replica even if they do not vote. */
   readonly followers: readonly NodeId[]
   /** Nodes that should keep all records, and those that need only recent ones. Without these lists every replica is full. */
-  readonly keepers?: readonly NodeId[]
-  readonly others?: readonly NodeId[]
-  /** The nodes in `others` that will never be needed as full replicas, and so get no grace period. */
+  readonly fullReplicas?: readonly NodeId[]
+  readonly partialReplicas?: readonly NodeId[]
+  /** The nodes in `partialReplicas` that will never be needed as full replicas, and so get no grace period. */
   readonly alwaysPartial?: readonly NodeId[]
 }
 
-export interface MatchTarget extends GroupPlaces {
+export interface MembershipTarget extends GroupPlacement {
   readonly leader: NodeId
   /** Whether a replica is reachable, caught up and full. */
   readonly isReady: (node: NodeId) => boolean
 }
 
-export interface MemberMatchOptions {
+export interface MembershipReconcilerOptions {
   readonly groups: () => readonly RaftGroup[]
   /** Undefined while the cluster's membership is unknown. */
-  readonly placesOf: (group: GroupId) => GroupPlaces | undefined
-  readonly holdings?: ReplicaHoldings
+  readonly placementOf: (group: GroupId) => GroupPlacement | undefined
+  readonly modes?: ReplicaModes
   /** The grace period before a surplus full replica becomes partial. */
   readonly spareAfterMs?: number | undefined
 }
 
 const SPARE_AFTER_MS = 60_000
 
-export class MemberMatch implements Component {
+export class MembershipReconciler implements Component {
   readonly name = 'members of logs'
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
-  readonly #options: MemberMatchOptions
-  readonly #holdings: ReplicaHoldings
+  readonly #options: MembershipReconcilerOptions
+  readonly #modes: ReplicaModes
   /** The previous round's commit index of each group that this node leads. */
   #committed = new Map<GroupId, LogIndex>()
   /** Since when each replica has been surplus, by group and node. */
   #spareSinceMs = new Map<string, number>()
   /** After a change with an unknown outcome: the index that must be applied before the group's state is known again. */
   readonly #unsettled = new Map<GroupId, LogIndex>()
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
 
-  constructor(ports: Pick<Ports, 'clock' | 'logger'>, options: MemberMatchOptions) {
+  constructor(ports: Pick<Ports, 'clock' | 'logger'>, options: MembershipReconcilerOptions) {
     this.#ports = ports
     this.#options = options
-    this.#holdings = options.holdings ?? ALL_WHOLE
-    this.#rounds = new Rounds(ports.clock, ROUND_MS, () => this.#round())
+    this.#modes = options.modes ?? ALL_FULL
+    this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
   }
 
   async start(): Promise<void> {
@@ -79,7 +79,7 @@ export class MemberMatch implements Component {
     const spareSinceMs = new Map<string, number>()
     const changing: RaftGroup[] = []
     for (const group of this.#options.groups()) {
-      if (!group.leads) {
+      if (!group.isLeader) {
         this.#unsettled.delete(group.id)
         continue
       }
@@ -97,8 +97,8 @@ export class MemberMatch implements Component {
   }
 
   #noteSpare({ id }: RaftGroup, sinceMs: Map<string, number>): void {
-    if (!this.#holdings.areKnown()) return
-    for (const node of this.#options.placesOf(id)?.others ?? []) {
+    if (!this.#modes.areSupported()) return
+    for (const node of this.#options.placementOf(id)?.partialReplicas ?? []) {
       const key = `${id} ${node}`
       sinceMs.set(key, this.#spareSinceMs.get(key) ?? this.#ports.clock.monotonic())
     }
@@ -107,25 +107,25 @@ export class MemberMatch implements Component {
   /** Decides and proposes one step synchronously, while no earlier step is pending. */
   async #change(group: RaftGroup): Promise<void> {
     const { id, applied, conf, leader } = group.status()
-    const places = this.#options.placesOf(id)
-    if (!group.leads || places === undefined || applied < (this.#unsettled.get(id) ?? 0)) return
+    const placement = this.#options.placementOf(id)
+    if (!group.isLeader || placement === undefined || applied < (this.#unsettled.get(id) ?? 0)) return
     const index = this.#committed.get(id) ?? applied
-    const areKnown = this.#holdings.areKnown()
-    const holdingOf = (node: NodeId): ReplicaHolding => (areKnown ? this.#holdings.of(id, node) : 'whole')
-    const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && holdingOf(node) === 'whole')
-    const { keepers = [], others = [], alwaysPartial = [] } = places
+    const areKnown = this.#modes.areSupported()
+    const modeOf = (node: NodeId): ReplicaMode => (areKnown ? this.#modes.of(id, node) : 'whole')
+    const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'whole')
+    const { fullReplicas = [], partialReplicas = [], alwaysPartial = [] } = placement
     const isPastGrace = (node: NodeId): boolean =>
       this.#ports.clock.monotonic() - (this.#spareSinceMs.get(`${id} ${node}`) ?? Number.POSITIVE_INFINITY) >=
       (this.#options.spareAfterMs ?? SPARE_AFTER_MS)
     const isSpare = (node: NodeId): boolean => group.follows(node, index) && (alwaysPartial.includes(node) || isPastGrace(node))
-    const step = areKnown ? holdingTowards(conf, { keepers, others, holdingOf, isReady, isSpare }) : undefined
-    const change = step === undefined ? changeTowards(conf, { ...places, leader, isReady }) : []
+    const step = areKnown ? nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare }) : undefined
+    const change = step === undefined ? changeTowards(conf, { ...placement, leader, isReady }) : []
     if (step === undefined && change.length === 0) return
     try {
       if (step === undefined) await group.changeMembers(change)
       else {
-        await this.#holdings.set(id, step.node, step.holding)
-        this.#ports.logger.log('info', TOLD[step.holding], { group: id, node: step.node })
+        await this.#modes.set(id, step.node, step.mode)
+        this.#ports.logger.log('info', MODE_MESSAGES[step.mode], { group: id, node: step.node })
       }
     } catch (error) {
       // Another change is pending, or leadership has moved. The next round retries.
@@ -136,7 +136,7 @@ export class MemberMatch implements Component {
   }
 }
 
-const TOLD = Object.freeze({
+const MODE_MESSAGES = Object.freeze({
   newest: 'a replica drops its older records: enough full replicas exist',
   filling: 'a replica backfills older records, so that it may vote',
 })
@@ -146,7 +146,7 @@ const TOLD = Object.freeze({
  * only if the remaining ones form a live quorum. The leader keeps its vote while it leads, and a departing voter until it has a
  * replacement.
  */
-export function changeTowards(conf: ConfState, { candidates, votesMax, followers, leader, isReady }: MatchTarget): ConfChange {
+export function changeTowards(conf: ConfState, { candidates, votesMax, followers, leader, isReady }: MembershipTarget): ConfChange {
   if (candidates.length === 0 || conf.outgoing.length > 0) return []
   const votes = Math.min(votesMax, candidates.length)
   const wanted = candidates.slice(0, votes)
@@ -154,12 +154,12 @@ export function changeTowards(conf: ConfState, { candidates, votesMax, followers
   const missing = members.filter((node) => !conf.voters.includes(node) && !conf.learners.includes(node))
   if (missing.length > 0) return operations('addLearner', missing)
   const staying = conf.voters.filter((node) => candidates.includes(node))
-  const heirs = conf.learners.filter((node) => candidates.includes(node) && isReady(node))
+  const promotable = conf.learners.filter((node) => candidates.includes(node) && isReady(node))
   // The preferred leader ranks second, so it gets a vote even while a departing leader holds one.
   const rank = (node: NodeId): number => (node === leader ? 0 : node === wanted[0] ? 1 : wanted.includes(node) ? 2 : isReady(node) ? 3 : 4)
-  const lasting = [...staying, ...heirs].sort((a, b) => rank(a) - rank(b)).slice(0, votes)
+  const ranked = [...staying, ...promotable].sort((a, b) => rank(a) - rank(b)).slice(0, votes)
   const leaving = conf.voters.filter((node) => !candidates.includes(node) && isReady(node))
-  let next = [...lasting, ...leaving].slice(0, votes)
+  let next = [...ranked, ...leaving].slice(0, votes)
   // Two voters tolerate no failure, so the second is promoted together with the third.
   if (next.length === 2 && staying.length === 1 && votes > 2) next = staying
   const added = operations(

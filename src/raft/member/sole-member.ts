@@ -8,7 +8,7 @@ import type { GroupWrite, LogStore, RecoveredGroup } from '../log-store.ts'
 
 /** Opens, rewrites and closes the store. Uncommitted entries become committed. Rejects like `LogStore.open` and `write`. */
 export async function makeSoleMember(store: LogStore, node: NodeId): Promise<void> {
-  const writes = (await store.open()).flatMap((recovered) => takeOver(recovered, node))
+  const writes = (await store.open()).flatMap((recovered) => soleMemberWrites(recovered, node))
   if (writes.length > 0) await store.write(writes, { sync: true })
   await store.close()
 }
@@ -17,7 +17,7 @@ export async function makeSoleMember(store: LogStore, node: NodeId): Promise<voi
  * Creates an empty single-member log for each state that was restored without one. `applied` holds each state's index, which must be
  * above 0 so that later members get a snapshot. Opens and closes the store, which must not contain these groups.
  */
-export async function beginLogs(store: LogStore, node: NodeId, applied: ReadonlyMap<GroupId, LogIndex>): Promise<void> {
+export async function createEmptyLogs(store: LogStore, node: NodeId, applied: ReadonlyMap<GroupId, LogIndex>): Promise<void> {
   const term = 1
   const conf = { ...CONF_NONE, voters: [node] }
   const writes = [...applied].map(([group, index]): GroupWrite => {
@@ -29,7 +29,7 @@ export async function beginLogs(store: LogStore, node: NodeId, applied: Readonly
   await store.close()
 }
 
-function takeOver({ group, hardState, start, lastIndex, confEntries }: RecoveredGroup, node: NodeId): readonly GroupWrite[] {
+function soleMemberWrites({ group, hardState, start, lastIndex, confEntries }: RecoveredGroup, node: NodeId): readonly GroupWrite[] {
   let { conf } = new Membership(node, start, lastIndex, confEntries)
   const term = hardState.term + 1
   const entries: Entry[] = []

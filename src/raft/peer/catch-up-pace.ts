@@ -13,7 +13,7 @@ const LATE_MS = 3
 /** A late timer halves the rate, and any other multiplies it by this. The rate is stable when one timer in eight is late. */
 const GROWTH = 1.1
 /** Bounds the burst after a learner has been stalled. */
-const EXTRA_BYTES_MAX = 8 * 1024 * 1024
+const CREDIT_BYTES_MAX = 8 * 1024 * 1024
 
 export interface CatchUpPiece {
   readonly to: NodeId
@@ -26,16 +26,16 @@ export interface CatchUpPiece {
 }
 
 /** The queue of a learner that is catching up. */
-interface Line {
+interface LearnerQueue {
   readonly waiting: CatchUpPiece[]
   /** Credit from local writes since the queue was created. */
-  extraBytes: number
+  creditBytes: number
   timer: Timer | undefined
 }
 
-export class CatchUpPace {
+export class CatchUpThrottle {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>
-  readonly #lines = new Map<NodeId, Line>()
+  readonly #queues = new Map<NodeId, LearnerQueue>()
   #bytesPerMs = BYTES_PER_MS_MIN
   #isStopped = false
 
@@ -49,45 +49,45 @@ export class CatchUpPace {
       piece.drop?.()
       return
     }
-    const line = this.#lines.get(piece.to) ?? { waiting: [], extraBytes: 0, timer: undefined }
-    this.#lines.set(piece.to, line)
-    line.waiting.push(piece)
-    if (line.timer === undefined) this.#next(piece.to, line)
-    else this.#sendExtra(line)
+    const queue = this.#queues.get(piece.to) ?? { waiting: [], creditBytes: 0, timer: undefined }
+    this.#queues.set(piece.to, queue)
+    queue.waiting.push(piece)
+    if (queue.timer === undefined) this.#next(piece.to, queue)
+    else this.#spendCredit(queue)
   }
 
   /** Adds credit for entry bytes that this node has written. */
   readonly written = (bytes: number): void => {
-    for (const line of this.#lines.values()) {
-      line.extraBytes = Math.min(line.extraBytes + bytes, EXTRA_BYTES_MAX)
-      this.#sendExtra(line)
+    for (const queue of this.#queues.values()) {
+      queue.creditBytes = Math.min(queue.creditBytes + bytes, CREDIT_BYTES_MAX)
+      this.#spendCredit(queue)
     }
   }
 
   /** Drops all queued pieces. */
   stop(): void {
     this.#isStopped = true
-    for (const { timer, waiting } of this.#lines.values()) {
+    for (const { timer, waiting } of this.#queues.values()) {
       timer?.cancel()
       for (const { drop } of waiting) drop?.()
     }
-    this.#lines.clear()
+    this.#queues.clear()
   }
 
-  #next(to: NodeId, line: Line): void {
-    const piece = line.waiting.shift()
+  #next(to: NodeId, queue: LearnerQueue): void {
+    const piece = queue.waiting.shift()
     if (piece === undefined) {
-      this.#lines.delete(to)
+      this.#queues.delete(to)
       return
     }
     const pauseMs = (piece.bytes * piece.senders) / this.#bytesPerMs
     const dueMs = this.#clock.monotonic() + pauseMs
-    line.timer = this.#clock.after(pauseMs, () => {
+    queue.timer = this.#clock.after(pauseMs, () => {
       this.#adapt(this.#clock.monotonic() - dueMs)
-      this.#next(to, line)
+      this.#next(to, queue)
     })
     piece.send()
-    this.#sendExtra(line)
+    this.#spendCredit(queue)
   }
 
   #adapt(lateMs: number): void {
@@ -95,10 +95,10 @@ export class CatchUpPace {
     this.#bytesPerMs = Math.min(BYTES_PER_MS_MAX, Math.max(BYTES_PER_MS_MIN, bytesPerMs))
   }
 
-  #sendExtra(line: Line): void {
-    for (let piece = line.waiting[0]; piece !== undefined && piece.bytes <= line.extraBytes; piece = line.waiting[0]) {
-      line.waiting.shift()
-      line.extraBytes -= piece.bytes
+  #spendCredit(queue: LearnerQueue): void {
+    for (let piece = queue.waiting[0]; piece !== undefined && piece.bytes <= queue.creditBytes; piece = queue.waiting[0]) {
+      queue.waiting.shift()
+      queue.creditBytes -= piece.bytes
       piece.send()
     }
   }

@@ -12,7 +12,7 @@ export interface ForwarderOptions {
   readonly proposals: PendingProposals
   readonly send: (to: NodeId, message: PeerMessage) => void
   /** The request timeout. */
-  readonly answerTicks: number
+  readonly responseTicks: number
   /** Maximum requests in flight. */
   readonly requestsMax: number
   /** The first request number. Random, so that requests are not confused with those from before a restart. */
@@ -115,7 +115,7 @@ export class Forwarder {
 
   tick(): void {
     this.#tick++
-    const oldest = this.#tick - this.#options.answerTicks
+    const oldest = this.#tick - this.#options.responseTicks
     this.#failWhere(({ tick }) => tick < oldest)
     this.#options.proposals.abandon(oldest, 0)
   }

@@ -29,7 +29,7 @@ export interface PeerLink {
   /** Sends a non-urgent message with the next frame to that node, or after a few milliseconds. */
   sendSoon(to: NodeId, message: PeerMessage): void
   /** Sends old entries to a learner under the catch-up throttle. */
-  pace(piece: CatchUpPiece): void
+  throttle(piece: CatchUpPiece): void
   /** `conf`: the current configuration. */
   sendSnapshot(to: NodeId, conf: ConfState): void
   /** Replaces the state by the snapshot that was received. */
@@ -39,10 +39,10 @@ export interface PeerLink {
 }
 
 /** The leader's handlers for forwarded requests. */
-export interface Leading {
-  proposeFor(from: NodeId, data: Buffer): ProposeResponse['outcome']
+export interface ForwardedHandlers {
+  proposeForwarded(from: NodeId, data: Buffer): ProposeResponse['outcome']
   /** Resolves with the index that the follower must apply before it serves the read. */
-  readableFor(): Promise<LogIndex>
+  readForwarded(): Promise<LogIndex>
 }
 
 export interface GroupPeersOptions {
@@ -51,7 +51,7 @@ export interface GroupPeersOptions {
   readonly link: PeerLink
   readonly proposals: PendingProposals
   readonly reads: ReadWaiters
-  readonly answerTicks: number
+  readonly responseTicks: number
   readonly requestsMax: number
   /** An integer in [min, max]. */
   readonly random: (min: number, max: number) => number
@@ -73,12 +73,12 @@ export class GroupPeers {
   #acknowledgedIndex: LogIndex = INDEX_NONE
 
   constructor(options: GroupPeersOptions) {
-    const { group, machine, link, proposals, answerTicks, requestsMax, random } = options
+    const { group, machine, link, proposals, responseTicks, requestsMax, random } = options
     this.link = link
     this.#options = options
     this.hashes = new StateHashes(machine)
     const send = (to: NodeId, message: PeerMessage): void => link.send(to, message)
-    this.#forwarder = new Forwarder({ group, proposals, send, answerTicks, requestsMax, firstRequest: random(1, FIRST_REQUEST_MAX) })
+    this.#forwarder = new Forwarder({ group, proposals, send, responseTicks, requestsMax, firstRequest: random(1, FIRST_REQUEST_MAX) })
   }
 
   /** Forwarded requests in flight. */
@@ -123,21 +123,26 @@ export class GroupPeers {
     })
   }
 
-  onMessage(from: NodeId, message: Exclude<PeerMessage, { kind: 'consensus' | 'stateHash' }>, applied: LogIndex, leading: Leading): void {
+  onMessage(
+    from: NodeId,
+    message: Exclude<PeerMessage, { kind: 'consensus' | 'stateHash' }>,
+    applied: LogIndex,
+    handlers: ForwardedHandlers,
+  ): void {
     const { group } = this.#options
     switch (message.kind) {
       case 'proposeRequest':
-        this.#onProposeRequest(from, message, leading)
+        this.#onProposeRequest(from, message, handlers)
         break
       case 'proposeResponse':
         this.#forwarder.onProposeResponse(from, message, applied)
         break
       case 'readRequest': {
-        const answer = (outcome: ReadResponse['outcome']): void =>
+        const respond = (outcome: ReadResponse['outcome']): void =>
           this.link.send(from, { kind: 'readResponse', group, request: message.request, outcome })
-        leading.readableFor().then(
-          (index) => answer({ kind: 'readable', index }),
-          (error: { readonly code?: { readonly name: string } }) => answer({ kind: 'refused', reason: refusalOf(error) }),
+        handlers.readForwarded().then(
+          (index) => respond({ kind: 'readable', index }),
+          (error: { readonly code?: { readonly name: string } }) => respond({ kind: 'refused', reason: refusalOf(error) }),
         )
         break
       }
@@ -148,11 +153,11 @@ export class GroupPeers {
   }
 
   /** Drops duplicates from the transport, which would otherwise be applied twice. */
-  #onProposeRequest(from: NodeId, { request, data }: ProposeRequest, leading: Leading): void {
+  #onProposeRequest(from: NodeId, { request, data }: ProposeRequest, handlers: ForwardedHandlers): void {
     const last = this.#lastProposed.get(from)
     if (last !== undefined && request <= last && request > last - REPEATS_SPAN) return
     this.#lastProposed.set(from, request)
-    this.link.send(from, { kind: 'proposeResponse', group: this.#options.group, request, outcome: leading.proposeFor(from, data) })
+    this.link.send(from, { kind: 'proposeResponse', group: this.#options.group, request, outcome: handlers.proposeForwarded(from, data) })
   }
 
   unreachable(node: NodeId): void {
@@ -169,7 +174,7 @@ export class GroupPeers {
   }
 
   /** Sends the leader's latest state hash to the followers. */
-  tellHash(applied: LogIndex, others: readonly NodeId[]): void {
+  sendHash(applied: LogIndex, others: readonly NodeId[]): void {
     const next = this.hashes.next(applied)
     if (next === undefined) return
     for (const to of others) this.link.send(to, { kind: 'stateHash', group: this.#options.group, ...next })

@@ -26,13 +26,13 @@ export class Installation {
     this.#options = options
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#ready !== undefined
   }
 
   /** While true, no other snapshot may be accepted. */
   get isBusy(): boolean {
-    return this.isUnderWay || this.#isClearing
+    return this.isInProgress || this.#isClearing
   }
 
   /** Installs the snapshot of `ready`, whose write is held back until then. */
@@ -69,7 +69,7 @@ export class Installation {
       .installed()
       .then(() => {
         this.#isClearing = false
-        conditions.look()
+        conditions.check()
       })
       .catch((error: Error) => crash(error))
   }

@@ -17,9 +17,9 @@ const SERVICE = 'LogCopies'
 const CALL = 'entry'
 const REQUEST_BYTES = 12
 
-const ANSWER_MS = 5_000
+const CALL_TIMEOUT_MS = 5_000
 /** How long unresponsive peers are retried. */
-const PATIENCE_MS = 10_000
+const FETCH_TIMEOUT_MS = 10_000
 const RETRY_MS = 200
 /** Errors that are not retried: the peer has no intact copy. */
 const FINAL: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.dataDamaged, ERROR_CODES.offsetOutOfRange, ERROR_CODES.notFound])
@@ -39,7 +39,7 @@ export class PeerCopies implements EntryCopies {
   readonly #server: RpcServer
   readonly #restored: Counter
   /** By group and index, so that concurrent readers share one fetch. */
-  readonly #underWay = new Map<string, Promise<Buffer | undefined>>()
+  readonly #inFlight = new Map<string, Promise<Buffer | undefined>>()
   #logs: CopiedLogs | undefined
 
   constructor(
@@ -60,50 +60,50 @@ export class PeerCopies implements EntryCopies {
   /** Starts serving these logs to peers. Until then `fetch` finds nothing. */
   serve(logs: CopiedLogs): void {
     this.#logs = logs
-    const answer = async (request: Buffer): Promise<Buffer> => {
+    const reply = async (request: Buffer): Promise<Buffer> => {
       if (request.length !== REQUEST_BYTES) throw new PlatformError(ERROR_CODES.invalid, `an entry is asked for in ${REQUEST_BYTES} bytes`)
       return await logs.entryData(request.readUInt32BE(0), readUint64(request, 4))
     }
-    this.#server.register(SERVICE, { unary: new Map([[CALL, answer]]), serverStream: new Map() })
+    this.#server.register(SERVICE, { unary: new Map([[CALL, reply]]), serverStream: new Map() })
   }
 
-  fetch(group: GroupId, index: LogIndex, isRight: (data: Buffer) => boolean): Promise<Buffer | undefined> {
+  fetch(group: GroupId, index: LogIndex, isValid: (data: Buffer) => boolean): Promise<Buffer | undefined> {
     const key = `${group} ${index}`
-    const known = this.#underWay.get(key)
+    const known = this.#inFlight.get(key)
     if (known !== undefined) return known
-    const fetching = this.#fetch(group, index, isRight).finally(() => this.#underWay.delete(key))
-    this.#underWay.set(key, fetching)
+    const fetching = this.#fetch(group, index, isValid).finally(() => this.#inFlight.delete(key))
+    this.#inFlight.set(key, fetching)
     return fetching
   }
 
-  async #fetch(group: GroupId, index: LogIndex, isRight: (data: Buffer) => boolean): Promise<Buffer | undefined> {
+  async #fetch(group: GroupId, index: LogIndex, isValid: (data: Buffer) => boolean): Promise<Buffer | undefined> {
     const { clock, logger } = this.#ports
-    const giveUpAtMs = clock.monotonic() + PATIENCE_MS
+    const deadlineMs = clock.monotonic() + FETCH_TIMEOUT_MS
     const request = Buffer.allocUnsafe(REQUEST_BYTES)
     request.writeUInt32BE(group, 0)
     writeUint64(request, index, 4)
-    let asked = (this.#logs?.replicasOf(group) ?? []).filter((node) => node !== this.#node)
-    while (asked.length > 0) {
+    let remaining = (this.#logs?.replicasOf(group) ?? []).filter((node) => node !== this.#node)
+    while (remaining.length > 0) {
       const silent: NodeId[] = []
-      for (const node of asked) {
-        const answer = await this.#ask(node, request)
-        if (answer === 'silent') silent.push(node)
-        else if (answer !== 'none' && isRight(answer)) {
+      for (const node of remaining) {
+        const reply = await this.#request(node, request)
+        if (reply === 'silent') silent.push(node)
+        else if (reply !== 'none' && isValid(reply)) {
           this.#restored.add(1)
           logger.log('warn', 'repaired a corrupt log entry from another replica', { group, index, node })
-          return answer
+          return reply
         }
       }
-      if (clock.monotonic() >= giveUpAtMs) return undefined
+      if (clock.monotonic() >= deadlineMs) return undefined
       if (silent.length > 0) await sleep(clock, RETRY_MS)
-      asked = silent
+      remaining = silent
     }
     return undefined
   }
 
-  async #ask(node: NodeId, request: Buffer): Promise<Buffer | 'none' | 'silent'> {
+  async #request(node: NodeId, request: Buffer): Promise<Buffer | 'none' | 'silent'> {
     try {
-      return await this.#client.unary(node, `${SERVICE}/${CALL}`, request, ANSWER_MS)
+      return await this.#client.unary(node, `${SERVICE}/${CALL}`, request, CALL_TIMEOUT_MS)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       return FINAL.has(error.code) ? 'none' : 'silent'

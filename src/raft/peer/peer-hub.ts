@@ -12,9 +12,9 @@ import { refuseLostLog } from '../member/amnesia.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { decodeFrame } from '../wire/message-codec.ts'
 import type { PeerMessage } from '../wire/peer-message.ts'
-import { CatchUpPace } from './catch-up-pace.ts'
+import { CatchUpThrottle } from './catch-up-pace.ts'
 import type { PeerLink } from './group-peers.ts'
-import { type FollowerRoom, Intake } from './intake.ts'
+import { DiskAdmission, type DiskQuota } from './intake.ts'
 import { Outbox } from './outbox.ts'
 import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 
@@ -35,18 +35,18 @@ export interface PeerHubPorts {
   readonly disk: Disk
   readonly logger: Logger
   /** Without a quota, all replicated entries are accepted. */
-  readonly room?: FollowerRoom | undefined
+  readonly diskQuota?: DiskQuota | undefined
 }
 
 /** Maximum groups in `#early`. */
 const EARLY_GROUPS_MAX = 10_000
 
 export class PeerHub implements TransportHandler {
-  readonly pace: CatchUpPace
+  readonly throttle: CatchUpThrottle
   readonly #ports: PeerHubPorts
   readonly #outbox: Outbox
   readonly #snapshots: SnapshotExchange
-  readonly #intake: Intake | undefined
+  readonly #admission: DiskAdmission | undefined
   readonly #groups = new Map<GroupId, PeerGroup>()
   /** Dynamic groups whose snapshot installation was interrupted by a crash. */
   readonly #unfinished = new Set<GroupId>()
@@ -59,9 +59,9 @@ export class PeerHub implements TransportHandler {
   constructor(ports: PeerHubPorts) {
     this.#ports = ports
     this.#outbox = new Outbox(ports.transport, ports.clock)
-    this.pace = new CatchUpPace(ports.clock)
-    this.#intake = ports.room && new Intake(ports.clock, ports.logger, ports.room)
-    this.#snapshots = new SnapshotExchange({ ...ports, pace: this.pace }, (id) => this.#groups.get(id), this.#intake)
+    this.throttle = new CatchUpThrottle(ports.clock)
+    this.#admission = ports.diskQuota && new DiskAdmission(ports.clock, ports.logger, ports.diskQuota)
+    this.#snapshots = new SnapshotExchange({ ...ports, throttle: this.throttle }, (id) => this.#groups.get(id), this.#admission)
   }
 
   /** Once the hub runs, only restored groups may be added. */
@@ -74,7 +74,7 @@ export class PeerHub implements TransportHandler {
 
   remove(id: GroupId): void {
     this.#groups.delete(id)
-    this.#intake?.forget(id)
+    this.#admission?.forget(id)
   }
 
   /** The group must be added before it uses the link. */
@@ -94,10 +94,10 @@ export class PeerHub implements TransportHandler {
         this.#outbox.hold(to, message)
         this.#schedule()
       },
-      pace: (piece) => {
+      throttle: (piece) => {
         const group = this.#groups.get(id)
         // The group may be removed while the piece waits.
-        if (group !== undefined) this.pace.add({ ...piece, send: () => void (this.#groups.get(id) === group && piece.send()) })
+        if (group !== undefined) this.throttle.add({ ...piece, send: () => void (this.#groups.get(id) === group && piece.send()) })
       },
       sendSnapshot: (to, conf) => {
         const group = this.#groups.get(id)
@@ -118,14 +118,14 @@ export class PeerHub implements TransportHandler {
     for (const id of await this.#snapshots.open()) {
       const machine = machineOf(id)
       if (machine === undefined) this.#unfinished.add(id)
-      else starts.set(id, await this.#snapshots.installAgain(id, machine))
+      else starts.set(id, await this.#snapshots.installMarked(id, machine))
     }
     return starts
   }
 
   /** `recover` for a dynamic group. Undefined if no installation was interrupted. */
-  async recoverLate(id: GroupId, machine: StateMachine): Promise<LogStart | undefined> {
-    return this.#unfinished.delete(id) ? await this.#snapshots.installAgain(id, machine) : undefined
+  async recoverDynamic(id: GroupId, machine: StateMachine): Promise<LogStart | undefined> {
+    return this.#unfinished.delete(id) ? await this.#snapshots.installMarked(id, machine) : undefined
   }
 
   /** Reports that the group's log now starts at its snapshot. */
@@ -142,7 +142,7 @@ export class PeerHub implements TransportHandler {
   stop(): Promise<void> {
     this.#started = false
     this.#outbox.stop()
-    this.pace.stop()
+    this.throttle.stop()
     return this.#ports.transport.stop()
   }
 
@@ -152,7 +152,7 @@ export class PeerHub implements TransportHandler {
       const request = message.kind === 'consensus' ? message.message : undefined
       if (group === undefined) {
         if (request?.kind === 'voteRequest') this.#keep(from, message)
-      } else if (request?.kind !== 'appendRequest' || this.#intake?.admits(group.id, request) !== false) group.onMessage(from, message)
+      } else if (request?.kind !== 'appendRequest' || this.#admission?.admits(group.id, request) !== false) group.onMessage(from, message)
     }
   }
 

@@ -26,14 +26,14 @@ const EXPLANATIONS: Readonly<Record<Rejection, string>> = {
 
 export class RejectionReport {
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
-  readonly #alarms: Pick<Alarms, 'tell'> | undefined
+  readonly #alarms: Pick<Alarms, 'report'> | undefined
   readonly #rejected: Counter
   /** When the last line was logged, by peer and reason. */
   readonly #loggedAtMs = new Map<string, number>()
   #problem: string | undefined
   #rejectedAtMs = 0
 
-  constructor(ports: Pick<Ports, 'clock' | 'logger' | 'metrics'>, alarms: Pick<Alarms, 'tell'> | undefined) {
+  constructor(ports: Pick<Ports, 'clock' | 'logger' | 'metrics'>, alarms: Pick<Alarms, 'report'> | undefined) {
     this.#ports = ports
     this.#alarms = alarms
     this.#rejected = ports.metrics.counter(
@@ -56,7 +56,7 @@ export class RejectionReport {
     this.#loggedAtMs.set(key, nowMs)
     this.#problem = `raft group ${group}: ${peer === NODE_NONE ? 'an earlier leader' : `node ${peer}`} ${EXPLANATIONS[reason]}`
     this.#ports.logger.log('error', REJECTION_LINE, { reason, problem: this.#problem })
-    this.#alarms?.tell('divergence', this.#problem)
+    this.#alarms?.report('divergence', this.#problem)
   }
 
   /** Clears the alarm once rejections have stopped and no replica is diverged. */
@@ -65,6 +65,6 @@ export class RejectionReport {
     if (groups.some(({ isDiverged }) => isDiverged)) return
     this.#problem = undefined
     this.#loggedAtMs.clear()
-    this.#alarms?.tell('divergence', undefined)
+    this.#alarms?.report('divergence', undefined)
   }
 }

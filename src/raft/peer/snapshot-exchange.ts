@@ -11,8 +11,8 @@ import { type ConfState, type GroupId, type LogIndex, type LogStart, NODE_NONE, 
 import type { StateMachine, StateSnapshot } from '../state-machine.ts'
 import { decodeSnapshotHeader, encodeSnapshotHeader } from '../wire/message-codec.ts'
 import type { SnapshotHeader } from '../wire/peer-message.ts'
-import type { CatchUpPace } from './catch-up-pace.ts'
-import type { Intake } from './intake.ts'
+import type { CatchUpThrottle } from './catch-up-pace.ts'
+import type { DiskAdmission } from './intake.ts'
 import { readSnapshotFile, writeSnapshotFile } from './snapshot-file.ts'
 
 /** Relative to the data directory. */
@@ -20,7 +20,7 @@ const DIRECTORY = 'snapshot'
 const SENDS_MAX = 2
 const RECEIVES_MAX = 2
 /** This much of each snapshot is not throttled, since a node may need thousands of small ones. */
-const UNPACED_BYTES = 256 * 1024
+const UNTHROTTLED_BYTES = 256 * 1024
 
 /** A group as the exchange sees it. */
 export interface SnapshotGroup {
@@ -41,15 +41,15 @@ export interface SnapshotPorts {
   readonly transport: PeerTransport
   readonly disk: Disk
   readonly logger: Logger
-  readonly pace: Pick<CatchUpPace, 'add'>
+  readonly throttle: Pick<CatchUpThrottle, 'add'>
 }
 
-interface Order {
+interface SendRequest {
   readonly group: SnapshotGroup
   readonly to: NodeId
   /** Nodes that may be sending to `to`, this one included. */
   readonly senders: number
-  readonly isPaced: boolean
+  readonly isThrottled: boolean
 }
 
 export class SnapshotExchange {
@@ -58,25 +58,25 @@ export class SnapshotExchange {
   readonly #transport: PeerTransport
   readonly #logger: Logger
   readonly #group: (id: GroupId) => SnapshotGroup | undefined
-  readonly #intake: Intake | undefined
-  readonly #pace: SnapshotPorts['pace']
-  readonly #waiting: Order[] = []
+  readonly #admission: DiskAdmission | undefined
+  readonly #throttle: SnapshotPorts['throttle']
+  readonly #waiting: SendRequest[] = []
   /** The nodes that have already received a throttled snapshot of each group. */
   readonly #served = new WeakMap<SnapshotGroup, Set<NodeId>>()
   #sends = 0
   readonly #receiving = new Set<GroupId>()
 
   constructor(
-    { nodeId, disk, transport, logger, pace }: SnapshotPorts,
+    { nodeId, disk, transport, logger, throttle }: SnapshotPorts,
     group: (id: GroupId) => SnapshotGroup | undefined,
-    intake?: Intake,
+    admission?: DiskAdmission,
   ) {
-    this.#intake = intake
+    this.#admission = admission
     this.#nodeId = nodeId
     this.#disk = disk
     this.#transport = transport
     this.#logger = logger
-    this.#pace = pace
+    this.#throttle = throttle
     this.#group = group
   }
 
@@ -93,8 +93,8 @@ export class SnapshotExchange {
    * second one means that the log outran the first. Voters and broker nodes need theirs at full speed.
    */
   send(group: SnapshotGroup, to: NodeId, conf: ConfState): void {
-    const isPaced = !hasVote(conf, to) && !isBrokerNode(to) && this.#served.get(group)?.has(to) !== true
-    this.#waiting.push({ group, to, senders: conf.voters.length, isPaced })
+    const isThrottled = !hasVote(conf, to) && !isBrokerNode(to) && this.#served.get(group)?.has(to) !== true
+    this.#waiting.push({ group, to, senders: conf.voters.length, isThrottled })
     this.#sendNext()
   }
 
@@ -113,7 +113,7 @@ export class SnapshotExchange {
     try {
       this.#logger.log('info', 'receiving a snapshot', { group: id, from, index: offer.start.index })
       const valid = group.machine.validateSnapshot?.({ index: offer.start.index, formatVersion: offer.formatVersion, chunks }) ?? chunks
-      const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#intake?.whenRoom(id, valid) ?? valid)
+      const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#admission?.admitChunks(id, valid) ?? valid)
       await group.offered(offer)
       // An installation has renamed the file.
       if (await this.#disk.exists(partName(id))) await this.#disk.remove(partName(id))
@@ -127,11 +127,11 @@ export class SnapshotExchange {
   async install(group: GroupId, machine: StateMachine): Promise<void> {
     await this.#disk.rename(partName(group), installName(group))
     await this.#disk.syncDirectory(DIRECTORY)
-    await this.installAgain(group, machine)
+    await this.installMarked(group, machine)
   }
 
   /** Installs the marked snapshot, and returns the group's new log start. */
-  async installAgain(group: GroupId, machine: StateMachine): Promise<LogStart> {
+  async installMarked(group: GroupId, machine: StateMachine): Promise<LogStart> {
     const { header, chunks } = await readSnapshotFile(this.#disk, installName(group))
     const { start, formatVersion } = decodeSnapshotHeader(header, NODE_NONE, this.#nodeId).offer
     if (machine.install === undefined) throw new Error(`the state machine of group ${group} takes no snapshots`)
@@ -158,8 +158,8 @@ export class SnapshotExchange {
   }
 
   /** Never rejects: after a failure the peer is offered another snapshot later. */
-  async #send(order: Order): Promise<LogIndex | undefined> {
-    const { group, to, isPaced } = order
+  async #send(request: SendRequest): Promise<LogIndex | undefined> {
+    const { group, to, isThrottled } = request
     let snapshot: StateSnapshot | undefined
     try {
       snapshot = await group.machine.snapshot?.(to)
@@ -168,8 +168,12 @@ export class SnapshotExchange {
       if (offer === undefined) return undefined
       const header: SnapshotHeader = { group: group.id, offer: { ...offer, formatVersion: snapshot.formatVersion } }
       this.#logger.log('info', 'sending a snapshot', { group: group.id, to, index: snapshot.index })
-      await this.#transport.sendSnapshot(to, encodeSnapshotHeader(header), isPaced ? this.#paced(snapshot.chunks, order) : snapshot.chunks)
-      if (isPaced) this.#served.set(group, (this.#served.get(group) ?? new Set<NodeId>()).add(to))
+      await this.#transport.sendSnapshot(
+        to,
+        encodeSnapshotHeader(header),
+        isThrottled ? this.#throttled(snapshot.chunks, request) : snapshot.chunks,
+      )
+      if (isThrottled) this.#served.set(group, (this.#served.get(group) ?? new Set<NodeId>()).add(to))
       return snapshot.index
     } catch (error) {
       this.#logger.log('info', 'a snapshot was not taken', { group: group.id, to, reason: messageOf(error) })
@@ -180,12 +184,12 @@ export class SnapshotExchange {
   }
 
   /** The throttle is lifted while an unthrottled transfer waits for a slot. */
-  async *#paced(chunks: AsyncIterable<Buffer>, { to, senders }: Order): AsyncGenerator<Buffer, void> {
+  async *#throttled(chunks: AsyncIterable<Buffer>, { to, senders }: SendRequest): AsyncGenerator<Buffer, void> {
     let sentBytes = 0
     for await (const chunk of chunks) {
       sentBytes += chunk.length
-      if (sentBytes > UNPACED_BYTES && this.#waiting.every(({ isPaced }) => isPaced))
-        await new Promise<void>((goOn) => this.#pace.add({ to, bytes: chunk.length, senders, send: goOn, drop: goOn }))
+      if (sentBytes > UNTHROTTLED_BYTES && this.#waiting.every(({ isThrottled }) => isThrottled))
+        await new Promise<void>((resume) => this.#throttle.add({ to, bytes: chunk.length, senders, send: resume, drop: resume }))
       yield chunk
     }
   }

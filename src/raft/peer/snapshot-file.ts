@@ -42,7 +42,7 @@ export async function readSnapshotFile(
   const first = await records.next()
   if (first.done === true) {
     await file.close()
-    throw damaged(disk.fullPath(path))
+    throw corruptSnapshot(disk.fullPath(path))
   }
   return { header: first.value, chunks: records }
 }
@@ -87,15 +87,15 @@ async function* readRecords(file: DiskFile, name: string): AsyncGenerator<Buffer
     let chain = 0
     for (let position = 0; ; ) {
       const header = await file.read(position, HEADER_BYTES)
-      if (header.length < HEADER_BYTES) throw damaged(name)
+      if (header.length < HEADER_BYTES) throw corruptSnapshot(name)
       const length = header.readUInt32BE(0)
       if (length === 0) {
-        if (header.readUInt32BE(4) !== chain) throw damaged(name)
+        if (header.readUInt32BE(4) !== chain) throw corruptSnapshot(name)
         return
       }
-      if (length > CHUNK_BYTES_MAX) throw damaged(name)
+      if (length > CHUNK_BYTES_MAX) throw corruptSnapshot(name)
       const bytes = await file.read(position + HEADER_BYTES, length)
-      if (bytes.length < length || crc32c(bytes) !== header.readUInt32BE(4)) throw damaged(name)
+      if (bytes.length < length || crc32c(bytes) !== header.readUInt32BE(4)) throw corruptSnapshot(name)
       chain = crc32c(header, chain)
       position += HEADER_BYTES + length
       yield bytes
@@ -105,7 +105,7 @@ async function* readRecords(file: DiskFile, name: string): AsyncGenerator<Buffer
   }
 }
 
-const damaged = (name: string): PlatformError =>
+const corruptSnapshot = (name: string): PlatformError =>
   new PlatformError(
     ERROR_CODES.dataDamaged,
     `the snapshot ${name} is corrupt. Remove this node from its cluster and join it again with an empty data directory.`,

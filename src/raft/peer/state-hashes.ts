@@ -10,7 +10,7 @@ export const HASHED_EVERY = 64
 
 export class StateHashes {
   readonly #machine: StateMachine
-  #told: LogIndex = 0
+  #announcedIndex: LogIndex = 0
   /** The leader's latest hash for an index that is not applied here yet. */
   #awaited: { readonly index: LogIndex; readonly hash: number; readonly term: Term } | undefined
 
@@ -21,10 +21,10 @@ export class StateHashes {
   /** The next hash for the leader to announce, if there is a new one. */
   next(applied: LogIndex): { readonly index: LogIndex; readonly hash: number } | undefined {
     const index = applied - (applied % HASHED_EVERY)
-    if (index === 0 || index === this.#told) return undefined
+    if (index === 0 || index === this.#announcedIndex) return undefined
     const hash = this.#machine.stateHash?.(index)
     if (hash === undefined) return undefined
-    this.#told = index
+    this.#announcedIndex = index
     return { index, hash }
   }
 

@@ -14,11 +14,11 @@ export class Conditions {
   until(isDue: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#watchers.push({ isDue, resolve, reject })
-      this.look()
+      this.check()
     })
   }
 
-  look(): void {
+  check(): void {
     if (this.#watchers.length === 0) return
     this.#watchers = this.#watchers.filter((watcher) => {
       if (!watcher.isDue()) return true

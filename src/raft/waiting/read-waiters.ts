@@ -12,25 +12,25 @@ interface Waiter {
 }
 
 export class ReadWaiters {
-  readonly #asked = new Map<ReadNumber, Waiter>()
+  readonly #unconfirmed = new Map<ReadNumber, Waiter>()
   /** Follower reads. There are few, so the list is unordered. */
   #awaiting: { readonly index: LogIndex; readonly waiter: Waiter }[] = []
 
   get count(): number {
-    return this.#asked.size + this.#awaiting.length
+    return this.#unconfirmed.size + this.#awaiting.length
   }
 
   /** Resolves or rejects when the core has decided. */
   decided(read: ReadNumber): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#asked.set(read, { resolve, reject })
+      this.#unconfirmed.set(read, { resolve, reject })
     })
   }
 
   settle(results: readonly ReadResult[], lost: () => PlatformError): void {
     for (const { read, kind } of results) {
-      const waiter = must(this.#asked.get(read), 'every read has somebody who waits for it')
-      this.#asked.delete(read)
+      const waiter = must(this.#unconfirmed.get(read), 'every read has somebody who waits for it')
+      this.#unconfirmed.delete(read)
       if (kind === 'servable') waiter.resolve()
       else waiter.reject(lost())
     }
@@ -50,8 +50,8 @@ export class ReadWaiters {
   }
 
   failAll(error: PlatformError): void {
-    const waiters = [...this.#asked.values(), ...this.#awaiting.map(({ waiter }) => waiter)]
-    this.#asked.clear()
+    const waiters = [...this.#unconfirmed.values(), ...this.#awaiting.map(({ waiter }) => waiter)]
+    this.#unconfirmed.clear()
     this.#awaiting = []
     for (const waiter of waiters) waiter.reject(error)
   }

@@ -3,14 +3,14 @@
 import { Ring } from '#base/collection/ring'
 import type { ProposalWaiter } from './pending-proposals.ts'
 
-interface WaitingProposal {
+interface QueuedProposal {
   readonly data: Buffer
   readonly waiter: ProposalWaiter
 }
 
-export class WaitingProposals {
+export class ProposalQueue {
   readonly #bytesMax: number
-  readonly #waiting = new Ring<WaitingProposal>()
+  readonly #waiting = new Ring<QueuedProposal>()
   #bytes = 0
   #admitting = false
 

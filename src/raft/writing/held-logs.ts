@@ -2,7 +2,7 @@
 // Takes a crash-consistent copy of a node's logs and state: the logs contain whatever the state lacks.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { within } from '#base/pace/deadline'
+import { withTimeout } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import type { HeldLog, LogCopy, LogStore } from '../log-store.ts'
 
@@ -18,13 +18,13 @@ const HOLD_MS_MAX = 2_000
  * `stores` returns the open file stores. `view` is called synchronously while all are held. Rejects with notReady if they cannot be
  * held in time.
  */
-export async function copyAtOnce<View>(clock: Clock, stores: () => readonly LogStore[], view: () => View): Promise<NodeCopy<View>> {
+export async function copyConsistently<View>(clock: Clock, stores: () => readonly LogStore[], view: () => View): Promise<NodeCopy<View>> {
   const held = new Map<LogStore, HeldLog>()
-  let isOver = false
+  let isAborted = false
   const hold = async (store: LogStore): Promise<void> => {
     const log = await holdIfThere(store, stores)
     if (log === undefined) return
-    if (!isOver) {
+    if (!isAborted) {
       held.set(store, log)
       return
     }
@@ -33,12 +33,12 @@ export async function copyAtOnce<View>(clock: Clock, stores: () => readonly LogS
   }
   try {
     for (let missing = stores(); missing.length > 0; missing = stores().filter((store) => !held.has(store)))
-      await inTime(clock, Promise.all(missing.map(hold)))
+      await withHoldTimeout(clock, Promise.all(missing.map(hold)))
     const copy = { view: view(), logs: [...held.values()].map((log) => log.copy) }
     for (const { release } of held.values()) release()
     return copy
   } catch (error) {
-    isOver = true
+    isAborted = true
     for (const { release } of held.values()) release()
     for (const { copy } of held.values()) await copy.close()
     throw error
@@ -55,7 +55,7 @@ async function holdIfThere(store: LogStore, stores: () => readonly LogStore[]): 
   }
 }
 
-async function inTime(clock: Clock, work: Promise<unknown>): Promise<void> {
+async function withHoldTimeout(clock: Clock, work: Promise<unknown>): Promise<void> {
   const text = 'pending writes did not finish: the disk is full or far too slow'
-  await within(clock, HOLD_MS_MAX, work, () => new PlatformError(ERROR_CODES.notReady, text))
+  await withTimeout(clock, HOLD_MS_MAX, work, () => new PlatformError(ERROR_CODES.notReady, text))
 }

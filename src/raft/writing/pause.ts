@@ -5,16 +5,16 @@ import type { Conditions } from '../waiting/conditions.ts'
 
 export interface PausedGroup {
   /** Whether no store operation is in flight. */
-  readonly isStill: () => boolean
+  readonly isQuiescent: () => boolean
   /** Processes what arrived during the pause. */
-  readonly goOn: () => void
+  readonly resume: () => void
 }
 
 export class Pause {
   readonly #applier: Applier
   readonly #conditions: Conditions
   readonly #group: PausedGroup
-  #isOn = false
+  #isActive = false
 
   constructor(applier: Applier, conditions: Conditions, group: PausedGroup) {
     this.#applier = applier
@@ -23,14 +23,14 @@ export class Pause {
   }
 
   /** While true, no new write may start. */
-  get isOn(): boolean {
-    return this.#isOn
+  get isActive(): boolean {
+    return this.#isActive
   }
 
   /** Resolves when all operations in flight have finished. */
   async begin(): Promise<void> {
-    this.#isOn = true
-    const isDue = (): boolean => this.#applier.isIdle && this.#group.isStill()
+    this.#isActive = true
+    const isDue = (): boolean => this.#applier.isIdle && this.#group.isQuiescent()
     // Check again: an operation may have started before this continuation ran.
     do await this.#conditions.until(isDue)
     while (!isDue())
@@ -38,9 +38,9 @@ export class Pause {
   }
 
   end(): void {
-    this.#isOn = false
+    this.#isActive = false
     if (!this.#applier.isSuspended) return
     this.#applier.resume()
-    this.#group.goOn()
+    this.#group.resume()
   }
 }

@@ -4,29 +4,29 @@ import { createHash } from 'node:crypto'
 import { Socket } from 'node:net'
 import { resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { Slots } from '#base/pace/slots'
-import type { Backends, DatabaseAddress, OutsideDirectory, SqlConnection, WebClient } from '#base/port/backends'
+import { Semaphore } from '#base/pace/slots'
+import type { Backends, DatabaseAddress, ExternalDirectory, SqlConnection, WebClient } from '#base/port/backends'
 import { connectSql } from '../sql/connect-sql.ts'
 import { NodeDirectory } from './node-directory.ts'
 import { NodeWebClient } from './node-web-client.ts'
 import { connectRedis } from './redis-connection.ts'
 
 /** A call to a hung mount blocks a libuv thread, of which there may be only four. All archive directories share this many. */
-const THREADS_OF_ALL = 3
+const THREADS_TOTAL = 3
 /** One hung directory must leave a thread for the others. */
-const THREADS_OF_ONE = 2
+const THREADS_PER_DIRECTORY = 2
 /** Hashed in one turn of the loop: about a millisecond. */
 const TURN_BYTES = 256 * 1024
 
 export class NodeBackends implements Backends {
-  readonly #threads = new Slots(THREADS_OF_ALL)
+  readonly #threads = new Semaphore(THREADS_TOTAL)
   /** Cached by absolute path, so that reopening a directory does not raise its thread limit. */
-  readonly #directories = new Map<string, OutsideDirectory>()
+  readonly #directories = new Map<string, ExternalDirectory>()
 
   readonly redis = connectRedis
 
-  sql(address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection> {
-    return connectSql(address, life, { isWriter: true, createSocket: () => new Socket() })
+  sql(address: DatabaseAddress, lifetime: AbortSignal): Promise<SqlConnection> {
+    return connectSql(address, lifetime, { isWriter: true, createSocket: () => new Socket() })
   }
 
   web(authority: string | undefined): WebClient {
@@ -49,9 +49,9 @@ export class NodeBackends implements Backends {
     return hash.digest()
   }
 
-  directory(root: string): OutsideDirectory {
+  directory(root: string): ExternalDirectory {
     const absolute = resolve(root)
-    const own = new Slots(THREADS_OF_ONE)
+    const own = new Semaphore(THREADS_PER_DIRECTORY)
     const directory =
       this.#directories.get(absolute) ??
       new NodeDirectory(absolute, { run: (work, claim) => own.run(() => this.#threads.run(work, claim), claim) })

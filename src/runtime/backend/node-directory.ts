@@ -3,8 +3,8 @@
 import { constants, promises as files } from 'node:fs'
 import { resolve } from 'node:path'
 import { isPlatformError } from '#base/error'
-import type { Slots } from '#base/pace/slots'
-import type { DirectoryEntry, FileFacts, OutsideDirectory } from '#base/port/backends'
+import type { Semaphore } from '#base/pace/slots'
+import type { DirectoryEntry, ExternalDirectory, FileStat } from '#base/port/backends'
 import { fileError } from '../file/file-error.ts'
 import { NodeFile } from '../file/node-file.ts'
 
@@ -15,11 +15,11 @@ const ABSENT = ['ENOENT', 'ENOTDIR']
 /** Returned by file systems that cannot fsync a directory, such as SMB and some FUSE drivers. */
 const UNSUPPORTED = ['EINVAL', 'ENOTSUP']
 
-export class NodeDirectory implements OutsideDirectory {
+export class NodeDirectory implements ExternalDirectory {
   readonly #root: string
-  readonly #threads: Pick<Slots, 'run'>
+  readonly #threads: Pick<Semaphore, 'run'>
 
-  constructor(root: string, threads: Pick<Slots, 'run'>) {
+  constructor(root: string, threads: Pick<Semaphore, 'run'>) {
     this.#root = root
     this.#threads = threads
   }
@@ -33,7 +33,7 @@ export class NodeDirectory implements OutsideDirectory {
     )
   }
 
-  read(path: string, ranges: Parameters<OutsideDirectory['read']>[1], signal: AbortSignal): Promise<Buffer[]> {
+  read(path: string, ranges: Parameters<ExternalDirectory['read']>[1], signal: AbortSignal): Promise<Buffer[]> {
     return this.#call('read', path, signal, (full) =>
       withFile(full, 'r', async (file) => {
         const buffers: Buffer[] = []
@@ -43,7 +43,7 @@ export class NodeDirectory implements OutsideDirectory {
     )
   }
 
-  facts(path: string, signal: AbortSignal): Promise<FileFacts | undefined> {
+  stat(path: string, signal: AbortSignal): Promise<FileStat | undefined> {
     return this.#call('look up', path, signal, async (full) => {
       const stats = await files.stat(full).catch(ignoring(ABSENT))
       return stats === undefined ? undefined : { bytes: stats.size, modifiedMs: stats.mtimeMs }
@@ -96,9 +96,9 @@ export class NodeDirectory implements OutsideDirectory {
     return this.#call('look up', path, signal, (full) => files.realpath(full))
   }
 
-  #call<T>(tried: string, path: string, signal: AbortSignal, work: (full: string) => Promise<T>): Promise<T> {
+  #call<T>(operation: string, path: string, signal: AbortSignal, work: (full: string) => Promise<T>): Promise<T> {
     const full = resolve(this.#root, path)
-    const fail = (cause: Error): Promise<never> => Promise.reject(isPlatformError(cause) ? cause : fileError(tried, full, cause))
+    const fail = (cause: Error): Promise<never> => Promise.reject(isPlatformError(cause) ? cause : fileError(operation, full, cause))
     return this.#threads.run(() => work(full).catch(fail), { signal })
   }
 }

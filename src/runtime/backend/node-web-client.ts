@@ -2,7 +2,7 @@
 // An HTTP client for large binary bodies.
 import { type IncomingMessage, Agent as PlainAgent, request as requestPlain } from 'node:http'
 import { request as requestTls, Agent as TlsAgent } from 'node:https'
-import type { WebAnswer, WebClient, WebRequest } from '#base/port/backends'
+import type { WebClient, WebRequest, WebResponse } from '#base/port/backends'
 
 /** Close idle connections before S3 does, at about 20 s. */
 const POOL = Object.freeze({ keepAlive: true, timeout: 15_000 })
@@ -15,7 +15,7 @@ export class NodeWebClient implements WebClient {
     this.#tls = new TlsAgent({ ...POOL, ...(authority !== undefined && { ca: authority }) })
   }
 
-  send({ method, url, headers, body, answerBytesMax }: WebRequest, signal: AbortSignal): Promise<WebAnswer> {
+  send({ method, url, headers, body, answerBytesMax }: WebRequest, signal: AbortSignal): Promise<WebResponse> {
     const length = method === 'PUT' ? { 'content-length': body.reduce((sum, part) => sum + part.length, 0) } : {}
     const options = { method, headers: { ...headers, ...length }, signal }
     return new Promise((resolve, reject) => {
@@ -25,7 +25,7 @@ export class NodeWebClient implements WebClient {
           : requestPlain(url, { ...options, agent: this.#plain })
       request.on('error', reject)
       request.on('response', (response) => {
-        void readAnswer(response, answerBytesMax)
+        void readResponse(response, answerBytesMax)
           .then(resolve, reject)
           // A server that has refused the request may never take the rest of its body.
           .finally(() => request.writableFinished || request.destroy())
@@ -41,7 +41,7 @@ export class NodeWebClient implements WebClient {
   }
 }
 
-async function readAnswer(response: IncomingMessage, bytesMax: number): Promise<WebAnswer> {
+async function readResponse(response: IncomingMessage, bytesMax: number): Promise<WebResponse> {
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of response as AsyncIterable<Buffer>) {

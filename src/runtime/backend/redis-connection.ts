@@ -3,9 +3,9 @@
 import { loadOptional } from '#base/optional-package'
 import type { DatabaseAddress, RedisConnection } from '#base/port/backends'
 
-export async function connectRedis({ url, authority }: DatabaseAddress, life: AbortSignal): Promise<RedisConnection> {
+export async function connectRedis({ url, authority }: DatabaseAddress, lifetime: AbortSignal): Promise<RedisConnection> {
   const { createClient, RESP_TYPES } = await loadOptional('redis', () => import('redis'))
-  life.throwIfAborted()
+  lifetime.throwIfAborted()
   const trust = authority === undefined ? {} : { tls: true as const, ca: authority }
   const client = createClient({
     url,
@@ -17,7 +17,7 @@ export async function connectRedis({ url, authority }: DatabaseAddress, life: Ab
     socket: { reconnectStrategy: false, ...trust },
   })
   client.on('error', () => undefined)
-  life.addEventListener('abort', () => client.isOpen && client.destroy(), { once: true })
+  lifetime.addEventListener('abort', () => client.isOpen && client.destroy(), { once: true })
   await client.connect()
   const options = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } }
   return { isOpen: () => client.isReady, send: (command) => client.sendCommand([...command], options) }

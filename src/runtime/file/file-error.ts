@@ -21,9 +21,9 @@ const ADVICE: Readonly<Record<string, string>> = {
 }
 
 /** `operation` completes 'cannot …'. Pass the full path, so that the operator can find the file. */
-export function fileError(tried: string, path: string, cause: NodeJS.ErrnoException): PlatformError {
+export function fileError(operation: string, path: string, cause: NodeJS.ErrnoException): PlatformError {
   const errno = cause.code ?? 'unknown'
   const advice = ADVICE[errno]
-  const message = `cannot ${tried} ${path}: ${errno}${advice === undefined ? '' : `, ${advice}`}`
+  const message = `cannot ${operation} ${path}: ${errno}${advice === undefined ? '' : `, ${advice}`}`
   return new PlatformError(CODES[errno] ?? ERROR_CODES.diskFailed, message, { detail: { path, errno }, cause })
 }

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs'
 import { fileError } from './file-error.ts'
 
 /** Undefined when there is no such file. `isOwn`: it belongs to the user of this process. Throws diskFailed. */
-export function fileFacts(path: string): { readonly size: number; readonly isOwn: boolean } | undefined {
+export function statFile(path: string): { readonly size: number; readonly isOwn: boolean } | undefined {
   try {
     const stats = statSync(path, { throwIfNoEntry: false })
     return stats && { size: stats.size, isOwn: stats.uid === (process.geteuid?.() ?? stats.uid) }

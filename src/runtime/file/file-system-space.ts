@@ -7,10 +7,10 @@ import type { DiskSpace } from '#base/port/disk'
 
 /** A `bsize` up to this is trusted as the block size. */
 const USUAL_BLOCK_BYTES = 4096
-const ANSWER_MS = 5_000
+const TIMEOUT_MS = 5_000
 
 /** The result of statfs. `frsize` is used if Node.js provides it. */
-export interface FileSystemFigures {
+export interface FileSystemStats {
   readonly bsize: number
   readonly frsize?: number
   readonly blocks: number
@@ -19,30 +19,30 @@ export interface FileSystemFigures {
 
 export class FileSystemSpace {
   readonly #root: string
-  readonly #figures: (root: string) => Promise<FileSystemFigures>
-  readonly #askSystem: (root: string) => Promise<string>
+  readonly #statfs: (root: string) => Promise<FileSystemStats>
+  readonly #queryBlockSize: (root: string) => Promise<string>
   /** Determined once. */
   #blockBytes: Promise<number> | undefined
 
-  constructor(root: string, figures: (root: string) => Promise<FileSystemFigures> = files.statfs, askSystem = blockBytesByCommand) {
+  constructor(root: string, stats: (root: string) => Promise<FileSystemStats> = files.statfs, queryBlockSize = blockBytesByCommand) {
     this.#root = root
-    this.#figures = figures
-    this.#askSystem = askSystem
+    this.#statfs = stats
+    this.#queryBlockSize = queryBlockSize
   }
 
   async measure(): Promise<DiskSpace> {
-    const figures = await this.#figures(this.#root)
-    this.#blockBytes ??= this.#findBlockBytes(figures)
+    const stats = await this.#statfs(this.#root)
+    this.#blockBytes ??= this.#findBlockBytes(stats)
     const blockBytes = await this.#blockBytes
-    return { freeBytes: figures.bavail * blockBytes, sizeBytes: figures.blocks * blockBytes }
+    return { freeBytes: stats.bavail * blockBytes, sizeBytes: stats.blocks * blockBytes }
   }
 
-  async #findBlockBytes({ bsize, frsize }: FileSystemFigures): Promise<number> {
+  async #findBlockBytes({ bsize, frsize }: FileSystemStats): Promise<number> {
     if (frsize !== undefined && frsize > 0) return frsize
     if (bsize <= USUAL_BLOCK_BYTES) return bsize
-    const told = Number(await this.#askSystem(this.#root).catch(() => ''))
+    const reported = Number(await this.#queryBlockSize(this.#root).catch(() => ''))
     // Underestimating is safer: an overestimate would let the disk fill up.
-    return Number.isSafeInteger(told) && told > 0 && told <= bsize ? told : USUAL_BLOCK_BYTES
+    return Number.isSafeInteger(reported) && reported > 0 && reported <= bsize ? reported : USUAL_BLOCK_BYTES
   }
 }
 
@@ -50,6 +50,6 @@ export class FileSystemSpace {
 function blockBytesByCommand(root: string): Promise<string> {
   if (process.platform !== 'linux') return files.statfs(root).then(({ bsize }) => String(bsize))
   return new Promise((resolve, reject) => {
-    execFile('stat', ['-f', '-c', '%S', root], { timeout: ANSWER_MS }, (error, output) => (error ? reject(error) : resolve(output.trim())))
+    execFile('stat', ['-f', '-c', '%S', root], { timeout: TIMEOUT_MS }, (error, output) => (error ? reject(error) : resolve(output.trim())))
   })
 }

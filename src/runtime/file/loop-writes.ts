@@ -14,7 +14,7 @@ const DISTRUST_MS = 60_000
 export const NO_TRUST = Number.NEGATIVE_INFINITY
 
 /** Shared by all files on a disk. */
-export class LoopWrites {
+export class InlineWritePolicy {
   readonly now: () => number
   #distrustEndMs = Number.NEGATIVE_INFINITY
 
@@ -24,9 +24,9 @@ export class LoopWrites {
   }
 
   /** Call after a sync. Returns the time until which the file's next write may be inline. */
-  trustAfterSync(beganMs: number): number {
+  trustAfterSync(startedMs: number): number {
     const nowMs = this.now()
-    return nowMs - beganMs <= QUICK_MS ? nowMs + TRUST_MS : NO_TRUST
+    return nowMs - startedMs <= QUICK_MS ? nowMs + TRUST_MS : NO_TRUST
   }
 
   /** `trustEndMs` is the file's last result of `trustAfterSync`. */
@@ -36,8 +36,8 @@ export class LoopWrites {
   }
 
   /** Call after an inline write. */
-  noteWrite(beganMs: number): void {
+  noteWrite(startedMs: number): void {
     const nowMs = this.now()
-    if (nowMs - beganMs > QUICK_MS) this.#distrustEndMs = nowMs + DISTRUST_MS
+    if (nowMs - startedMs > QUICK_MS) this.#distrustEndMs = nowMs + DISTRUST_MS
   }
 }

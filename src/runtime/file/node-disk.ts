@@ -7,7 +7,7 @@ import { assert } from '#base/assert'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 import { fileError } from './file-error.ts'
 import { FileSystemSpace } from './file-system-space.ts'
-import { LoopWrites } from './loop-writes.ts'
+import { InlineWritePolicy } from './loop-writes.ts'
 import { NodeFile } from './node-file.ts'
 
 const OPEN_FLAGS = constants.O_RDWR
@@ -19,7 +19,7 @@ const DIRECTORY_MODE = 0o700
 export class NodeDisk implements Disk {
   readonly #root: string
   readonly #space: FileSystemSpace
-  readonly #loopWrites = new LoopWrites(() => performance.now())
+  readonly #inlineWrites = new InlineWritePolicy(() => performance.now())
 
   private constructor(root: string) {
     this.#root = root
@@ -36,7 +36,7 @@ export class NodeDisk implements Disk {
   async open(name: string, mode: 'create' | 'open'): Promise<DiskFile> {
     const full = this.#resolve(name)
     try {
-      return new NodeFile(name, full, await files.open(full, mode === 'create' ? CREATE_FLAGS : OPEN_FLAGS, FILE_MODE), this.#loopWrites)
+      return new NodeFile(name, full, await files.open(full, mode === 'create' ? CREATE_FLAGS : OPEN_FLAGS, FILE_MODE), this.#inlineWrites)
     } catch (cause) {
       throw fileError(mode, full, cause as NodeJS.ErrnoException)
     }

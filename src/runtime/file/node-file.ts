@@ -5,7 +5,7 @@ import { byteCountOf, withoutPrefix } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import type { DiskFile } from '#base/port/disk'
 import { fileError } from './file-error.ts'
-import { type LoopWrites, NO_TRUST } from './loop-writes.ts'
+import { type InlineWritePolicy, NO_TRUST } from './loop-writes.ts'
 
 /** Buffers that one system call takes: IOV_MAX of Linux and macOS. */
 const VECTOR_COUNT_MAX = 1024
@@ -19,17 +19,17 @@ export class NodeFile implements DiskFile {
    * too.
    */
   #failure: PlatformError | undefined
-  readonly #loopWrites: LoopWrites | undefined
+  readonly #inlineWrites: InlineWritePolicy | undefined
   /** Writes, syncs and truncations started so far. */
-  #begun = 0
+  #started = 0
   /** Unfinished operations. They hold file locks that an inline write would block on. */
-  #underWay = 0
+  #inFlight = 0
   /** Deadline for the next inline write. Set only by a sync that overlapped no other operation. */
   #trustEndMs = NO_TRUST
 
   /** Without `inlineWrites`, every write uses the thread pool. */
-  constructor(path: string, full: string, handle: promises.FileHandle, loopWrites?: LoopWrites) {
-    this.#loopWrites = loopWrites
+  constructor(path: string, full: string, handle: promises.FileHandle, inlineWrites?: InlineWritePolicy) {
+    this.#inlineWrites = inlineWrites
     this.path = path
     this.#full = full
     this.#handle = handle
@@ -84,23 +84,23 @@ export class NodeFile implements DiskFile {
     } catch (cause) {
       throw this.#error('write', cause)
     } finally {
-      this.#underWay--
+      this.#inFlight--
     }
   }
 
   async sync(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure
     const number = this.#begin()
-    const beganMs = this.#loopWrites?.now() ?? 0
+    const startedMs = this.#inlineWrites?.now() ?? 0
     try {
       // fdatasync also persists the size, which POSIX counts as metadata needed to read the data.
       await this.#handle.datasync()
-      if (this.#begun === number && this.#underWay === 1) this.#trustEndMs = this.#loopWrites?.trustAfterSync(beganMs) ?? NO_TRUST
+      if (this.#started === number && this.#inFlight === 1) this.#trustEndMs = this.#inlineWrites?.trustAfterSync(startedMs) ?? NO_TRUST
     } catch (cause) {
       this.#failure = this.#error('sync', cause)
       throw this.#failure
     } finally {
-      this.#underWay--
+      this.#inFlight--
     }
   }
 
@@ -111,7 +111,7 @@ export class NodeFile implements DiskFile {
     } catch (cause) {
       throw this.#error('truncate', cause)
     } finally {
-      this.#underWay--
+      this.#inFlight--
     }
   }
 
@@ -126,19 +126,19 @@ export class NodeFile implements DiskFile {
   /** Returns the operation's sequence number. */
   #begin(): number {
     this.#trustEndMs = NO_TRUST
-    this.#underWay++
-    return ++this.#begun
+    this.#inFlight++
+    return ++this.#started
   }
 
   /** Returns the bytes written; 0 if the write must use the thread pool. */
   #writeOnLoop(offset: number, buffers: readonly Buffer[], bytes: number, trustEndMs: number): number {
-    const loopWrites = this.#loopWrites
-    if (bytes === 0 || loopWrites?.allows(bytes, trustEndMs) !== true) return 0
-    const beganMs = loopWrites.now()
+    const inlineWrites = this.#inlineWrites
+    if (bytes === 0 || inlineWrites?.allows(bytes, trustEndMs) !== true) return 0
+    const startedMs = inlineWrites.now()
     try {
       return writevSync(this.#handle.fd, buffers, offset)
     } finally {
-      loopWrites.noteWrite(beganMs)
+      inlineWrites.noteWrite(startedMs)
     }
   }
 
@@ -161,8 +161,8 @@ export class NodeFile implements DiskFile {
     return written
   }
 
-  #error(tried: string, cause: unknown): PlatformError {
-    return cause instanceof PlatformError ? cause : fileError(tried, this.#full, cause as NodeJS.ErrnoException)
+  #error(operation: string, cause: unknown): PlatformError {
+    return cause instanceof PlatformError ? cause : fileError(operation, this.#full, cause as NodeJS.ErrnoException)
   }
 }
 

@@ -8,7 +8,7 @@ const PERIOD_MS = 100
 /** The timer of prom-client cannot be turned off: it is given a period of a day. */
 export const LIBRARY_PERIOD_MS = 86_400_000
 
-const FIGURES = {
+const STATISTICS = {
   min: 'Smallest',
   max: 'Largest',
   mean: 'Mean',
@@ -18,13 +18,13 @@ const FIGURES = {
   p99: '99th percentile of the',
 } as const
 
-type Figure = keyof typeof FIGURES
+type Statistic = keyof typeof STATISTICS
 
 /** Replaces the metrics that prom-client has put into the registry. */
 export function exposeLoopLag(registry: Registry): void {
   const periods = monitorEventLoopDelay({ resolution: PERIOD_MS })
   periods.enable()
-  let seconds: Readonly<Record<Figure, number>> | undefined
+  let seconds: Readonly<Record<Statistic, number>> | undefined
   const lagOf = (periodNs: number): number => Math.max(0, periodNs / 1e6 - PERIOD_MS) / 1000
   const take = (): void => {
     // No new samples: keep the previous values.
@@ -33,17 +33,17 @@ export function exposeLoopLag(registry: Registry): void {
     seconds = { min: lagOf(periods.min), max: lagOf(periods.max), mean: lagOf(periods.mean), stddev: periods.stddev / 1e9, p50, p90, p99 }
     periods.reset()
   }
-  for (const figure of Object.keys(FIGURES) as Figure[]) {
-    const name = `nodejs_eventloop_lag_${figure}_seconds`
+  for (const statistic of Object.keys(STATISTICS) as Statistic[]) {
+    const name = `nodejs_eventloop_lag_${statistic}_seconds`
     registry.removeSingleMetric(name)
     new Gauge({
       name,
-      help: `${FIGURES[figure]} delay of the event loop since the last scrape.`,
+      help: `${STATISTICS[statistic]} delay of the event loop since the last scrape.`,
       registers: [registry],
       collect() {
         // Metrics are collected in registration order, so the first takes the snapshot.
-        if (figure === 'min') take()
-        this.set(seconds?.[figure] ?? 0)
+        if (statistic === 'min') take()
+        this.set(seconds?.[statistic] ?? 0)
       },
     })
   }

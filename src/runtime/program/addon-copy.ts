@@ -9,16 +9,16 @@ import { ERROR_CODES } from '#base/error-code'
 import { readProgramFile } from './program-files.ts'
 
 /** Writes the library into a fresh directory under the first usable one of `candidates`, and passes that directory to `load`. */
-export function loadCopy<T>(library: Buffer, file: string, places: readonly string[], load: (directory: string) => T): T {
+export function loadCopy<T>(library: Buffer, file: string, candidates: readonly string[], load: (directory: string) => T): T {
   const failures: string[] = []
-  for (const place of places) {
+  for (const candidate of candidates) {
     let directory: string | undefined
     try {
-      directory = mkdtempSync(path.join(place, 'robustmq-library-'))
+      directory = mkdtempSync(path.join(candidate, 'robustmq-library-'))
       writeLibrary(directory, file, library)
       return load(directory)
     } catch (error) {
-      failures.push(`${place}: ${messageOf(error)}`)
+      failures.push(`${candidate}: ${messageOf(error)}`)
     } finally {
       // A loaded library stays mapped after its file is deleted.
       if (directory !== undefined) rmSync(directory, { recursive: true, force: true })

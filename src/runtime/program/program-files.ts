@@ -6,12 +6,12 @@ import { getRawAsset, isSea } from 'node:sea'
 import type { FileReader } from '#base/port/file-reader'
 import { fileError } from '../file/file-error.ts'
 
-export const isOneFile = isSea
+export const isSingleBinary = isSea
 
 /** The result must not be modified. Throws notFound if the build lacks the file. */
 export function readProgramFile(name: string): Buffer {
   try {
-    return isOneFile() ? Buffer.from(getRawAsset(name) as ArrayBuffer) : readFileSync(locate(name))
+    return isSingleBinary() ? Buffer.from(getRawAsset(name) as ArrayBuffer) : readFileSync(locate(name))
   } catch (cause) {
     throw fileError('read', name, cause as NodeJS.ErrnoException)
   }
@@ -23,7 +23,7 @@ export const programFiles: FileReader = {
 }
 
 /** The argument for `new Worker`: a URL, or source text in the single binary. */
-export const programModule = (name: string): URL | string => (isOneFile() ? readProgramFile(name).toString() : locate(name))
+export const programModule = (name: string): URL | string => (isSingleBinary() ? readProgramFile(name).toString() : locate(name))
 
 /** This file runs from dist/src/runtime/program. */
 const locate = (name: string): URL => new URL(`../../../../${name}`, import.meta.url)

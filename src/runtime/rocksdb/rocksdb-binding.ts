@@ -11,7 +11,7 @@ import type level from 'level-rocksdb'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadCopy, writeLibrary } from '../program/addon-copy.ts'
-import { isOneFile } from '../program/program-files.ts'
+import { isSingleBinary } from '../program/program-files.ts'
 import { bindToOwnSymbols } from './rocksdb-elf.ts'
 
 /** Where the binding looks first, in its package or in the directory that ROCKSDB_PREBUILD names. */
@@ -24,7 +24,7 @@ interface BinaryFinder {
 
 /** `directory` is the fallback for the copy if the temporary directory is read-only, full or noexec. */
 export async function loadRocksdb(directory: string): Promise<typeof level> {
-  if (isOneFile()) await loadPacked(directory)
+  if (isSingleBinary()) await loadPacked(directory)
   else loadInstalled(directory)
   return (await import('level-rocksdb')).default
 }
@@ -40,9 +40,9 @@ async function loadPacked(directory: string): Promise<void> {
 }
 
 function loadInstalled(directory: string): void {
-  const marked = markedCopy(findBinary())
-  if (marked === undefined) return void requireBinding()
-  loadCopy(marked, BUILT, [tmpdir(), directory], (copy) => {
+  const patched = patchedCopy(findBinary())
+  if (patched === undefined) return void requireBinding()
+  loadCopy(patched, BUILT, [tmpdir(), directory], (copy) => {
     process.env['ROCKSDB_PREBUILD'] = copy
     try {
       requireBinding()
@@ -54,8 +54,8 @@ function loadInstalled(directory: string): void {
 
 /** Installs a patched copy at install time. Does nothing if the binary needs no patch. */
 export function installMarkedBinary(): void {
-  const marked = markedCopy(findBinary())
-  if (marked !== undefined) writeLibrary(packageDirectory(), BUILT, marked)
+  const patched = patchedCopy(findBinary())
+  if (patched !== undefined) writeLibrary(packageDirectory(), BUILT, patched)
 }
 
 const packageRequire = (): NodeJS.Require => createRequire(createRequire(import.meta.url).resolve('rocksdb/package.json'))
@@ -75,7 +75,7 @@ function findBinary(): string {
 }
 
 /** Undefined if no patch is needed: the binary was compiled locally, or the platform keeps library symbols separate. */
-function markedCopy(binary: string): Buffer | undefined {
+function patchedCopy(binary: string): Buffer | undefined {
   if (process.platform !== 'linux' || binary.endsWith(BUILT)) return undefined
   return bindToOwnSymbols(readFileSync(binary))
 }

@@ -28,10 +28,10 @@ export function bindToOwnSymbols(library: Buffer): Buffer | undefined {
     if (tag === TAG.soname) nameAt = at
   }
   if (nameAt === undefined) return undefined
-  const marked = Buffer.from(library)
-  marked.writeBigUInt64LE(TAG.symbolic, nameAt)
-  marked.writeBigUInt64LE(0n, nameAt + 8)
-  return marked
+  const patched = Buffer.from(library)
+  patched.writeBigUInt64LE(TAG.symbolic, nameAt)
+  patched.writeBigUInt64LE(0n, nameAt + 8)
+  return patched
 }
 
 /** The bounds-checked range of the dynamic section. */

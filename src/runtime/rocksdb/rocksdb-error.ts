@@ -7,27 +7,27 @@ const ADVICE =
   'keep a copy of the directory, check the disk, and restore the data of this node from a backup, or remove the node from its cluster and let it join as a new one'
 
 /** `found` describes the corruption. */
-export function storeDamaged(directory: string, found: string, cause?: Error): PlatformError {
+export function storeCorrupt(directory: string, found: string, cause?: Error): PlatformError {
   const message = `the stored data in ${directory} is corrupt (${found}): ${ADVICE}`
   return new PlatformError(ERROR_CODES.dataDamaged, message, { detail: { directory }, cause })
 }
 
 /** `operation` completes 'cannot …'. */
-export function storeError(directory: string, tried: string, cause: Error): PlatformError {
+export function storeError(directory: string, operation: string, cause: Error): PlatformError {
   if (isPlatformError(cause)) return cause
-  const words = cause.message
+  const message = cause.message
   const options = { detail: { directory }, cause }
-  if (/^IO error:.*(lock hold by current process|LOCK: )/s.test(words)) {
+  if (/^IO error:.*(lock hold by current process|LOCK: )/s.test(message)) {
     return new PlatformError(
       ERROR_CODES.dataLocked,
       `another process uses the data in ${directory}: stop it, or give this node a data_path of its own`,
       options,
     )
   }
-  if (/no space left|disk quota exceeded/i.test(words)) {
-    return new PlatformError(ERROR_CODES.diskFull, `cannot ${tried} ${directory}: the disk is full, free space or enlarge it`, options)
+  if (/no space left|disk quota exceeded/i.test(message)) {
+    return new PlatformError(ERROR_CODES.diskFull, `cannot ${operation} ${directory}: the disk is full, free space or enlarge it`, options)
   }
   // A file that the manifest lists can only be missing if something else deleted it.
-  if (/^Corruption/i.test(words) || /^IO error:.*No such file or directory/s.test(words)) return storeDamaged(directory, words, cause)
-  return new PlatformError(ERROR_CODES.diskFailed, `cannot ${tried} ${directory}: ${words}`, options)
+  if (/^Corruption/i.test(message) || /^IO error:.*No such file or directory/s.test(message)) return storeCorrupt(directory, message, cause)
+  return new PlatformError(ERROR_CODES.diskFailed, `cannot ${operation} ${directory}: ${message}`, options)
 }

@@ -9,7 +9,7 @@ import * as path from 'node:path'
 import type level from 'level-rocksdb'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { storeDamaged, storeError } from './rocksdb-error.ts'
+import { storeCorrupt, storeError } from './rocksdb-error.ts'
 import { sealValue, unsealValue } from './rocksdb-value.ts'
 import { CHAIN_RANGE, chainKey, chainNumberOf, linkOperation, RESERVED_PREFIX } from './rocksdb-writer.ts'
 
@@ -29,7 +29,7 @@ export async function requireFiles(directory: string): Promise<void> {
   for (const name of names) {
     // An interrupted first start leaves no tables and only empty logs.
     if (!/\.(sst|log)$/.test(name) || (await stat(path.join(directory, name))).size === 0) continue
-    throw storeDamaged(directory, `the file CURRENT is missing, but there is ${name}`)
+    throw storeCorrupt(directory, `the file CURRENT is missing, but there is ${name}`)
   }
 }
 
@@ -39,15 +39,15 @@ export async function restoreChain(directory: string, handle: level.Handle): Pro
   const format = await readFormat(directory, handle)
   const [link, later] = links
   if (link === undefined) {
-    if (format !== undefined) throw storeDamaged(directory, 'all writes after its first are gone')
+    if (format !== undefined) throw storeCorrupt(directory, 'all writes after its first are gone')
     const [owned] = await firstKeys(directory, handle, OWNED_RANGE, 1)
     if (owned !== undefined) throw unknownVersion(directory, 'has no mark of its format')
     return createStore(directory, handle)
   }
   if (later !== undefined) {
-    throw storeDamaged(directory, `writes after number ${chainNumberOf(link)} are gone, though ${chainNumberOf(later)} is there`)
+    throw storeCorrupt(directory, `writes after number ${chainNumberOf(link)} are gone, though ${chainNumberOf(later)} is there`)
   }
-  if (format === undefined) throw storeDamaged(directory, 'its first write is gone')
+  if (format === undefined) throw storeCorrupt(directory, 'its first write is gone')
   if (format !== FORMAT) throw unknownVersion(directory, `has format ${format}, and this version reads ${FORMAT}`)
   return chainNumberOf(link)
 }
@@ -69,7 +69,7 @@ async function readFormat(directory: string, handle: level.Handle): Promise<numb
     handle.get(FORMAT_KEY, (error, value) => (error ? reject(storeError(directory, 'read', error)) : resolve(value)))
   })
   const mark = unsealValue(FORMAT_KEY, stored)
-  if (mark === undefined) throw storeDamaged(directory, 'the mark of its format does not match its checksum')
+  if (mark === undefined) throw storeCorrupt(directory, 'the mark of its format does not match its checksum')
   return mark.readUInt32BE()
 }
 

@@ -6,13 +6,13 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
-import { storeDamaged, storeError } from './rocksdb-error.ts'
+import { storeCorrupt, storeError } from './rocksdb-error.ts'
 import { unsealValue } from './rocksdb-value.ts'
 
 /** Writes may legitimately wait for flushes on a slow disk: two 64 MiB memtables at 5 MB/s take 27 s. */
-const ANSWER_MS = 30_000
+const TIMEOUT_MS = 30_000
 /** Timer ticks per deadline. A late call is detected within one more tick. */
-const PARTS = 4
+const TICKS = 4
 const KEY_BYTES_SHOWN = 32
 
 export interface StoreGuardOptions {
@@ -20,7 +20,7 @@ export interface StoreGuardOptions {
   /** Stops the process. */
   readonly crash: (reason: Error) => void
   /** Deadline per call; 30 s by default. */
-  readonly answerMs?: number
+  readonly timeoutMs?: number
   /** Selects keys on which no other data depends. Their corruption fails only the read. None by default. */
   readonly isolates?: (key: Buffer) => boolean
 }
@@ -32,36 +32,36 @@ export class StoreGuard {
   readonly directory: string
   readonly #clock: Pick<Clock, 'after'>
   readonly #crash: (reason: Error) => void
-  readonly #answerMs: number
+  readonly #timeoutMs: number
   readonly #isolates: (key: Buffer) => boolean
   readonly #lacksSpace: (() => Promise<boolean>) | undefined
   /** Ticks that must pass with enough disk space before a late call is fatal. */
-  #graceParts = 0
+  #graceTicks = 0
   /**
    * A ring of in-flight call counts by start tick. Counting ticks instead of time means that a suspended process does not time out on
    * resume.
    */
-  readonly #calls = new Array<number>(PARTS + 1).fill(0)
+  readonly #calls = new Array<number>(TICKS + 1).fill(0)
   #slot: CallSlot = 0
   #timer: Timer | undefined
   #failure: PlatformError | undefined
 
   constructor(
     directory: string,
-    { clock, crash, answerMs = ANSWER_MS, isolates = () => false }: StoreGuardOptions,
+    { clock, crash, timeoutMs = TIMEOUT_MS, isolates = () => false }: StoreGuardOptions,
     lacksSpace?: () => Promise<boolean>,
   ) {
     this.#lacksSpace = lacksSpace
     this.directory = directory
     this.#clock = clock
     this.#crash = crash
-    this.#answerMs = answerMs
+    this.#timeoutMs = timeoutMs
     this.#isolates = isolates
     this.#arm()
   }
 
   /** A failed store serves nothing while the process exits. */
-  requireSound(): void {
+  throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure
   }
 
@@ -79,8 +79,8 @@ export class StoreGuard {
   }
 
   /** Converts a call's error. Corruption is never retried, and is fatal unless all `keys` are isolated. */
-  error(tried: string, cause: Error, keys: readonly Buffer[] = []): PlatformError {
-    const error = storeError(this.directory, tried, cause)
+  error(operation: string, cause: Error, keys: readonly Buffer[] = []): PlatformError {
+    const error = storeError(this.directory, operation, cause)
     if (error.code !== ERROR_CODES.dataDamaged || (keys.length > 0 && keys.every(this.#isolates))) return error
     return this.fail(error)
   }
@@ -90,31 +90,31 @@ export class StoreGuard {
     const value = unsealValue(key, stored)
     if (value !== undefined) return value
     const name = key.toString('hex', 0, KEY_BYTES_SHOWN)
-    const error = storeDamaged(this.directory, `the value of key ${name} does not match its checksum`)
+    const error = storeCorrupt(this.directory, `the value of key ${name} does not match its checksum`)
     throw this.#isolates(key) ? error : this.fail(error)
   }
 
   #arm(): void {
-    this.#timer = this.#clock.after(this.#answerMs / PARTS, () => this.#onPart())
+    this.#timer = this.#clock.after(this.#timeoutMs / TICKS, () => this.#onTick())
   }
 
-  #onPart(): void {
+  #onTick(): void {
     this.#arm()
     if (this.#calls.some((count) => count > 0)) void this.#extendIfFull()
     const next = (this.#slot + 1) % this.#calls.length
     if (this.#calls[next] === 0) this.#slot = next
-    else if (this.#graceParts === 0) this.fail(this.#silent())
-    this.#graceParts = Math.max(0, this.#graceParts - 1)
+    else if (this.#graceTicks === 0) this.fail(this.#timeoutError())
+    this.#graceTicks = Math.max(0, this.#graceTicks - 1)
   }
 
   async #extendIfFull(): Promise<void> {
     // No extension if free space cannot be measured.
-    if (await this.#lacksSpace?.().catch(() => false)) this.#graceParts = PARTS
+    if (await this.#lacksSpace?.().catch(() => false)) this.#graceTicks = TICKS
   }
 
-  #silent(): PlatformError {
+  #timeoutError(): PlatformError {
     const text =
-      `the store in ${this.directory} has not answered for ${this.#answerMs / 1000} s: the disk is far too slow, or it failed a flush of the store, ` +
+      `the store in ${this.directory} has not answered for ${this.#timeoutMs / 1000} s: the disk is far too slow, or it failed a flush of the store, ` +
       'which blocks all writes; check the disk and the system log for I/O errors, then restart'
     return new PlatformError(ERROR_CODES.diskFailed, text, { detail: { directory: this.directory } })
   }

@@ -7,9 +7,9 @@ import { storeError } from './rocksdb-error.ts'
 import type { StoreGuard } from './rocksdb-guard.ts'
 
 /** Decides how checksum mismatches and read errors are handled. */
-export interface PairJudge {
+export interface PairValidator {
   unseal(key: Buffer, stored: Buffer): Buffer
-  error(tried: string, cause: Error): Error
+  error(operation: string, cause: Error): Error
 }
 
 /** A smaller final page is left to the garbage collector. */
@@ -17,7 +17,7 @@ const PAGE_BYTES_LEFT_MAX = 16 * 1024
 
 export class RocksdbIterator implements KvIterator {
   readonly #guard: StoreGuard
-  readonly #judge: PairJudge
+  readonly #validator: PairValidator
   readonly #source: level.HandleIterator
   readonly #siblings: Set<RocksdbIterator>
   readonly #reverse: boolean
@@ -37,10 +37,10 @@ export class RocksdbIterator implements KvIterator {
     siblings: Set<RocksdbIterator>,
     limit: number,
     reverse: boolean,
-    judge: PairJudge = guard,
+    validator: PairValidator = guard,
   ) {
     this.#guard = guard
-    this.#judge = judge
+    this.#validator = validator
     this.#source = source
     this.#siblings = siblings
     this.#reverse = reverse
@@ -63,7 +63,7 @@ export class RocksdbIterator implements KvIterator {
   }
 
   async #read(count: number): Promise<readonly KvPair[]> {
-    this.#guard.requireSound()
+    this.#guard.throwIfFailed()
     const pairs: KvPair[] = []
     this.#drain(pairs, count)
     while (pairs.length < count && (await this.#fetch(pairs))) this.#drain(pairs, count)
@@ -104,7 +104,7 @@ export class RocksdbIterator implements KvIterator {
   #taken(key: Buffer, stored: Buffer): KvPair {
     this.#pairsLeft--
     this.#pageBytes += stored.length
-    return { key, value: this.#judge.unseal(key, stored) }
+    return { key, value: this.#validator.unseal(key, stored) }
   }
 
   /**
@@ -124,7 +124,7 @@ export class RocksdbIterator implements KvIterator {
     return new Promise((resolve, reject) => {
       this.#source.next((error, key, value) => {
         this.#guard.end(slot)
-        if (error) reject(this.#judge.error('read', error))
+        if (error) reject(this.#validator.error('read', error))
         else resolve(key && { key, value: value as Buffer })
       })
     })

@@ -13,10 +13,10 @@ import { sleep } from '#base/pace/sleep'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
 import { DetachableIterator } from './detachable-iterator.ts'
 import { loadRocksdb } from './rocksdb-binding.ts'
-import { storeDamaged, storeError } from './rocksdb-error.ts'
+import { storeCorrupt, storeError } from './rocksdb-error.ts'
 import { requireFiles, restoreChain } from './rocksdb-format.ts'
 import { StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
-import { type PairJudge, RocksdbIterator } from './rocksdb-iterator.ts'
+import { type PairValidator, RocksdbIterator } from './rocksdb-iterator.ts'
 import { checkTables, listTables } from './rocksdb-table.ts'
 import { PairVerifier } from './rocksdb-verifier.ts'
 import { RocksdbWriter } from './rocksdb-writer.ts'
@@ -150,13 +150,13 @@ export class RocksdbKv implements Kv {
     return new DetachableIterator(this.#reopening?.then(() => this.#iterate(range)) ?? this.#iterate(range), this.#views)
   }
 
-  #iterate(range: KvRange, judge?: PairJudge): KvIterator {
+  #iterate(range: KvRange, validator?: PairValidator): KvIterator {
     this.#requireUsable()
     // The range is empty, but the binding would treat an empty bound as unbounded.
     if (range.lt.length === 0 || range.limit === 0) return NO_PAIRS
     const { gte, lt, reverse = false, limit = LIMIT_NONE } = range
     const source = this.#handle.iterator({ gte, lt, reverse, limit, highWaterMark: FETCH_BYTES })
-    return new RocksdbIterator(this.#guard, source, this.#iterators, limit, reverse, judge)
+    return new RocksdbIterator(this.#guard, source, this.#iterators, limit, reverse, validator)
   }
 
   /** Exempt from the watchdog, since it may rewrite gigabytes. */
@@ -201,7 +201,7 @@ export class RocksdbKv implements Kv {
         this.#reopening = undefined
       })
     await this.#reopening
-    this.#guard.requireSound()
+    this.#guard.throwIfFailed()
     return this.#handle
   }
 
@@ -213,7 +213,7 @@ export class RocksdbKv implements Kv {
     const { database, chainNumber } = await openWhenSpace(this.#directory, this.#options, [])
     this.#database = database
     this.#handle = database._db.db
-    if (chainNumber < written) throw storeDamaged(this.#directory, `writes after number ${chainNumber} were lost on a full disk`)
+    if (chainNumber < written) throw storeCorrupt(this.#directory, `writes after number ${chainNumber} were lost on a full disk`)
   }
 
   #getStored(key: Buffer): Promise<Buffer | undefined> {
@@ -241,7 +241,7 @@ export class RocksdbKv implements Kv {
 
   /** The binding does not check: a call on a closed database would be a segmentation fault. */
   #requireUsable(): void {
-    this.#guard.requireSound()
+    this.#guard.throwIfFailed()
     assert(this.#closed === undefined, 'the store is not used after it is closed')
   }
 }
@@ -277,9 +277,9 @@ async function openDatabase(directory: string, options: LoadedOptions, tables: r
   }
 }
 
-function promised(directory: string, tried: string, call: (done: level.Done) => void): Promise<void> {
+function promised(directory: string, operation: string, call: (done: level.Done) => void): Promise<void> {
   return new Promise((resolve, reject) => {
-    call((error) => (error ? reject(storeError(directory, tried, error)) : resolve()))
+    call((error) => (error ? reject(storeError(directory, operation, error)) : resolve()))
   })
 }
 

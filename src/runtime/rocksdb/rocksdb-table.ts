@@ -19,7 +19,7 @@ import { decodeSnappyBlock } from '#base/compression/snappy-block'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { runSync } from '#base/pace/slicer'
-import { storeDamaged } from './rocksdb-error.ts'
+import { storeCorrupt } from './rocksdb-error.ts'
 
 /** Startup budget, newest tables first: about 3 s on a fast disk. Compactions verify the rest. */
 const CHECKED_BYTES_MAX = 1024 * 1024 * 1024
@@ -68,15 +68,15 @@ async function checkTable(directory: string, name: string, size: number): Promis
   const file = await open(path.join(directory, name), 'r').catch(() => undefined)
   if (file === undefined) return
   try {
-    const found = await findDamage(file, size)
-    if (found !== undefined) throw storeDamaged(directory, `${name}: ${found}`)
+    const found = await findCorruption(file, size)
+    if (found !== undefined) throw storeCorrupt(directory, `${name}: ${found}`)
   } finally {
     await file.close()
   }
 }
 
 /** Describes the corruption, if any. Tables in an unknown format pass. */
-async function findDamage(file: FileHandle, size: number): Promise<string | undefined> {
+async function findCorruption(file: FileHandle, size: number): Promise<string | undefined> {
   if (size < FOOTER_BYTES) return 'the file is too short for a table'
   const footer = await readAt(file, size - FOOTER_BYTES, FOOTER_BYTES)
   if (footer === undefined || footer.readBigUInt64LE(MAGIC_AT) !== MAGIC) return 'the footer is corrupt'
@@ -87,13 +87,14 @@ async function findDamage(file: FileHandle, size: number): Promise<string | unde
   })
   if (handle === undefined || !fits(handle, size)) return 'the footer is corrupt'
   const block = await readAt(file, handle.offset, handle.size + TRAILER_BYTES)
-  if (block === undefined || !isSound(block, 0, handle.size)) return `the index at byte ${handle.offset} does not match its checksum`
+  if (block === undefined || !hasValidChecksum(block, 0, handle.size))
+    return `the index at byte ${handle.offset} does not match its checksum`
   const index = contentsOf(block, handle.size)
   const handles = index && handlesIn(index, footer.readUInt32LE(VERSION_AT) >= VERSION_BARE_HANDLES)
-  return handles && (await findDamagedBlock(file, size, handles))
+  return handles && (await findCorruptBlock(file, size, handles))
 }
 
-async function findDamagedBlock(file: FileHandle, size: number, handles: readonly BlockHandle[]): Promise<string | undefined> {
+async function findCorruptBlock(file: FileHandle, size: number, handles: readonly BlockHandle[]): Promise<string | undefined> {
   for (let at = 0; at < handles.length; ) {
     const start = handles[at]!.offset
     let end = start
@@ -106,7 +107,8 @@ async function findDamagedBlock(file: FileHandle, size: number, handles: readonl
     const bytes = await readAt(file, start, end - start)
     for (; at < next; at++) {
       const { offset, size: length } = handles[at]!
-      if (bytes === undefined || !isSound(bytes, offset - start, length)) return `the block at byte ${offset} does not match its checksum`
+      if (bytes === undefined || !hasValidChecksum(bytes, offset - start, length))
+        return `the block at byte ${offset} does not match its checksum`
     }
   }
   return undefined
@@ -119,7 +121,7 @@ async function readAt(file: FileHandle, offset: number, length: number): Promise
   return bytesRead === length ? buffer : undefined
 }
 
-function isSound(bytes: Buffer, start: number, length: number): boolean {
+function hasValidChecksum(bytes: Buffer, start: number, length: number): boolean {
   const crc = crc32c(bytes, 0, start, start + length + 1)
   const masked = (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
   return bytes.readUInt32LE(start + length + 1) === masked

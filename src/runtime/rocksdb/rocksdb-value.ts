@@ -11,8 +11,8 @@ export const sealedSize = (value: Buffer): number => value.length + CHECKSUM_BYT
 export const sealValue = (key: Buffer, value: Buffer): Buffer => sealInto(Buffer.allocUnsafe(sealedSize(value)), 0, key, value)
 
 /** Writes the value and its checksum into `target` at `at`, and returns that range. */
-export function sealInto(room: Buffer, at: number, key: Buffer, value: Buffer): Buffer {
-  const stored = room.subarray(at, at + sealedSize(value))
+export function sealInto(target: Buffer, at: number, key: Buffer, value: Buffer): Buffer {
+  const stored = target.subarray(at, at + sealedSize(value))
   stored.set(value)
   stored.writeUInt32BE(crc32c(value, crc32c(key)), value.length)
   return stored

@@ -2,10 +2,10 @@
 // Collects corrupt keys during a scrub. Corruption is not fatal here, because no caller depends on the values.
 import type { KvVerification } from '#base/port/kv'
 import { storeError } from './rocksdb-error.ts'
-import type { PairJudge } from './rocksdb-iterator.ts'
+import type { PairValidator } from './rocksdb-iterator.ts'
 import { unsealValue } from './rocksdb-value.ts'
 
-export class PairVerifier implements PairJudge {
+export class PairVerifier implements PairValidator {
   readonly #directory: string
   readonly #damaged: Buffer[] = []
   #bytes = 0
@@ -22,8 +22,8 @@ export class PairVerifier implements PairJudge {
     return stored
   }
 
-  error(tried: string, cause: Error): Error {
-    return storeError(this.#directory, tried, cause)
+  error(operation: string, cause: Error): Error {
+    return storeError(this.#directory, operation, cause)
   }
 
   /** `last` is the final key read, if more may follow. */

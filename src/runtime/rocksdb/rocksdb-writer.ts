@@ -28,7 +28,7 @@ const BORDER_KEY = Buffer.concat([RESERVED_PREFIX, Buffer.from('border')])
 /** Merging stops at this size, which bounds the latency added to the next write. */
 const WRITE_BYTES_MAX = 1024 * 1024
 /** Larger batches get their own allocation. */
-const ROOM_BYTES = 512 * 1024
+const SCRATCH_BYTES = 512 * 1024
 const NOTHING = Buffer.alloc(0)
 
 interface WaitingBatch {
@@ -56,7 +56,7 @@ export class RocksdbWriter {
   /** The first write failure. That write's durability is unknown, so no write may follow it. */
   #failure: PlatformError | undefined
   /** Reusable buffer for a batch that is submitted immediately. In use until that write completes. */
-  readonly #room = Buffer.allocUnsafeSlow(ROOM_BYTES)
+  readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   #last: Promise<void> = Promise.resolve()
 
   /** `chainNumber` is that of the last write. Without `reopen`, a full disk is a failure like any other. */
@@ -79,10 +79,10 @@ export class RocksdbWriter {
       if (value !== undefined) sealedBytes += sealedSize(value)
     }
     bytes += sealedBytes
-    const room = this.#isWriting || sealedBytes > ROOM_BYTES ? Buffer.allocUnsafe(sealedBytes) : this.#room
+    const scratch = this.#isWriting || sealedBytes > SCRATCH_BYTES ? Buffer.allocUnsafe(sealedBytes) : this.#scratch
     let at = 0
     for (const { key, value } of batch) {
-      operations.push(value === undefined ? { type: 'del', key, value } : { type: 'put', key, value: sealInto(room, at, key, value) })
+      operations.push(value === undefined ? { type: 'del', key, value } : { type: 'put', key, value: sealInto(scratch, at, key, value) })
       if (value !== undefined) at += sealedSize(value)
     }
     const done = new Promise<void>((resolve, reject) => {

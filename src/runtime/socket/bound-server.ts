@@ -3,25 +3,25 @@
 import type { Server } from 'node:net'
 import { joinAddress, listenError } from '#base/address'
 import type { Logger } from '#base/port/logger'
-import { Complaint } from '../complaint.ts'
+import { RateLimitedLog } from '../complaint.ts'
 
 /** The listen backlog; somaxconn may lower it. */
 const BACKLOG_COUNT = 4096
 /** During a connection flood, every accept may fail. */
-const COMPLAINT_MS_MIN = 1000
+const LOG_INTERVAL_MS = 1000
 const ADVICE = 'raise the limit on open files (ulimit -n)'
 
 /** Logs accept failures, usually from descriptor exhaustion. The listener keeps running. */
 export class AcceptFailures {
-  readonly #complaint: Complaint
+  readonly #failureLog: RateLimitedLog
 
   constructor(logger: Logger) {
-    this.#complaint = new Complaint(logger, 'warn', 'cannot accept a connection', COMPLAINT_MS_MIN)
+    this.#failureLog = new RateLimitedLog(logger, 'warn', 'cannot accept a connection', LOG_INTERVAL_MS)
   }
 
-  tell(address: string, { code, message }: Pick<NodeJS.ErrnoException, 'code' | 'message'>): void {
+  report(address: string, { code, message }: Pick<NodeJS.ErrnoException, 'code' | 'message'>): void {
     const advice = code === 'EMFILE' || code === 'ENFILE' ? ADVICE : undefined
-    this.#complaint.say({ address, error: message, advice })
+    this.#failureLog.log({ address, error: message, advice })
   }
 }
 
@@ -33,7 +33,7 @@ export function bindServer(server: Server, { host, port }: { readonly host: stri
     server.once('error', onError)
     server.listen({ host, port, backlog: BACKLOG_COUNT }, () => {
       server.off('error', onError)
-      server.on('error', (cause: NodeJS.ErrnoException) => failures.tell(address, cause))
+      server.on('error', (cause: NodeJS.ErrnoException) => failures.report(address, cause))
       const bound = server.address()
       if (typeof bound === 'object' && bound !== null) address = joinAddress(host, bound.port)
       resolve(address)

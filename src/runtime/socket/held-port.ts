@@ -3,7 +3,7 @@
 // where a port stays taken for up to a minute after its connection closes.
 import { connect } from 'node:net'
 
-export function nobodyListens(host: string, port: number): Promise<boolean> {
+export function refusesConnections(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, host, () => {
       socket.destroy()

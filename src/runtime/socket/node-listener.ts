@@ -7,10 +7,10 @@ import { joinAddress } from '#base/address'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
-import { TlsFront } from '../tls/tls-front.ts'
-import { WebSocketFront } from '../web-socket/web-socket-front.ts'
+import { TlsAcceptor } from '../tls/tls-front.ts'
+import { WebSocketAcceptor } from '../web-socket/web-socket-front.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
-import { ProxyFront } from './proxy-front.ts'
+import { ProxyAcceptor } from './proxy-front.ts'
 import { type AdmissionGate, HANDSHAKES_MAX, HIGH_WATER_BYTES, lowerHighWater } from './socket.ts'
 import { SocketChannel } from './socket-channel.ts'
 import type { SocketCount } from './socket-count.ts'
@@ -22,9 +22,9 @@ export class NodeListener implements Listener {
   readonly #options: ListenOptions
   readonly #sockets: SocketCount
   readonly #gate: AdmissionGate
-  readonly #proxy: ProxyFront | undefined
-  readonly #tls: TlsFront | undefined
-  readonly #webSocket: WebSocketFront | undefined
+  readonly #proxy: ProxyAcceptor | undefined
+  readonly #tls: TlsAcceptor | undefined
+  readonly #webSocket: WebSocketAcceptor | undefined
   readonly #server: Server
   readonly #acceptFailures: AcceptFailures
   #address: string
@@ -37,9 +37,9 @@ export class NodeListener implements Listener {
     this.#sockets = sockets
     this.#acceptFailures = new AcceptFailures(logger)
     this.#gate = gate
-    this.#proxy = proxy?.protocolKey === undefined ? undefined : new ProxyFront(proxy.trusted, proxy.protocolKey, logger)
-    this.#tls = 'tls' in options ? new TlsFront({ alpn: ['http/1.1'], ...options }, logger) : undefined
-    this.#webSocket = 'webSocket' in options ? new WebSocketFront(options, logger, gate) : undefined
+    this.#proxy = proxy?.protocolKey === undefined ? undefined : new ProxyAcceptor(proxy.trusted, proxy.protocolKey, logger)
+    this.#tls = 'tls' in options ? new TlsAcceptor({ alpn: ['http/1.1'], ...options }, logger) : undefined
+    this.#webSocket = 'webSocket' in options ? new WebSocketAcceptor(options, logger, gate) : undefined
     this.#server = createServer({ noDelay: true, highWaterMark: HIGH_WATER_BYTES, allowHalfOpen: true })
     if (options.connectionsMax !== undefined) this.#server.maxConnections = options.connectionsMax + HANDSHAKES_MAX
     this.#address = joinAddress(options.host, options.port)
@@ -92,7 +92,7 @@ export class NodeListener implements Listener {
 
   #admit(socket: Socket): boolean {
     const isAdmitted = this.#sockets.admit(socket)
-    if (!isAdmitted) this.#acceptFailures.tell(this.#address, TOO_MANY)
+    if (!isAdmitted) this.#acceptFailures.report(this.#address, TOO_MANY)
     return isAdmitted
   }
 

@@ -6,7 +6,7 @@ import { NodeListener } from './node-listener.ts'
 import { SocketCount } from './socket-count.ts'
 
 /** Reserve for sockets that are still in a handshake or about to be refused. */
-const PASSING_MAX = 64
+const PENDING_MAX = 64
 
 export class NodeNetwork implements Network {
   readonly channelsMax: number
@@ -17,7 +17,7 @@ export class NodeNetwork implements Network {
   constructor(logger: Logger, socketsMax = Number.POSITIVE_INFINITY) {
     this.#logger = logger.scope('network')
     this.#sockets = new SocketCount(socketsMax)
-    this.channelsMax = socketsMax - Math.min(PASSING_MAX, Math.ceil(socketsMax / 8))
+    this.channelsMax = socketsMax - Math.min(PENDING_MAX, Math.ceil(socketsMax / 8))
   }
 
   listener(options: ListenOptions): Listener {

@@ -4,26 +4,27 @@ import type { Socket } from 'node:net'
 import type { Logger } from '#base/port/logger'
 import { parseProxyHeader } from '#base/proxy/proxy-header'
 import { hostBehind, TrustedProxies } from '#base/proxy/trusted-proxies'
-import { Complaint } from '../complaint.ts'
+import { RateLimitedLog } from '../complaint.ts'
 import { destroyQuietly, remoteOf, setClient } from './socket.ts'
 
 /** The specification asks for at least 3 s, to cover a TCP retransmission. */
 const HEADER_MS_MAX = 5_000
-const COMPLAINT_MS_MIN = 60_000
+const LOG_INTERVAL_MS = 60_000
 
-export class ProxyFront {
+export class ProxyAcceptor {
   readonly #trusted: TrustedProxies
-  readonly #untrusted: Complaint
-  readonly #missing: Complaint
-  readonly #malformed: Complaint
+  readonly #untrusted: RateLimitedLog
+  readonly #missing: RateLimitedLog
+  readonly #malformed: RateLimitedLog
 
   /** `key`: the configuration key that turned the protocol on, for log lines. */
   constructor(trusted: readonly string[], key: string, logger: Logger) {
-    const complaint = (why: string): Complaint => new Complaint(logger, 'warn', `a connection was closed: ${why}`, COMPLAINT_MS_MIN)
+    const failureLog = (why: string): RateLimitedLog =>
+      new RateLimitedLog(logger, 'warn', `a connection was closed: ${why}`, LOG_INTERVAL_MS)
     this.#trusted = new TrustedProxies(trusted)
-    this.#untrusted = complaint(`its address is not in security.trusted_proxies, and ${key} admits proxies only`)
-    this.#missing = complaint(`it sent no PROXY protocol header, which ${key} requires`)
-    this.#malformed = complaint(`its PROXY protocol header is malformed (${key})`)
+    this.#untrusted = failureLog(`its address is not in security.trusted_proxies, and ${key} admits proxies only`)
+    this.#missing = failureLog(`it sent no PROXY protocol header, which ${key} requires`)
+    this.#malformed = failureLog(`its PROXY protocol header is malformed (${key})`)
   }
 
   /** Calls `proceed` once the header is consumed, with whatever followed it still unread. Otherwise closes the socket. */
@@ -63,7 +64,7 @@ export class ProxyFront {
   }
 }
 
-function refuse(socket: Socket, complaint: Complaint, reason?: string): void {
-  complaint.say({ remote: remoteOf(socket), port: socket.localPort, reason })
+function refuse(socket: Socket, failureLog: RateLimitedLog, reason?: string): void {
+  failureLog.log({ remote: remoteOf(socket), port: socket.localPort, reason })
   socket.destroy()
 }

@@ -16,7 +16,7 @@ interface Fields {
   readonly callback: symbol
 }
 
-interface Insides extends Record<symbol, unknown> {
+interface SocketInternals extends Record<symbol, unknown> {
   readonly _handle?: { useUserBuffer?(buffer: Buffer): void } | null
 }
 
@@ -38,11 +38,11 @@ export function sharedReader(onData: (this: Socket, chunk: Buffer) => void): Sha
 
 /** Plain TCP only. */
 export function readShared(socket: Socket, reader: SharedReader): void {
-  const insides = socket as unknown as Insides
-  if (FIELDS === undefined || insides._handle?.useUserBuffer === undefined) return
-  insides[FIELDS.buffer] = SHARED
-  insides[FIELDS.callback] = reader
-  insides._handle.useUserBuffer(SHARED)
+  const internals = socket as unknown as SocketInternals
+  if (FIELDS === undefined || internals._handle?.useUserBuffer === undefined) return
+  internals[FIELDS.buffer] = SHARED
+  internals[FIELDS.callback] = reader
+  internals._handle.useUserBuffer(SHARED)
 }
 
 /** Unlike `Socket.pause` with `onread`, keeps polling until the next chunk, so that a disconnect is still noticed. */
@@ -52,7 +52,9 @@ export function pauseSocket(socket: Socket): void {
 
 function findFields(): Fields | undefined {
   const callback = (): boolean => true
-  const sample = new Socket({ onread: { buffer: SHARED, callback } } as ConstructorParameters<typeof Socket>[0]) as unknown as Insides
+  const sample = new Socket({ onread: { buffer: SHARED, callback } } as ConstructorParameters<
+    typeof Socket
+  >[0]) as unknown as SocketInternals
   const fieldOf = (value: unknown): symbol | undefined => Object.getOwnPropertySymbols(sample).find((field) => sample[field] === value)
   const fields = { buffer: fieldOf(SHARED), callback: fieldOf(callback) }
   return fields.buffer && fields.callback && { buffer: fields.buffer, callback: fields.callback }

@@ -74,11 +74,11 @@ export class SocketOutput {
   /** Corks the socket so that small buffers share one system call. */
   #writePiece(bytesMax: number): void {
     this.#socket.cork()
-    for (let room = bytesMax; room > 0 && this.#waitingBytes > 0; ) {
+    for (let remaining = bytesMax; remaining > 0 && this.#waitingBytes > 0; ) {
       const bytes = this.#waiting[this.#next] as Buffer
-      const end = Math.min(bytes.length, this.#offset + room)
+      const end = Math.min(bytes.length, this.#offset + remaining)
       const piece = bytes.subarray(this.#offset, end)
-      room -= piece.length
+      remaining -= piece.length
       this.#waitingBytes -= piece.length
       this.#offset = end
       if (end === bytes.length) this.#advance()
@@ -90,11 +90,11 @@ export class SocketOutput {
   #advance(): void {
     this.#offset = 0
     this.#next++
-    if (this.#next < this.#waiting.length && this.#next < CLOSE_UP_COUNT) return
+    if (this.#next < this.#waiting.length && this.#next < COMPACT_THRESHOLD) return
     this.#waiting = this.#waiting.slice(this.#next)
     this.#next = 0
   }
 }
 
 /** Written buffers that may accumulate before the queue is compacted. */
-const CLOSE_UP_COUNT = 64
+const COMPACT_THRESHOLD = 64

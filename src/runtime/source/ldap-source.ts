@@ -5,21 +5,21 @@ import type { Client } from 'ldapts'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
-import type { DirectoryAnswer, DirectoryClient, DirectorySettings, SourceLimits } from '#base/port/source-client'
+import type { LdapClient, LdapResult, LdapSettings, SourceLimits } from '#base/port/source-client'
 import { serverNameOf } from './server-name.ts'
 
 type Package = typeof import('ldapts')
 
-export class LdapSource implements DirectoryClient {
-  readonly #settings: DirectorySettings
+export class LdapSource implements LdapClient {
+  readonly #settings: LdapSettings
   readonly #timeoutMs: number
 
-  constructor(settings: DirectorySettings, { timeoutMs }: SourceLimits) {
+  constructor(settings: LdapSettings, { timeoutMs }: SourceLimits) {
     this.#settings = settings
     this.#timeoutMs = timeoutMs
   }
 
-  async check(userName: string, password: Buffer): Promise<DirectoryAnswer> {
+  async check(userName: string, password: Buffer): Promise<LdapResult> {
     const text = password.toString('utf8')
     // A bind without a password is anonymous, and succeeds (RFC 4513 section 5.1.2).
     if (text === '' || !Buffer.from(text, 'utf8').equals(password)) return 'wrong'

@@ -4,9 +4,9 @@
 import { Socket } from 'node:net'
 import type { DatabaseAddress } from '#base/port/backends'
 import type {
-  DirectoryClient,
-  DirectorySettings,
   JsonWebKey,
+  LdapClient,
+  LdapSettings,
   OutgoingSocket,
   RecordClient,
   ServiceClient,
@@ -37,7 +37,7 @@ export class NodeSources implements SourceClients {
     return new RedisSource(url, limits)
   }
 
-  ldap(settings: DirectorySettings, limits: SourceLimits): DirectoryClient {
+  ldap(settings: LdapSettings, limits: SourceLimits): LdapClient {
     return new LdapSource(settings, limits)
   }
 

@@ -79,12 +79,12 @@ async function connect(url: string, timeoutMs: number) {
   return client
 }
 
-function inTime<T>(answer: Promise<T>, timeoutMs: number): Promise<T> {
+function inTime<T>(reply: Promise<T>, timeoutMs: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(
       () => reject(new PlatformError(ERROR_CODES.unreachable, `no answer from Redis within ${timeoutMs} ms`)),
       timeoutMs,
     )
-    answer.finally(() => clearTimeout(timer)).then(resolve, reject)
+    reply.finally(() => clearTimeout(timer)).then(resolve, reject)
   })
 }

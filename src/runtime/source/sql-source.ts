@@ -2,7 +2,7 @@
 // A PostgreSQL, MySQL or MariaDB database with a table of users. The first lookup opens a connection.
 import type { RecordClient, SourceLimits, SourceRecord, SqlPool } from '#base/port/source-client'
 import { openSqlPool } from '../sql/connect-sql.ts'
-import { WatchedSocket } from './watched-socket.ts'
+import { InputLimitedSocket } from './watched-socket.ts'
 
 export class SqlSource implements RecordClient {
   readonly #statement: string
@@ -13,7 +13,7 @@ export class SqlSource implements RecordClient {
     this.#statement = `SELECT * FROM (${statement}) AS found LIMIT 2`
     // One timeout for getting a connection and one for the statement.
     this.#timeoutMs = 2 * limits.timeoutMs
-    this.#pool = openSqlPool({ url, authority: undefined }, { ...limits, isWriter: false, createSocket: () => new WatchedSocket() })
+    this.#pool = openSqlPool({ url, authority: undefined }, { ...limits, isWriter: false, createSocket: () => new InputLimitedSocket() })
   }
 
   find(values: readonly string[]): Promise<readonly SourceRecord[]> {

@@ -2,11 +2,11 @@
 // Limits how much an authentication database may send. Drivers buffer incomplete messages without a bound, which could exhaust memory.
 import { Socket } from 'node:net'
 
-const LOOK_MS = 100
+const CHECK_INTERVAL_MS = 100
 /** Limit per check interval. A user record is a few hundred bytes. */
 const BYTES_MAX = 1024 * 1024
 
-export class WatchedSocket extends Socket {
+export class InputLimitedSocket extends Socket {
   /** `bytesRead` at the last check. */
   #seen = 0
   /** Bytes since the last check. Stays 0 under TLS, which bypasses `push`; only the timer applies then. */
@@ -18,7 +18,7 @@ export class WatchedSocket extends Socket {
       this.#check(this.bytesRead - this.#seen)
       this.#seen = this.bytesRead
       this.#pushed = 0
-    }, LOOK_MS)
+    }, CHECK_INTERVAL_MS)
     timer.unref()
     this.once('close', () => clearInterval(timer))
   }

@@ -5,22 +5,22 @@ import type { TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
 import type { TlsMaterial } from '#base/port/network'
 import { plainSocketOf } from '../socket/socket.ts'
-import { TlsFront } from './tls-front.ts'
+import { TlsAcceptor } from './tls-front.ts'
 
 /** At the limit, the oldest handshake is closed, so that silent peers cannot lock others out. */
 const HANDSHAKES_MAX = 64
 
 const PROBLEM = JSON.stringify({ status: 400, code: 'invalid', detail: 'this port serves HTTPS (admin.tls): use an https:// address' })
-const PLAINTEXT_ANSWER = `HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/problem+json\r\nContent-Length: ${PROBLEM.length}\r\n\r\n${PROBLEM}`
+const PLAINTEXT_RESPONSE = `HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/problem+json\r\nContent-Length: ${PROBLEM.length}\r\n\r\n${PROBLEM}`
 
-export class HttpsFront {
-  readonly #tls: TlsFront
+export class HttpsAcceptor {
+  readonly #tls: TlsAcceptor
   /** Oldest first. */
   readonly #handshakes = new Set<Socket>()
 
   /** The present 'connection' listeners of `server` get TLS sockets from now on. Throws configInvalid. */
   constructor(server: Server, tls: TlsMaterial, logger: Logger) {
-    this.#tls = new TlsFront({ tls, verifyClient: 'none', alpn: ['http/1.1'], plaintextAnswer: PLAINTEXT_ANSWER }, logger)
+    this.#tls = new TlsAcceptor({ tls, verifyClient: 'none', alpn: ['http/1.1'], plaintextResponse: PLAINTEXT_RESPONSE }, logger)
     const listeners = server.listeners('connection')
     server.removeAllListeners('connection').on('connection', (socket: Socket) => this.#take(socket))
     this.#tls.server.on('secureConnection', (socket: TLSSocket) => {

@@ -6,22 +6,22 @@ import { createServer, type Server, type TLSSocket } from 'node:tls'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate, TlsMaterial, VerifyClient } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
-import { Complaint } from '../complaint.ts'
+import { RateLimitedLog } from '../complaint.ts'
 import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from '../socket/socket.ts'
 import { clientCertificateOf } from './client-certificate.ts'
 import { contextFor, type Identities, prepareIdentities } from './tls-material.ts'
 
-const COMPLAINT_MS_MIN = 60_000
+const LOG_INTERVAL_MS = 60_000
 /** Content type of the record with which every TLS connection begins. */
 const HANDSHAKE_RECORD = 0x16
 
-export interface TlsFrontOptions {
+export interface TlsAcceptorOptions {
   readonly tls: TlsMaterial
   readonly verifyClient: VerifyClient
   /** Accepted ALPN identifiers. A client that offers only others is refused (RFC 7301). If empty, ALPN is not negotiated. */
   readonly alpn: readonly string[]
   /** Sent to a peer that does not speak TLS, before it is disconnected. */
-  readonly plaintextAnswer?: string
+  readonly plaintextResponse?: string
 }
 
 export type Admission = { readonly kind: 'admitted'; readonly certificate: ClientCertificate | undefined } | { readonly kind: 'refused' }
@@ -29,21 +29,21 @@ export type Admission = { readonly kind: 'admitted'; readonly certificate: Clien
 const REFUSED: Admission = Object.freeze({ kind: 'refused' })
 const UNKNOWN: Admission = Object.freeze({ kind: 'admitted', certificate: undefined })
 
-export class TlsFront {
+export class TlsAcceptor {
   /** Never binds a port. Emits 'secureConnection' after each handshake. */
   readonly server: Server
   readonly #verifyClient: VerifyClient
-  readonly #complaint: Complaint
-  readonly #unexpectedHeader: Complaint
-  readonly #plaintextAnswer: string | undefined
+  readonly #failureLog: RateLimitedLog
+  readonly #unexpectedHeader: RateLimitedLog
+  readonly #plaintextResponse: string | undefined
   #identities: Identities
 
   /** Throws configInvalid. */
-  constructor({ tls, verifyClient, alpn, plaintextAnswer }: TlsFrontOptions, logger: Logger) {
+  constructor({ tls, verifyClient, alpn, plaintextResponse }: TlsAcceptorOptions, logger: Logger) {
     this.#verifyClient = verifyClient
-    this.#complaint = new Complaint(logger, 'info', 'a TLS handshake failed', COMPLAINT_MS_MIN)
-    this.#unexpectedHeader = new Complaint(logger, 'warn', UNEXPECTED_PROXY_HEADER, COMPLAINT_MS_MIN)
-    this.#plaintextAnswer = plaintextAnswer
+    this.#failureLog = new RateLimitedLog(logger, 'info', 'a TLS handshake failed', LOG_INTERVAL_MS)
+    this.#unexpectedHeader = new RateLimitedLog(logger, 'warn', UNEXPECTED_PROXY_HEADER, LOG_INTERVAL_MS)
+    this.#plaintextResponse = plaintextResponse
     this.#identities = prepareIdentities(tls)
     this.server = createServer({
       ...this.#identities.options,
@@ -71,7 +71,7 @@ export class TlsFront {
       if (socket.destroyed) return
       if (socket.readableLength === 0) return this.#fail(socket, 'socket hang up')
       const first = socket.read() as Buffer
-      const isAnswered = this.#plaintextAnswer !== undefined && first[0] !== HANDSHAKE_RECORD
+      const isAnswered = this.#plaintextResponse !== undefined && first[0] !== HANDSHAKE_RECORD
       if (isAnswered || resemblesProxyHeader(first)) return this.#refusePlaintext(socket, first)
       socket.unshift(first)
       socket.off('error', failed).off('close', stopTimer)
@@ -97,14 +97,14 @@ export class TlsFront {
   }
 
   #refusePlaintext(socket: Socket, first: Buffer): void {
-    if (this.#plaintextAnswer !== undefined) socket.write(this.#plaintextAnswer)
-    if (resemblesProxyHeader(first)) this.#unexpectedHeader.say({ remote: remoteOf(socket), port: socket.localPort })
-    else this.#complaint.say({ remote: remoteOf(socket), error: 'the client does not speak TLS' })
+    if (this.#plaintextResponse !== undefined) socket.write(this.#plaintextResponse)
+    if (resemblesProxyHeader(first)) this.#unexpectedHeader.log({ remote: remoteOf(socket), port: socket.localPort })
+    else this.#failureLog.log({ remote: remoteOf(socket), error: 'the client does not speak TLS' })
     socket.destroySoon()
   }
 
   #fail(socket: Socket, error: string): void {
-    this.#complaint.say({ remote: remoteOf(socket), error })
+    this.#failureLog.log({ remote: remoteOf(socket), error })
     socket.destroy()
   }
 }

@@ -59,11 +59,11 @@ function checkIssuers(ca: PemFile): void {
   })
 }
 
-function attempt<T>(file: PemFile, tried: string, use: (bytes: Buffer) => T): T {
+function attempt<T>(file: PemFile, operation: string, use: (bytes: Buffer) => T): T {
   try {
     return use(file.bytes)
   } catch (cause) {
-    throw new PlatformError(ERROR_CODES.configInvalid, `cannot ${tried} ${file.path}: ${messageOf(cause)}`, {
+    throw new PlatformError(ERROR_CODES.configInvalid, `cannot ${operation} ${file.path}: ${messageOf(cause)}`, {
       detail: { path: file.path },
       cause,
     })

@@ -15,19 +15,19 @@ const PONG_QUEUE_BYTES_MAX = 4_096
 const COPIED_BYTES_MAX = 16 * 1024
 
 export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
-  readonly #below: Channel
+  readonly #inner: Channel
   readonly #frames: FrameReader
   /** Undefined only while `accept` runs. */
   #handler: ChannelHandler | undefined
   /** The peer's protocol violation, if any. */
   #violation: Error | undefined
   /** Whether the current chunk completed a message. */
-  #hasTold = false
+  #hasDelivered = false
   /** A close frame was sent; no frame may follow. */
   #isClosing = false
 
-  private constructor(below: Channel, messageBytesMax: number) {
-    this.#below = below
+  private constructor(inner: Channel, messageBytesMax: number) {
+    this.#inner = inner
     this.#frames = new FrameReader(this, messageBytesMax)
   }
 
@@ -39,8 +39,8 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     messageBytesMax: number,
     accept: (channel: Channel) => ChannelHandler,
   ): void {
-    SocketChannel.open(socket, transport, certificate, (below) => {
-      const channel = new WebSocketChannel(below, messageBytesMax)
+    SocketChannel.open(socket, transport, certificate, (inner) => {
+      const channel = new WebSocketChannel(inner, messageBytesMax)
       channel.#handler = accept(channel)
       return channel
     })
@@ -49,15 +49,15 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   // Channel: called by the owner.
 
   get transport(): Transport {
-    return this.#below.transport
+    return this.#inner.transport
   }
 
   get remote(): string {
-    return this.#below.remote
+    return this.#inner.remote
   }
 
   get certificate(): ClientCertificate | undefined {
-    return this.#below.certificate
+    return this.#inner.certificate
   }
 
   write(bytes: Buffer): void {
@@ -67,20 +67,20 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   /** Uses one frame, because some clients cannot reassemble a packet from several. */
   writeJoined(head: Buffer, body: Buffer): void {
     if (this.#isClosing) return
-    this.#below.write(Buffer.concat([binaryFrameHead(head.length + body.length), head]))
-    this.#below.write(body)
+    this.#inner.write(Buffer.concat([binaryFrameHead(head.length + body.length), head]))
+    this.#inner.write(body)
   }
 
   queuedBytes(): number {
-    return this.#below.queuedBytes()
+    return this.#inner.queuedBytes()
   }
 
   pause(): void {
-    this.#below.pause()
+    this.#inner.pause()
   }
 
   resume(): void {
-    this.#below.resume()
+    this.#inner.resume()
   }
 
   end(graceMs: number, reason: CloseReason = 'done'): void {
@@ -91,15 +91,15 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   destroy(reason?: CloseReason): void {
     if (reason !== undefined && !this.#isClosing) this.#writeFrame(OPCODE.close, closePayload(CLOSE_CODE[reason]))
     this.#isClosing = true
-    this.#below.destroy()
+    this.#inner.destroy()
   }
 
   // ChannelHandler: called by the socket.
 
   onData(chunk: Buffer): void {
-    this.#hasTold = false
+    this.#hasDelivered = false
     this.#frames.push(chunk)
-    if (!this.#hasTold && !this.#isClosing) this.#owner().onPart?.(chunk.length)
+    if (!this.#hasDelivered && !this.#isClosing) this.#owner().onPart?.(chunk.length)
   }
 
   onDrain(): void {
@@ -108,7 +108,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
 
   /** The peer half-closed, so no close frame is sent. */
   onEnd(): void {
-    this.#below.end(CLOSE_MS_MAX)
+    this.#inner.end(CLOSE_MS_MAX)
   }
 
   onClose(error: Error | undefined): void {
@@ -118,7 +118,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   // FrameHandler: called by the frame reader.
 
   onPayload(bytes: Buffer): void {
-    this.#hasTold = true
+    this.#hasDelivered = true
     if (!this.#isClosing) this.#owner().onData(bytes)
   }
 
@@ -127,7 +127,7 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
   }
 
   /** Echoes the close code (RFC 6455, 5.5.1). */
-  onGoodbye(payload: Buffer): void {
+  onCloseFrame(payload: Buffer): void {
     this.#close(payload.subarray(0, 2), CLOSE_MS_MAX)
   }
 
@@ -144,12 +144,12 @@ export class WebSocketChannel implements Channel, ChannelHandler, FrameHandler {
     if (this.#isClosing) return
     this.#writeFrame(OPCODE.close, payload)
     this.#isClosing = true
-    this.#below.end(graceMs)
+    this.#inner.end(graceMs)
   }
 
   #writeFrame(opcode: number, payload: Buffer): void {
     const parts = frameOf(opcode, payload)
-    if (payload.length <= COPIED_BYTES_MAX) this.#below.write(Buffer.concat(parts))
-    else for (const part of parts) this.#below.write(part)
+    if (payload.length <= COPIED_BYTES_MAX) this.#inner.write(Buffer.concat(parts))
+    else for (const part of parts) this.#inner.write(part)
   }
 }

@@ -27,32 +27,32 @@ export interface FrameHandler {
   onPayload(bytes: Buffer): void
   onPing(payload: Buffer): void
   /** A close frame. No further calls follow. */
-  onGoodbye(payload: Buffer): void
+  onCloseFrame(payload: Buffer): void
   /** A protocol violation. No further calls follow. */
   onViolation(closeCode: number, sentence: string): void
 }
 
 export class FrameReader {
   readonly #receiver: Receiver
-  #isOver = false
+  #isEnded = false
 
   /** `messageBytesMax` exceeds the packet limit, because clients may put several packets in one message. */
   constructor(handler: FrameHandler, messageBytesMax: number) {
     const maxFragments = Math.max(FRAGMENTS_MIN, Math.ceil(messageBytesMax / FRAGMENT_BYTES_MIN))
     this.#receiver = new Receiver({ isServer: true, maxPayload: messageBytesMax, maxFragments })
-    const last = (tell: () => void): void => {
-      if (this.#isOver) return
-      this.#isOver = true
-      tell()
+    const last = (notify: () => void): void => {
+      if (this.#isEnded) return
+      this.#isEnded = true
+      notify()
     }
     this.#receiver.on('message', (payload: Buffer, isBinary: boolean) => {
-      if (this.#isOver) return
+      if (this.#isEnded) return
       if (isBinary) handler.onPayload(payload)
       // [MQTT-6.0.0-1]
       else last(() => handler.onViolation(CLOSE_CODE.unsupportedFrame, 'the peer sent a text frame'))
     })
-    this.#receiver.on('ping', (payload: Buffer) => this.#isOver || handler.onPing(payload))
-    this.#receiver.on('conclude', (code: number) => last(() => handler.onGoodbye(closePayload(code))))
+    this.#receiver.on('ping', (payload: Buffer) => this.#isEnded || handler.onPing(payload))
+    this.#receiver.on('conclude', (code: number) => last(() => handler.onCloseFrame(closePayload(code))))
     this.#receiver.on('error', (error: Error & { readonly code?: string }) =>
       last(() => handler.onViolation(closeCodeOf(error.code), `WebSocket protocol violation: ${error.message}`)),
     )
@@ -60,7 +60,7 @@ export class FrameReader {
 
   /** Takes ownership of `chunk`. */
   push(chunk: Buffer): void {
-    if (!this.#isOver) this.#receiver.write(chunk)
+    if (!this.#isEnded) this.#receiver.write(chunk)
   }
 }
 

@@ -7,17 +7,17 @@ import type { Duplex } from 'node:stream'
 import type { Logger } from '#base/port/logger'
 import type { Channel, ChannelHandler, ClientCertificate, ProxyOptions, WebSocketOptions } from '#base/port/network'
 import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
-import { Complaint } from '../complaint.ts'
+import { RateLimitedLog } from '../complaint.ts'
 import { ForwardedFor } from '../socket/forwarded-for.ts'
 import { type AdmissionGate, clientOf, destroyQuietly, destroySocket, HANDSHAKE_MS_MAX, remoteOf, setClient } from '../socket/socket.ts'
 import { WebSocketChannel } from './web-socket-channel.ts'
 import { acceptanceOf, pathOf, pathRefusal, type Refusal, refusalOf, UNAVAILABLE, UPGRADE_REQUIRED } from './web-socket-request.ts'
 
-const COMPLAINT_MS_MIN = 60_000
+const LOG_INTERVAL_MS = 60_000
 /** Logged origins and paths are truncated to this length. */
-const TOLD_LENGTH_MAX = 200
+const LOGGED_LENGTH_MAX = 200
 
-export interface WebSocketFrontOptions {
+export interface WebSocketAcceptorOptions {
   readonly transport: 'ws' | 'wss'
   readonly webSocket: WebSocketOptions
   readonly proxy?: ProxyOptions
@@ -36,10 +36,10 @@ interface AttemptingSocket extends Socket {
   [ATTEMPT]?: Attempt | undefined
 }
 
-export class WebSocketFront {
-  readonly #options: WebSocketFrontOptions
+export class WebSocketAcceptor {
+  readonly #options: WebSocketAcceptorOptions
   /** Rate-limited per reason, so that one reason cannot hide another. */
-  readonly #refusals = new Map<string, Complaint>()
+  readonly #refusals = new Map<string, RateLimitedLog>()
   readonly #logger: Logger
   readonly #gate: AdmissionGate
   readonly #forwardedFor: ForwardedFor | undefined
@@ -47,19 +47,19 @@ export class WebSocketFront {
   readonly #http: Server
   #isStopped = false
 
-  constructor(options: WebSocketFrontOptions, logger: Logger, gate: AdmissionGate) {
+  constructor(options: WebSocketAcceptorOptions, logger: Logger, gate: AdmissionGate) {
     this.#options = options
     this.#logger = logger
     this.#gate = gate
     this.#forwardedFor = options.proxy?.forwardedFor === true ? new ForwardedFor(options.proxy.trusted, logger) : undefined
-    this.#http = createServer((request, response) => this.#answerPlain(request, response))
+    this.#http = createServer((request, response) => this.#refusePlainHttp(request, response))
     // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
     this.#http.maxHeadersCount = 0
     this.#http.on('upgrade', (request, socket: Duplex, head) => this.#upgrade(request, socket as Socket, head))
-    const unexpectedHeader = new Complaint(logger, 'warn', UNEXPECTED_PROXY_HEADER, COMPLAINT_MS_MIN)
+    const unexpectedHeader = new RateLimitedLog(logger, 'warn', UNEXPECTED_PROXY_HEADER, LOG_INTERVAL_MS)
     this.#http.on('clientError', ({ rawPacket }: Error & { readonly rawPacket?: Buffer }, socket: Socket) => {
       if (rawPacket !== undefined && resemblesProxyHeader(rawPacket))
-        unexpectedHeader.say({ remote: remoteOf(socket), port: socket.localPort })
+        unexpectedHeader.log({ remote: remoteOf(socket), port: socket.localPort })
       // Do not respond to non-HTTP input, which would only help scanners.
       socket.destroy()
     })
@@ -70,7 +70,7 @@ export class WebSocketFront {
     const timer = setTimeout(destroySocket, HANDSHAKE_MS_MAX, socket)
     ;(socket as AttemptingSocket)[ATTEMPT] = { certificate, accept, timer }
     socket.on('error', destroyQuietly)
-    socket.on('close', giveUp)
+    socket.on('close', cancelHandshakeTimer)
     this.#http.emit('connection', socket)
   }
 
@@ -80,7 +80,7 @@ export class WebSocketFront {
   }
 
   /** Responds to a request without an Upgrade header. */
-  #answerPlain(request: IncomingMessage, response: ServerResponse): void {
+  #refusePlainHttp(request: IncomingMessage, response: ServerResponse): void {
     const refusal = pathRefusal(request, this.#options.webSocket.path) ?? UPGRADE_REQUIRED
     response.writeHead(refusal.status, headersOf(refusal))
     response.end(refusal.reason)
@@ -91,7 +91,7 @@ export class WebSocketFront {
     const refusal = this.#isStopped ? UNAVAILABLE : refusalOf(request, this.#options.webSocket)
     if (refusal !== undefined) {
       const { status, reason } = refusal
-      this.#tellRefused(refusal, request, socket)
+      this.#logRefusal(refusal, request, socket)
       // The handshake timer keeps running, in case the peer never closes.
       socket.end(formatHead(status, headersOf(refusal)) + reason)
       socket.resume()
@@ -100,14 +100,14 @@ export class WebSocketFront {
     this.#gate(socket, () => this.#open(request, socket, head))
   }
 
-  #tellRefused({ status, reason }: Refusal, request: IncomingMessage, socket: Socket): void {
-    let complaint = this.#refusals.get(reason)
-    if (complaint === undefined) {
-      complaint = new Complaint(this.#logger, 'warn', 'refused a WebSocket', COMPLAINT_MS_MIN)
-      this.#refusals.set(reason, complaint)
+  #logRefusal({ status, reason }: Refusal, request: IncomingMessage, socket: Socket): void {
+    let failureLog = this.#refusals.get(reason)
+    if (failureLog === undefined) {
+      failureLog = new RateLimitedLog(this.#logger, 'warn', 'refused a WebSocket', LOG_INTERVAL_MS)
+      this.#refusals.set(reason, failureLog)
     }
-    const [origin, path] = [request.headers.origin?.slice(0, TOLD_LENGTH_MAX), pathOf(request).slice(0, TOLD_LENGTH_MAX)]
-    complaint.say({ remote: remoteOf(socket), status, reason, origin, path })
+    const [origin, path] = [request.headers.origin?.slice(0, LOGGED_LENGTH_MAX), pathOf(request).slice(0, LOGGED_LENGTH_MAX)]
+    failureLog.log({ remote: remoteOf(socket), status, reason, origin, path })
   }
 
   #open(request: IncomingMessage, socket: AttemptingSocket, head: Buffer): void {
@@ -115,7 +115,7 @@ export class WebSocketFront {
     if (attempt === undefined) return
     clearTimeout(attempt.timer)
     socket[ATTEMPT] = undefined
-    socket.off('close', giveUp)
+    socket.off('close', cancelHandshakeTimer)
     socket.off('error', destroyQuietly)
     socket.write(formatHead(101, acceptanceOf(request)))
     // Bytes that followed the request.
@@ -138,6 +138,6 @@ function formatHead(status: number, headers: Readonly<Record<string, string>>): 
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${lines.join('')}\r\n`
 }
 
-function giveUp(this: AttemptingSocket): void {
+function cancelHandshakeTimer(this: AttemptingSocket): void {
   clearTimeout(this[ATTEMPT]?.timer)
 }

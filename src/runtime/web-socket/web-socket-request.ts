@@ -77,8 +77,8 @@ function partsOf(url: string): { readonly name: string; readonly port: number } 
 
 /** Undefined for a path that is served. */
 export function pathRefusal(request: IncomingMessage, path: string): Refusal | undefined {
-  const asked = pathOf(request)
-  return asked === path || USUAL_PATHS.includes(asked) ? undefined : WRONG_PATH
+  const requested = pathOf(request)
+  return requested === path || USUAL_PATHS.includes(requested) ? undefined : WRONG_PATH
 }
 
 /** Without the query, which some clients use for tokens. */

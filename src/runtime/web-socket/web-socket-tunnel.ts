@@ -16,7 +16,7 @@ import { clientOf } from '../socket/socket.ts'
 
 export interface TunnelOptions {
   /** Checked on connect and periodically afterwards. */
-  readonly mayPass: (token: string, address: string) => boolean
+  readonly isAuthorized: (token: string, address: string) => boolean
   /** 'host:port' of the listener for WebSocket; undefined when there is none. */
   readonly target: () => string | undefined
   /** How that listener learns client addresses. */
@@ -33,7 +33,7 @@ const CHECK_MS = 15_000
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::']
 
 /** Returns a function that closes all tunnels. */
-export function openTunnel(server: Server, { mayPass, target, targetProxy, addressOf }: TunnelOptions): () => void {
+export function openTunnel(server: Server, { isAuthorized, target, targetProxy, addressOf }: TunnelOptions): () => void {
   const open = new Set<Duplex>()
   server.on('upgrade', (request: IncomingMessage, outer: Duplex, head: Buffer) => {
     outer.on('error', () => outer.destroy())
@@ -42,11 +42,11 @@ export function openTunnel(server: Server, { mayPass, target, targetProxy, addre
     const remote = addressOf?.(request) ?? clientOf(request.socket).host
     const address = target()
     if (request.url !== PATH) refuse(outer, 404)
-    else if (!mayPass(token, remote)) refuse(outer, 401)
+    else if (!isAuthorized(token, remote)) refuse(outer, 401)
     else if (address === undefined || open.size >= TUNNELS_MAX) refuse(outer, 503)
     else {
       open.add(outer)
-      const timer = setInterval(() => mayPass(token, remote) || outer.destroy(), CHECK_MS)
+      const timer = setInterval(() => isAuthorized(token, remote) || outer.destroy(), CHECK_MS)
       outer.once('close', () => {
         clearInterval(timer)
         open.delete(outer)

@@ -1,27 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 // Least-connections load balancing across worker processes.
 
-export interface Dealt {
+export interface Assignable {
   /** No worker has confirmed receipt yet, so the connection can be reassigned. */
-  readonly isHere: boolean
+  readonly isLocal: boolean
   /** A worker has confirmed receipt. */
-  passed(): void
+  onTransferred(): void
   /** The worker has learnt the client's address from a proxy, and waits for `answer`. */
   identified?(remote: string, answer: (isAdmitted: boolean) => void): void
   onClose(): void
 }
 
-export interface Taker<C> {
+export interface BalancerTarget<C> {
   take(id: number, connection: C): void
 }
 
-interface Seat<C> {
-  readonly taker: Taker<C>
+interface Member<C> {
+  readonly target: BalancerTarget<C>
   readonly connections: Map<number, C>
 }
 
-export class Dealer<C extends Dealt> {
-  readonly #seats: Seat<C>[] = []
+export class ConnectionBalancer<C extends Assignable> {
+  readonly #members: Member<C>[] = []
   /** Connections that arrived while no worker was available. */
   #waiting: C[] = []
   #isOpen = false
@@ -29,55 +29,55 @@ export class Dealer<C extends Dealt> {
 
   /** Connection count per worker, in the order the workers were added. */
   get counts(): readonly number[] {
-    return this.#seats.map(({ connections }) => connections.size)
+    return this.#members.map(({ connections }) => connections.size)
   }
 
   /** Starts assigning. Until then connections queue, so that the first ready worker does not get them all. */
   open(): void {
     this.#isOpen = true
-    this.#dealWaiting()
+    this.#assignWaiting()
   }
 
-  add(taker: Taker<C>): void {
-    this.#seats.push({ taker, connections: new Map() })
-    if (this.#isOpen) this.#dealWaiting()
+  add(target: BalancerTarget<C>): void {
+    this.#members.push({ target, connections: new Map() })
+    if (this.#isOpen) this.#assignWaiting()
   }
 
   /** Removes an exited worker. Unconfirmed connections are reassigned; the others are closed. */
-  remove(taker: Taker<C>): void {
-    const at = this.#seats.findIndex((seat) => seat.taker === taker)
+  remove(target: BalancerTarget<C>): void {
+    const at = this.#members.findIndex((member) => member.target === target)
     if (at === -1) return
-    const [seat] = this.#seats.splice(at, 1)
-    for (const connection of seat?.connections.values() ?? []) {
-      if (connection.isHere) this.deal(connection)
+    const [member] = this.#members.splice(at, 1)
+    for (const connection of member?.connections.values() ?? []) {
+      if (connection.isLocal) this.assign(connection)
       else connection.onClose()
     }
   }
 
-  deal(connection: C): void {
-    const seat = this.#isOpen ? this.#emptiest() : undefined
-    if (seat === undefined) {
+  assign(connection: C): void {
+    const member = this.#isOpen ? this.#leastLoaded() : undefined
+    if (member === undefined) {
       this.#waiting.push(connection)
       return
     }
     const id = ++this.#lastId
-    seat.connections.set(id, connection)
-    seat.taker.take(id, connection)
+    member.connections.set(id, connection)
+    member.target.take(id, connection)
   }
 
   /** A worker confirmed receipt of these connections. */
-  taken(taker: Taker<C>, ids: readonly number[]): void {
-    const connections = this.#connectionsOf(taker)
-    for (const id of ids) connections?.get(id)?.passed()
+  taken(target: BalancerTarget<C>, ids: readonly number[]): void {
+    const connections = this.#connectionsOf(target)
+    for (const id of ids) connections?.get(id)?.onTransferred()
   }
 
-  find(taker: Taker<C>, id: number): C | undefined {
-    return this.#connectionsOf(taker)?.get(id)
+  find(target: BalancerTarget<C>, id: number): C | undefined {
+    return this.#connectionsOf(target)?.get(id)
   }
 
   /** A worker closed these connections. */
-  left(taker: Taker<C>, ids: readonly number[]): void {
-    const connections = this.#connectionsOf(taker)
+  left(target: BalancerTarget<C>, ids: readonly number[]): void {
+    const connections = this.#connectionsOf(target)
     for (const id of ids) {
       connections?.get(id)?.onClose()
       connections?.delete(id)
@@ -92,19 +92,19 @@ export class Dealer<C extends Dealt> {
     return waiting
   }
 
-  #connectionsOf(taker: Taker<C>): Map<number, C> | undefined {
-    return this.#seats.find((seat) => seat.taker === taker)?.connections
+  #connectionsOf(target: BalancerTarget<C>): Map<number, C> | undefined {
+    return this.#members.find((member) => member.target === target)?.connections
   }
 
-  #dealWaiting(): void {
+  #assignWaiting(): void {
     const waiting = this.#waiting
     this.#waiting = []
-    for (const connection of waiting) this.deal(connection)
+    for (const connection of waiting) this.assign(connection)
   }
 
-  #emptiest(): Seat<C> | undefined {
-    let emptiest = this.#seats[0]
-    for (const seat of this.#seats) if (seat.connections.size < (emptiest?.connections.size ?? 0)) emptiest = seat
-    return emptiest
+  #leastLoaded(): Member<C> | undefined {
+    let leastLoaded = this.#members[0]
+    for (const member of this.#members) if (member.connections.size < (leastLoaded?.connections.size ?? 0)) leastLoaded = member
+    return leastLoaded
   }
 }

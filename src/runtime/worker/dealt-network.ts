@@ -7,15 +7,15 @@ import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMate
 import { AcceptFailures, bindServer } from '../socket/bound-server.ts'
 import { HANDSHAKES_MAX, remoteOf } from '../socket/socket.ts'
 import { prepareIdentities } from '../tls/tls-material.ts'
-import { Dealer } from './dealer.ts'
+import { ConnectionBalancer } from './dealer.ts'
 
-export class DealtNetwork implements Network {
+export class PrimaryNetwork implements Network {
   readonly servesElsewhere = true
   readonly servedHere: Network
   readonly channelsMax: number
-  readonly dealer = new Dealer<DealtConnection>()
+  readonly balancer = new ConnectionBalancer<DelegatedConnection>()
   readonly #logger: Logger
-  readonly #listeners: DealtListener[] = []
+  readonly #listeners: PrimaryListener[] = []
 
   /** `channelsMax` is the total across workers. */
   constructor(logger: Logger, channelsMax: number, servedHere: Network) {
@@ -25,7 +25,7 @@ export class DealtNetwork implements Network {
   }
 
   listener(options: ListenOptions): Listener {
-    const listener = new DealtListener(options, this.#listeners.length, this.dealer, this.#logger)
+    const listener = new PrimaryListener(options, this.#listeners.length, this.balancer, this.#logger)
     this.#listeners.push(listener)
     return listener
   }
@@ -33,24 +33,24 @@ export class DealtNetwork implements Network {
   /** Stops accepting and closes unassigned connections. */
   async close(): Promise<void> {
     await Promise.all(this.#listeners.map((listener) => listener.stop()))
-    for (const connection of this.dealer.close()) connection.destroy()
+    for (const connection of this.balancer.close()) connection.destroy()
   }
 }
 
-class DealtListener implements Listener {
+class PrimaryListener implements Listener {
   readonly #options: ListenOptions
   readonly #index: number
-  readonly #dealer: Dealer<DealtConnection>
+  readonly #balancer: ConnectionBalancer<DelegatedConnection>
   readonly #logger: Logger
   readonly #server: Server = createServer({ pauseOnConnect: true })
   #address: string
 
   /** Throws configInvalid when the certificates cannot be used, as the listener of a worker does. */
-  constructor(options: ListenOptions, index: number, dealer: Dealer<DealtConnection>, logger: Logger) {
+  constructor(options: ListenOptions, index: number, balancer: ConnectionBalancer<DelegatedConnection>, logger: Logger) {
     if ('tls' in options) prepareIdentities(options.tls)
     this.#options = options
     this.#index = index
-    this.#dealer = dealer
+    this.#balancer = balancer
     this.#logger = logger
     this.#address = joinAddress(options.host, options.port)
   }
@@ -64,9 +64,9 @@ class DealtListener implements Listener {
     // Proxied connections wait for a worker before the owner's limits apply.
     if (proxy !== undefined) this.#server.maxConnections = HANDSHAKES_MAX
     this.#server.on('connection', (socket: Socket) => {
-      const connection = new DealtConnection(socket, transport, this.#index, this.#dealer, accept)
+      const connection = new DelegatedConnection(socket, transport, this.#index, this.#balancer, accept)
       if (proxy === undefined) connection.open()
-      else this.#dealer.deal(connection)
+      else this.#balancer.assign(connection)
     })
     this.#address = await bindServer(this.#server, this.#options, new AcceptFailures(this.#logger))
   }
@@ -85,13 +85,13 @@ class DealtListener implements Listener {
  * The primary's handle on a connection that a worker serves. The owner can pause or close it until the transfer, and is notified when
  * it ends. Behind a proxy, a worker first reads the client's address and the owner decides afterwards (D-092).
  */
-export class DealtConnection implements Channel {
+export class DelegatedConnection implements Channel {
   readonly certificate = undefined
   readonly transport: Transport
   remote: string
   readonly listener: number
   #socket: Socket | undefined
-  readonly #dealer: Dealer<DealtConnection>
+  readonly #balancer: ConnectionBalancer<DelegatedConnection>
   #handler: ChannelHandler | undefined
   readonly #accept: (channel: Channel) => ChannelHandler
   /** Set while a worker waits for the owner's decision. */
@@ -102,7 +102,7 @@ export class DealtConnection implements Channel {
     socket: Socket,
     transport: Transport,
     listener: number,
-    dealer: Dealer<DealtConnection>,
+    balancer: ConnectionBalancer<DelegatedConnection>,
     accept: (channel: Channel) => ChannelHandler,
   ) {
     this.#accept = accept
@@ -110,7 +110,7 @@ export class DealtConnection implements Channel {
     this.transport = transport
     this.remote = remoteOf(socket)
     this.listener = listener
-    this.#dealer = dealer
+    this.#balancer = balancer
     // The receiving worker notices the closed socket.
     socket.on('error', ignore)
   }
@@ -121,7 +121,7 @@ export class DealtConnection implements Channel {
   }
 
   identified(remote: string, answer: (isAdmitted: boolean) => void): void {
-    this.passed()
+    this.onTransferred()
     this.remote = remote
     this.#answer = answer
     this.open()
@@ -132,12 +132,12 @@ export class DealtConnection implements Channel {
     return this.#socket
   }
 
-  get isHere(): boolean {
+  get isLocal(): boolean {
     return this.#socket !== undefined
   }
 
   /** Closes this process's copy of the socket. */
-  passed(): void {
+  onTransferred(): void {
     this.#socket?.destroy()
     this.#socket = undefined
   }
@@ -167,12 +167,12 @@ export class DealtConnection implements Channel {
   }
 
   destroy(): void {
-    this.passed()
+    this.onTransferred()
     this.#decide(false)
   }
 
   #admit(): void {
-    if (this.#socket !== undefined) this.#dealer.deal(this)
+    if (this.#socket !== undefined) this.#balancer.assign(this)
     else this.#decide(true)
   }
 

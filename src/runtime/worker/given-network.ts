@@ -16,33 +16,34 @@ const NETWORK = Symbol('network')
 /** A socket tagged with the primary's connection id. */
 interface ClientSocket extends Socket {
   [CLIENT]?: number
-  [NETWORK]?: GivenNetwork
+  [NETWORK]?: WorkerNetwork
 }
 
-export class GivenNetwork implements Network {
+export class WorkerNetwork implements Network {
   readonly acceptsElsewhere = true
   /** The primary enforces the limit. */
   readonly channelsMax = Number.POSITIVE_INFINITY
   readonly #logger: Logger
   readonly #sockets: SocketCount
-  readonly #listeners: GivenListener[] = []
-  readonly #tell: (message: FromWorker) => void
+  readonly #listeners: WorkerListener[] = []
+  readonly #send: (message: FromWorker) => void
   /** Proxied clients that wait for the node's decision, by id. */
   readonly #pending = new Map<number, (isAdmitted: boolean) => void>()
   #taken: number[] = []
   #left: number[] = []
-  #isTelling = false
+  #isReportScheduled = false
 
   /** `send` delivers a message to the primary. */
-  constructor(logger: Logger, socketsMax: number, tell: (message: FromWorker) => void) {
+  constructor(logger: Logger, socketsMax: number, send: (message: FromWorker) => void) {
     this.#logger = logger.scope('network')
     this.#sockets = new SocketCount(socketsMax)
-    this.#tell = tell
+    this.#send = send
   }
 
   listener(options: ListenOptions): Listener {
-    const gate: AdmissionGate = (socket, proceed) => this.#askNode(socket, () => (listener.isStopped ? socket.destroy() : proceed()))
-    const listener = new GivenListener(new NodeListener(options, this.#sockets, this.#logger, options.proxy && gate))
+    const gate: AdmissionGate = (socket, proceed) =>
+      this.#requestAdmission(socket, () => (listener.isStopped ? socket.destroy() : proceed()))
+    const listener = new WorkerListener(new NodeListener(options, this.#sockets, this.#logger, options.proxy && gate))
     this.#listeners.push(listener)
     return listener
   }
@@ -52,11 +53,11 @@ export class GivenNetwork implements Network {
     socket[CLIENT] = id
     socket[NETWORK] = this
     socket.on('close', onClose)
-    const taker = this.#listeners[listener]
+    const target = this.#listeners[listener]
     this.#taken.push(id)
-    this.#tellSoon()
-    if (taker === undefined) socket.destroy()
-    else taker.take(socket)
+    this.#scheduleReport()
+    if (target === undefined) socket.destroy()
+    else target.take(socket)
   }
 
   /** The node's decision about a proxied client. */
@@ -66,7 +67,7 @@ export class GivenNetwork implements Network {
   }
 
   /** Connection limits span all workers, so the primary applies them to the address that this worker resolved. */
-  #askNode(socket: Socket, proceed: () => void): void {
+  #requestAdmission(socket: Socket, proceed: () => void): void {
     const id = must((plainSocketOf(socket) as ClientSocket)[CLIENT], 'every socket of a worker comes from its node')
     socket.on('error', destroyQuietly)
     this.#pending.set(id, (isAdmitted) => {
@@ -75,29 +76,29 @@ export class GivenNetwork implements Network {
         proceed()
       } else socket.destroy()
     })
-    this.#tell({ kind: 'identified', id, remote: remoteOf(socket) })
+    this.#send({ kind: 'identified', id, remote: remoteOf(socket) })
   }
 
-  static left(network: GivenNetwork, id: number): void {
+  static left(network: WorkerNetwork, id: number): void {
     network.#pending.delete(id)
     network.#left.push(id)
-    network.#tellSoon()
+    network.#scheduleReport()
   }
 
   /** Batches reports per event-loop turn, before new sockets are read. */
-  #tellSoon(): void {
-    if (this.#isTelling) return
-    this.#isTelling = true
+  #scheduleReport(): void {
+    if (this.#isReportScheduled) return
+    this.#isReportScheduled = true
     setImmediate(() => {
-      this.#isTelling = false
-      this.#tell({ kind: 'clients', taken: this.#taken, left: this.#left })
+      this.#isReportScheduled = false
+      this.#send({ kind: 'clients', taken: this.#taken, left: this.#left })
       this.#taken = []
       this.#left = []
     })
   }
 }
 
-class GivenListener implements Listener {
+class WorkerListener implements Listener {
   isStopped = false
   readonly #inner: NodeListener
 
@@ -129,5 +130,5 @@ class GivenListener implements Listener {
 
 function onClose(this: ClientSocket): void {
   const { [CLIENT]: id, [NETWORK]: network } = this
-  if (id !== undefined && network !== undefined) GivenNetwork.left(network, id)
+  if (id !== undefined && network !== undefined) WorkerNetwork.left(network, id)
 }

@@ -5,7 +5,7 @@ export type ToWorker =
   /** A chunk of the configuration. */
   | { readonly kind: 'piece'; readonly piece: unknown }
   /** All chunks were sent; the worker starts or reloads. */
-  | ({ readonly kind: 'configuration' } & WorkerOrder)
+  | ({ readonly kind: 'configuration' } & WorkerSetup)
   /** Accompanies a socket. `listener` is the zero-based index in the order that the broker opens its listeners. */
   | { readonly kind: 'client'; readonly id: number; readonly listener: number }
   /** Answers 'identified': whether the client is within the connection limits of the node. */
@@ -25,7 +25,7 @@ export type FromWorker =
   | { readonly kind: 'identified'; readonly id: number; readonly remote: string }
   | { readonly kind: 'measured'; readonly question: number; readonly text: string }
 
-export interface WorkerOrder {
+export interface WorkerSetup {
   /** One-based worker number. */
   readonly worker: number
   /** Processes that share the memory of the machine. */

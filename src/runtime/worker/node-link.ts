@@ -6,22 +6,22 @@ import type { FromWorker, ToWorker } from './messages.ts'
 /** A client socket that the primary accepted. */
 export type ReceivedSocket = Socket
 
-export interface NodeFollower {
-  told(message: ToWorker, socket: ReceivedSocket | undefined): void
+export interface PrimaryLinkHandler {
+  onMessage(message: ToWorker, socket: ReceivedSocket | undefined): void
   /** The primary has exited. */
-  left(): void
+  onDisconnect(): void
 }
 
-export class NodeLink {
+export class PrimaryLink {
   /** Undefined unless this process is a worker. */
-  static open(follower: NodeFollower): NodeLink | undefined {
+  static open(handler: PrimaryLinkHandler): PrimaryLink | undefined {
     if (process.send === undefined) return undefined
-    process.on('message', (message, socket) => follower.told(message as ToWorker, socket as ReceivedSocket | undefined))
-    process.on('disconnect', () => follower.left())
-    return new NodeLink()
+    process.on('message', (message, socket) => handler.onMessage(message as ToWorker, socket as ReceivedSocket | undefined))
+    process.on('disconnect', () => handler.onDisconnect())
+    return new PrimaryLink()
   }
 
-  tell(message: FromWorker): void {
+  send(message: FromWorker): void {
     // If the channel is closed, `onDisconnect` follows.
     if (process.connected) process.send?.(message, undefined, {}, ignore)
   }

@@ -3,25 +3,25 @@
 import type { ToWorker } from './messages.ts'
 
 /** The part of `PrometheusMetrics` that a scrape uses. */
-interface Exposed {
+interface MetricsSource {
   readonly contentType: string
   exposition(): Promise<string>
 }
 
-interface Asked {
-  tell(message: ToWorker): void
+interface WorkerHandle {
+  send(message: ToWorker): void
 }
 
 /** A worker that misses this deadline is omitted. */
-const ANSWER_MS = 1_000
+const TIMEOUT_MS = 1_000
 
-export class WorkerMetrics implements Exposed {
-  readonly #own: Exposed
-  readonly #workers: () => ReadonlyMap<number, Asked>
+export class WorkerMetrics implements MetricsSource {
+  readonly #own: MetricsSource
+  readonly #workers: () => ReadonlyMap<number, WorkerHandle>
   readonly #waiting = new Map<number, (text: string) => void>()
-  #questions = 0
+  #lastRequestId = 0
 
-  constructor(own: Exposed, workers: () => ReadonlyMap<number, Asked>) {
+  constructor(own: MetricsSource, workers: () => ReadonlyMap<number, WorkerHandle>) {
     this.#own = own
     this.#workers = workers
   }
@@ -31,24 +31,24 @@ export class WorkerMetrics implements Exposed {
   }
 
   async exposition(): Promise<string> {
-    const asked = [...this.#workers()].map(async ([number, worker]) => [number, await this.#ask(worker)] as const)
-    const [own, ...texts] = await Promise.all([this.#own.exposition(), ...asked])
+    const scrapes = [...this.#workers()].map(async ([number, worker]) => [number, await this.#scrape(worker)] as const)
+    const [own, ...texts] = await Promise.all([this.#own.exposition(), ...scrapes])
     return joinExpositions(own, new Map(texts))
   }
 
-  answered(question: number, text: string): void {
+  onResponse(question: number, text: string): void {
     this.#waiting.get(question)?.(text)
   }
 
-  #ask(worker: Asked): Promise<string> {
-    const question = ++this.#questions
+  #scrape(worker: WorkerHandle): Promise<string> {
+    const question = ++this.#lastRequestId
     return new Promise<string>((resolve) => {
-      const timer = setTimeout(resolve, ANSWER_MS, '')
+      const timer = setTimeout(resolve, TIMEOUT_MS, '')
       this.#waiting.set(question, (text) => {
         clearTimeout(timer)
         resolve(text)
       })
-      worker.tell({ kind: 'measure', question })
+      worker.send({ kind: 'measure', question })
     }).finally(() => this.#waiting.delete(question))
   }
 }

@@ -1,44 +1,44 @@
 // SPDX-License-Identifier: Apache-2.0
 // The primary's handle on a worker: a child process of the same program that exits with its parent.
 import { type ChildProcess, spawn } from 'node:child_process'
-import { isOneFile } from '../program/program-files.ts'
-import type { Taker } from './dealer.ts'
-import type { DealtConnection } from './dealt-network.ts'
+import { isSingleBinary } from '../program/program-files.ts'
+import type { BalancerTarget } from './dealer.ts'
+import type { DelegatedConnection } from './dealt-network.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
 
-export interface WorkerFollower {
-  told(message: FromWorker): void
+export interface WorkerHandler {
+  onMessage(message: FromWorker): void
   /** Called once, with the exit code or signal. */
-  ended(how: string): void
+  onExit(how: string): void
 }
 
-export class WorkerProcess implements Taker<DealtConnection> {
+export class WorkerProcess implements BalancerTarget<DelegatedConnection> {
   readonly #child: ChildProcess
   #hasEnded = false
 
   /** `option` is the flag that starts the program as a worker. The child inherits stdout and stderr. */
-  constructor(option: string, follower: WorkerFollower) {
+  constructor(option: string, handler: WorkerHandler) {
     const [, program = ''] = process.argv
-    const words = isOneFile() ? [option] : [...process.execArgv, program, option]
+    const args = isSingleBinary() ? [option] : [...process.execArgv, program, option]
     // JSON serialization would lose values such as Infinity.
-    this.#child = spawn(process.execPath, words, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
+    this.#child = spawn(process.execPath, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
     const end = (how: string): void => {
       if (this.#hasEnded) return
       this.#hasEnded = true
-      follower.ended(how)
+      handler.onExit(how)
     }
-    this.#child.on('message', (message) => follower.told(message as FromWorker))
+    this.#child.on('message', (message) => handler.onMessage(message as FromWorker))
     this.#child.on('exit', (code, signal) => end(signal ?? `exit code ${code}`))
     // Only a failed spawn needs handling here; after a failed send, 'exit' follows.
     this.#child.on('error', ({ message }) => this.#child.pid === undefined && end(message))
   }
 
-  tell(message: ToWorker): void {
+  send(message: ToWorker): void {
     if (this.#child.connected) this.#child.send(message, ignore)
   }
 
   /** Keeps the socket open until the worker confirms receipt, so that it can be reassigned if the worker dies. */
-  take(id: number, connection: DealtConnection): void {
+  take(id: number, connection: DelegatedConnection): void {
     const message: ToWorker = { kind: 'client', id, listener: connection.listener }
     if (!this.#child.connected) return
     this.#child.send(message, connection.socket, { keepOpen: true }, ignore)

@@ -6,76 +6,80 @@ import { ERROR_CODES } from '#base/error-code'
 import { backoffMs } from '#base/pace/backoff'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { Dealer, Dealt, Taker } from './dealer.ts'
+import type { Assignable, BalancerTarget, ConnectionBalancer } from './dealer.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
-import type { WorkerFollower } from './worker-process.ts'
+import type { WorkerHandler } from './worker-process.ts'
 
 /** A process that serves clients. */
-export interface Worker<C> extends Taker<C> {
-  tell(message: ToWorker): void
+export interface Worker<C> extends BalancerTarget<C> {
+  send(message: ToWorker): void
   kill(): void
 }
 
-export interface WorkerTeamOptions<W> {
+export interface WorkerSupervisorOptions<W> {
   readonly count: number
   /** The node is standalone. */
   readonly isAlone: boolean
-  begin(follower: WorkerFollower): W
+  spawn(handler: WorkerHandler): W
   /** Sends the current configuration to a worker. */
   configure(number: number, worker: W): Promise<void>
   /** Reports to the cluster that the worker with this node id has exited. */
-  bury(node: number): Promise<void>
+  deregister(node: number): Promise<void>
   /** Stops accepting connections. */
   close(): Promise<void>
   /** Receives the messages that the supervisor does not handle. */
-  told(message: FromWorker): void
+  onMessage(message: FromWorker): void
 }
 
 /** Uptime after which an exit no longer counts as a crash loop. */
-const SOUND_MS = 60_000
+const STABLE_MS = 60_000
 const RESTART_BACKOFF = { initialMs: 500, maxMs: 30_000 }
 /** Below the node's own shutdown deadline of 9.5 s. */
 const STOP_MS_MAX = 8_000
 
 /** Restart delay after consecutive early exits. The first restart is immediate. */
-export const pauseMs = (failures: number): number => (failures <= 1 ? 0 : backoffMs(RESTART_BACKOFF, failures - 2))
+export const restartDelayMs = (failures: number): number => (failures <= 1 ? 0 : backoffMs(RESTART_BACKOFF, failures - 2))
 
 /** A worker's slot, which persists across restarts. */
-interface Post<W> {
+interface Slot<W> {
   readonly number: number
   worker: W | undefined
   /** The worker's node id, once assigned. */
   node: number | undefined
   isServing: boolean
-  beganMs: number
+  startedMs: number
   failures: number
   timer: Timer | undefined
 }
 
-export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Component {
+export class WorkerSupervisor<C extends Assignable, W extends Worker<C>> implements Component {
   readonly name = 'workers'
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #dealer: Dealer<C>
-  readonly #options: WorkerTeamOptions<W>
-  readonly #posts: readonly Post<W>[]
+  readonly #balancer: ConnectionBalancer<C>
+  readonly #options: WorkerSupervisorOptions<W>
+  readonly #slots: readonly Slot<W>[]
   /** Called when a worker becomes ready or exits. */
   #onChange: () => void = () => undefined
   #isStopping = false
   /** Pending `deregister` calls. */
-  #burials: Promise<unknown> = Promise.resolve()
+  #deregistrations: Promise<unknown> = Promise.resolve()
 
-  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }, dealer: Dealer<C>, options: WorkerTeamOptions<W>) {
+  constructor(
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+    balancer: ConnectionBalancer<C>,
+    options: WorkerSupervisorOptions<W>,
+  ) {
     this.#clock = clock
     this.#logger = logger.scope('workers')
-    this.#dealer = dealer
+    this.#balancer = balancer
     this.#options = options
-    this.#posts = Array.from({ length: options.count }, (_, at) => ({
+    this.#slots = Array.from({ length: options.count }, (_, at) => ({
       number: at + 1,
       worker: undefined,
       node: undefined,
       isServing: false,
-      beganMs: 0,
+      startedMs: 0,
       failures: 0,
       timer: undefined,
     }))
@@ -83,16 +87,16 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
 
   /** Ready workers by number. */
   get serving(): ReadonlyMap<number, W> {
-    return new Map(this.#posts.flatMap(({ number, worker, isServing }) => (isServing && worker !== undefined ? [[number, worker]] : [])))
+    return new Map(this.#slots.flatMap(({ number, worker, isServing }) => (isServing && worker !== undefined ? [[number, worker]] : [])))
   }
 
   /** Resolves when every worker is ready or has failed once. Rejects if all failed. */
   async start(): Promise<void> {
-    for (const post of this.#posts) this.#begin(post)
-    await this.#until(() => this.#isStopping || this.#posts.every(({ isServing, failures }) => isServing || failures > 0))
+    for (const slot of this.#slots) this.#spawn(slot)
+    await this.#until(() => this.#isStopping || this.#slots.every(({ isServing, failures }) => isServing || failures > 0))
     if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
     if (this.serving.size === 0) throw new PlatformError(ERROR_CODES.notReady, 'no worker could start: see the preceding log lines')
-    this.#dealer.open()
+    this.#balancer.open()
   }
 
   interrupt(): void {
@@ -103,19 +107,19 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
   /** Shuts all workers down gracefully and in parallel. */
   async stop(): Promise<void> {
     this.#isStopping = true
-    for (const { timer } of this.#posts) timer?.cancel()
+    for (const { timer } of this.#slots) timer?.cancel()
     await this.#options.close()
-    for (const { worker } of this.#posts) worker?.tell({ kind: 'stop', isAlone: this.#options.isAlone })
+    for (const { worker } of this.#slots) worker?.send({ kind: 'stop', isAlone: this.#options.isAlone })
     const timer = this.#clock.after(STOP_MS_MAX, () => {
-      for (const { worker } of this.#posts) worker?.kill()
+      for (const { worker } of this.#slots) worker?.kill()
     })
-    await this.#until(() => this.#posts.every(({ worker }) => worker === undefined))
+    await this.#until(() => this.#slots.every(({ worker }) => worker === undefined))
     timer.cancel()
-    await this.#burials
+    await this.#deregistrations
   }
 
   async reload(): Promise<void> {
-    for (const { number, worker } of this.#posts) if (worker !== undefined) await this.#options.configure(number, worker)
+    for (const { number, worker } of this.#slots) if (worker !== undefined) await this.#options.configure(number, worker)
   }
 
   unready(): string | undefined {
@@ -123,58 +127,58 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
   }
 
   warnings(): readonly string[] {
-    return this.#posts.filter(({ isServing }) => !isServing).map(({ number }) => `worker ${number} exited and is restarting`)
+    return this.#slots.filter(({ isServing }) => !isServing).map(({ number }) => `worker ${number} exited and is restarting`)
   }
 
-  #begin(post: Post<W>): void {
-    post.beganMs = this.#clock.monotonic()
-    const worker = this.#options.begin({
-      told: (message) => post.worker !== undefined && this.#take(post, post.worker, message),
-      ended: (how) => this.#end(post, how),
+  #spawn(slot: Slot<W>): void {
+    slot.startedMs = this.#clock.monotonic()
+    const worker = this.#options.spawn({
+      onMessage: (message) => slot.worker !== undefined && this.#onMessage(slot, slot.worker, message),
+      onExit: (how) => this.#onExit(slot, how),
     })
-    post.worker = worker
-    void this.#options.configure(post.number, worker)
+    slot.worker = worker
+    void this.#options.configure(slot.number, worker)
   }
 
-  #take(post: Post<W>, worker: W, message: FromWorker): void {
-    if (message.kind === 'entered') post.node = message.node
+  #onMessage(slot: Slot<W>, worker: W, message: FromWorker): void {
+    if (message.kind === 'entered') slot.node = message.node
     else if (message.kind === 'ready') {
-      post.isServing = true
-      this.#dealer.add(worker)
+      slot.isServing = true
+      this.#balancer.add(worker)
       this.#onChange()
     } else if (message.kind === 'clients') {
-      this.#dealer.taken(worker, message.taken)
-      this.#dealer.left(worker, message.left)
+      this.#balancer.taken(worker, message.taken)
+      this.#balancer.left(worker, message.left)
     } else if (message.kind === 'identified') {
       const { id, remote } = message
-      this.#dealer.find(worker, id)?.identified?.(remote, (isAdmitted) => worker.tell({ kind: 'admission', id, isAdmitted }))
-    } else this.#options.told(message)
+      this.#balancer.find(worker, id)?.identified?.(remote, (isAdmitted) => worker.send({ kind: 'admission', id, isAdmitted }))
+    } else this.#options.onMessage(message)
   }
 
-  #end(post: Post<W>, how: string): void {
-    const { number, worker, node, beganMs } = post
-    const wasSound = post.isServing && this.#clock.monotonic() - beganMs >= SOUND_MS
-    if (worker !== undefined) this.#dealer.remove(worker)
-    post.worker = undefined
-    post.node = undefined
-    post.isServing = false
-    post.failures = wasSound ? 0 : post.failures + 1
+  #onExit(slot: Slot<W>, how: string): void {
+    const { number, worker, node, startedMs } = slot
+    const wasStable = slot.isServing && this.#clock.monotonic() - startedMs >= STABLE_MS
+    if (worker !== undefined) this.#balancer.remove(worker)
+    slot.worker = undefined
+    slot.node = undefined
+    slot.isServing = false
+    slot.failures = wasStable ? 0 : slot.failures + 1
     if (!this.#isStopping) {
-      const waitMs = pauseMs(post.failures)
+      const waitMs = restartDelayMs(slot.failures)
       this.#logger.log('warn', 'a worker exited and will be restarted; its clients must reconnect', {
         worker: number,
         how,
         wait_ms: waitMs,
       })
-      post.timer = this.#clock.after(waitMs, () => this.#begin(post))
+      slot.timer = this.#clock.after(waitMs, () => this.#spawn(slot))
     }
-    if (node !== undefined) this.#burials = Promise.all([this.#burials, this.#bury(node)])
+    if (node !== undefined) this.#deregistrations = Promise.all([this.#deregistrations, this.#deregister(node)])
     this.#onChange()
   }
 
-  async #bury(node: number): Promise<void> {
+  async #deregister(node: number): Promise<void> {
     try {
-      await this.#options.bury(node)
+      await this.#options.deregister(node)
     } catch (error) {
       // Failure detection will fence the worker instead.
       if (!isPlatformError(error)) throw error
@@ -182,8 +186,8 @@ export class WorkerTeam<C extends Dealt, W extends Worker<C>> implements Compone
     }
   }
 
-  async #until(isSo: () => boolean): Promise<void> {
-    while (!isSo())
+  async #until(condition: () => boolean): Promise<void> {
+    while (!condition())
       await new Promise<void>((resolve) => {
         this.#onChange = resolve
       })

@@ -54,8 +54,8 @@ export function createAdminApp({ logger, unready, warnings = () => [], metrics, 
   app.get('/health/ready', (context) => {
     const reasons = unready()
     if (reasons.length > 0) return context.json({ status: 'unready', reasons }, 503)
-    const worrying = warnings()
-    return context.json(worrying.length === 0 ? { status: 'ready' } : { status: 'ready', warnings: worrying })
+    const activeWarnings = warnings()
+    return context.json(activeWarnings.length === 0 ? { status: 'ready' } : { status: 'ready', warnings: activeWarnings })
   })
 
   app.get('/health', (context) => context.redirect('/health/ready'))

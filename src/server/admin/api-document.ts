@@ -25,7 +25,7 @@ const FILE = z.string().meta({ format: 'binary' })
 
 interface DocumentOptions {
   readonly commandLineOf?: (call: string) => string | undefined
-  readonly takesMessages?: boolean
+  readonly hasIngest?: boolean
 }
 
 /** Generated path by path, because all of them at once would block the event loop. */
@@ -33,7 +33,7 @@ export async function apiDocument(
   routes: readonly ApiRoute[],
   basePath: string,
   share: LoopShare,
-  { commandLineOf = () => undefined, takesMessages = false }: DocumentOptions = {},
+  { commandLineOf = () => undefined, hasIngest = false }: DocumentOptions = {},
 ) {
   const registry = new OpenAPIRegistry()
   registry.registerComponent('securitySchemes', 'token', {
@@ -54,7 +54,7 @@ export async function apiDocument(
   const document = new OpenApiGeneratorV31(registry.definitions).generateDocument(head)
   const paths: Record<string, object> = {}
   const schemas = {}
-  for (const route of takesMessages ? [...configs, ...INGEST_PATHS] : configs) {
+  for (const route of hasIngest ? [...configs, ...INGEST_PATHS] : configs) {
     await share.enter()
     const part = new OpenApiGeneratorV31([{ type: 'route', route }]).generateDocument(head)
     paths[route.path] = { ...paths[route.path], ...part.paths?.[route.path] }
@@ -63,7 +63,7 @@ export async function apiDocument(
   return { ...document, components: { ...document.components, schemas }, paths }
 }
 
-const failuresOf = (codes: readonly ErrorCode[]): RouteConfig['responses'] =>
+const errorResponsesOf = (codes: readonly ErrorCode[]): RouteConfig['responses'] =>
   Object.fromEntries(codes.map(({ http, text }) => [http, { description: text, content: { [PROBLEM_TYPE]: { schema: PROBLEM } } }]))
 
 const CONNECTOR = z.object({ name: z.string().describe('Name of an http-source connector.') })
@@ -92,7 +92,7 @@ const INGEST_PATHS = [
     },
     responses: {
       204: { description: 'All messages are stored.' },
-      ...failuresOf([
+      ...errorResponsesOf([
         ERROR_CODES.invalid,
         ERROR_CODES.notAuthenticated,
         ERROR_CODES.notPermitted,
@@ -114,7 +114,7 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     ...failures,
   ]
   const type = { events: 'text/event-stream', file: 'application/octet-stream', json: 'application/json' }[form]
-  const answer = form === 'file' ? FILE : reply
+  const responseSchema = form === 'file' ? FILE : reply
   return {
     method,
     path: basePath + path,
@@ -128,10 +128,10 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
       ...(body && { body: { required: true, content: { 'application/json': { schema: body } } } }),
     },
     responses: {
-      ...(answer === undefined
+      ...(responseSchema === undefined
         ? { 204: { description: 'Success.' } }
-        : { 200: { description: 'Success.', content: { [type]: { schema: answer } } } }),
-      ...failuresOf(possible),
+        : { 200: { description: 'Success.', content: { [type]: { schema: responseSchema } } } }),
+      ...errorResponsesOf(possible),
     },
   }
 }

@@ -35,7 +35,7 @@ export interface ApiOptions {
   /** The CLI equivalent of an operation such as 'GET /clients', for the OpenAPI document. */
   readonly commandLineOf?: (call: string) => string | undefined
   /** Whether the OpenAPI document includes /ingest. */
-  readonly takesMessages?: boolean
+  readonly hasIngest?: boolean
 }
 
 export function createApi(routes: readonly ApiRoute[], options: ApiOptions): Hono {
@@ -91,31 +91,31 @@ class ApiRoutes {
       } catch (thrown) {
         return problemResponse(thrownProblem(thrown))
       }
-      const refusal = this.#refuse(route, context, caller)
+      const refusal = this.#authorize(route, context, caller)
       if (refusal !== undefined) return problemResponse(refusal, refusal.status === 401 ? { 'www-authenticate': 'Bearer' } : {})
-      return await this.#answer(route, context, caller ?? { name: '', role: 'viewer', address })
+      return await this.#respond(route, context, caller ?? { name: '', role: 'viewer', address })
     }
   }
 
-  async #answer(route: ApiRoute, context: Context, caller: Caller): Promise<Response> {
+  async #respond(route: ApiRoute, context: Context, caller: Caller): Promise<Response> {
     try {
       const { req } = context
       const isAbandoned = (): boolean => req.raw.signal.aborted
       const reply = await this.#bodies.use(req.raw, route.bodyBytesMax ?? BODY_BYTES_MAX, async (bytes) => {
         const body = route.body === undefined ? undefined : await readJson(bytes, this.#share, route.verbatimMember)
-        return await route.answer({ params: req.param(), query: req.query(), body, caller, isAbandoned })
+        return await route.handle({ params: req.param(), query: req.query(), body, caller, isAbandoned })
       })
-      this.#note(route, context, caller, 'done')
+      this.#logAudit(route, context, caller, 'done')
       if (route.form === 'events') {
-        const permission = { holds: () => this.#mayStillCall(route, context, caller), watch: this.#options.watchCallers }
+        const permission = { isGranted: () => this.#isStillAuthorized(route, context, caller), watch: this.#options.watchCallers }
         return eventStream(context, reply as AsyncIterable<unknown>, this.#options.clock, permission)
       }
-      if (route.form === 'file') return fileResponse(reply as FileReply, () => this.#mayStillCall(route, context, caller))
+      if (route.form === 'file') return fileResponse(reply as FileReply, () => this.#isStillAuthorized(route, context, caller))
       if (route.reply === undefined) return new Response(null, { status: 204 })
       return new Response(writeJson(reply, this.#share), { headers: { 'content-type': 'application/json', ...missingHeader(reply) } })
     } catch (thrown) {
       const problem = thrownProblem(thrown)
-      this.#note(route, context, caller, problem.code)
+      this.#logAudit(route, context, caller, problem.code)
       if (problem.code === ERROR_CODES.internal.name) {
         this.#log.log('error', 'a request failed', { method: context.req.method, path: context.req.path, error: messageOf(thrown) })
       }
@@ -124,7 +124,7 @@ class ApiRoutes {
   }
 
   /** Reauthorizes an open stream or download: its token can expire, and its operator or API key can be deleted. */
-  #mayStillCall({ role, worksWhileStarting }: ApiRoute, context: Context, { address }: Caller): boolean {
+  #isStillAuthorized({ role, worksWhileStarting }: ApiRoute, context: Context, { address }: Caller): boolean {
     if (role === 'anyone') return true
     try {
       const caller = this.#options.identify(context.req.header('authorization') ?? '', address, worksWhileStarting)
@@ -135,7 +135,7 @@ class ApiRoutes {
     }
   }
 
-  #refuse({ role }: ApiRoute, context: Context, caller: Caller | undefined): Problem | undefined {
+  #authorize({ role }: ApiRoute, context: Context, caller: Caller | undefined): Problem | undefined {
     if (role === 'anyone') return undefined
     if (caller === undefined)
       return problemOf(ERROR_CODES.notAuthenticated, `log in with POST ${API_PATH}/login, or use an API key; the login may have expired`)
@@ -149,11 +149,11 @@ class ApiRoutes {
     return problemOf(ERROR_CODES.notPermitted, `this requires the role ${role}, and ${caller.name} has the role ${caller.role}`)
   }
 
-  #note(route: ApiRoute, context: Context, { name, address }: Caller, outcome: string): void {
+  #logAudit(route: ApiRoute, context: Context, { name, address }: Caller, outcome: string): void {
     // Logins are logged by the code that checks them. Privileged streams and downloads expose client data, so they are audited like
     // changes.
-    const isLook = route.method === 'get' && (route.form === 'json' || route.role === 'viewer')
-    if (isLook || route.role === 'anyone') return
+    const isPlainRead = route.method === 'get' && (route.form === 'json' || route.role === 'viewer')
+    if (isPlainRead || route.role === 'anyone') return
     const { method, path, url } = context.req
     const query = new URL(url).search.slice(1)
     this.#audit.log('info', 'request', { operator: name, address, method, path, ...(query !== '' && { query }), outcome })

@@ -2,7 +2,7 @@
 // Admin routes that show a node's effective configuration and manage cluster-wide runtime overrides.
 
 import { z } from 'zod'
-import { problemsOf } from '#base/config/load'
+import { validateRuntimeValues } from '#base/config/load'
 import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
 import { SUGGESTIONS_MAX } from '#base/config/text/nearest'
 import type { EffectiveSetting } from '#base/config/text/render'
@@ -59,17 +59,17 @@ export function configRoutes(settings: () => readonly EffectiveSetting[], config
         method: 'get',
         path: '/config',
         summary: 'Show the configuration in effect, and where each value comes from',
-        isOfOneNode: true,
+        isNodeScoped: true,
         query: z.object({ key: z.string().max(200).optional().describe('Only this key or section.') }),
         reply: z.object({ data: z.array(SETTING) }),
       },
       async ({ query: { key } }) => {
-        const waiting = config.afterRestart
+        const pendingRestart = config.afterRestart
         const shown = settings().filter(({ path }) => key === undefined || isWithin(path, key))
         return {
           data: shown.map((setting) => ({
             ...setting,
-            ...(waiting.has(setting.path) && { next: waiting.get(setting.path) ?? AS_IN_FILE }),
+            ...(pendingRestart.has(setting.path) && { next: pendingRestart.get(setting.path) ?? AS_IN_FILE }),
           })),
         }
       },
@@ -152,14 +152,14 @@ function textsOf(values: Readonly<Record<string, unknown>>, settings: readonly E
     if ('problem' in found) refuse(found.problem)
     else {
       const { path } = found
-      const winner = settings.find((setting) => isWithin(setting.path, path) && ['environment', 'argument'].includes(setting.origin))
-      if (winner !== undefined && value !== null)
-        refuse(`${winner.source} sets it on this node and takes precedence: remove it there first`)
+      const override = settings.find((setting) => isWithin(setting.path, path) && ['environment', 'argument'].includes(setting.origin))
+      if (override !== undefined && value !== null)
+        refuse(`${override.source} sets it on this node and takes precedence: remove it there first`)
       else {
         const text = value === null ? null : typeof value === 'string' ? value : JSON.stringify(value)
-        const mistakes = text === null ? [] : problemsOf({ version: 0, values: { [path]: text } })
-        for (const mistake of mistakes.slice(0, SUGGESTIONS_MAX))
-          refuse(`${mistake.value ?? mistake.path}: expected ${mistake.expected ?? 'a known key'}`)
+        const errors = text === null ? [] : validateRuntimeValues({ version: 0, values: { [path]: text } })
+        for (const error of errors.slice(0, SUGGESTIONS_MAX))
+          refuse(`${error.value ?? error.path}: expected ${error.expected ?? 'a known key'}`)
         texts.set(path, text)
       }
     }

@@ -10,7 +10,7 @@ const HEARTBEAT = ': \n\n'
 
 export interface StreamPermission {
   /** Checked on every change, and with each heartbeat because credentials also expire. */
-  holds(): boolean
+  isGranted(): boolean
   /** Returns the function that stops watching. */
   watch(changed: () => void): () => void
 }
@@ -18,13 +18,13 @@ export interface StreamPermission {
 export function eventStream(context: Context, values: AsyncIterable<unknown>, clock: Clock, permission: StreamPermission): Response {
   return streamSSE(context, async (stream) => {
     const iterator = values[Symbol.asyncIterator]()
-    let isOver = false
+    let isEnded = false
     const end = (): void => {
-      isOver = true
+      isEnded = true
       void iterator.return?.()
     }
     const authorize = (): void => {
-      if (!permission.holds()) end()
+      if (!permission.isGranted()) end()
     }
     stream.onAbort(end)
     let timer: Timer | undefined
@@ -38,7 +38,7 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
     const arm = (): void => {
       timer = clock.after(HEARTBEAT_MS, () => {
         authorize()
-        if (isOver) return
+        if (isEnded) return
         if (!isWriting) void write(HEARTBEAT)
         arm()
       })
@@ -50,7 +50,7 @@ export function eventStream(context: Context, values: AsyncIterable<unknown>, cl
       authorize()
       // Flushes the headers, so the client sees at once that the stream is open.
       await write(HEARTBEAT)
-      for (let next = await iterator.next(); next.done !== true && !isOver; next = await iterator.next())
+      for (let next = await iterator.next(); next.done !== true && !isEnded; next = await iterator.next())
         await write(`data: ${JSON.stringify(next.value)}\n\n`)
     } finally {
       stopWatching()

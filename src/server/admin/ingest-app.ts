@@ -24,7 +24,7 @@ export function createIngestApp(ingest: Ingest, options: Pick<ApiOptions, 'logge
       await bodies.use(context.req.raw, ingest.admit(request), (body) => ingest.take(request, body))
       return new Response(null, { status: 204 })
     } catch (thrown) {
-      return failure(thrown, log)
+      return errorResponse(thrown, log)
     }
   })
   app.all(`${PATH}*`, () => problemResponse(problemOf(ERROR_CODES.methodNotAllowed, 'use POST to publish messages'), { allow: 'POST' }))
@@ -51,12 +51,12 @@ function levelOf(segment: string, at: number): string {
   }
 }
 
-function failure(thrown: unknown, log: Logger): Response {
+function errorResponse(thrown: unknown, log: Logger): Response {
   const problem = thrownProblem(thrown)
   if (!isPlatformError(thrown)) log.log('error', 'a request failed', { path: PATH, error: messageOf(thrown) })
-  const isLater = isPlatformError(thrown) && thrown.retry !== 'never'
+  const isRetriable = isPlatformError(thrown) && thrown.retry !== 'never'
   return problemResponse(problem, {
     ...(problem.status === 401 && { 'www-authenticate': 'Basic realm="ingest"' }),
-    ...(isLater && { 'retry-after': String(RETRY_SECONDS) }),
+    ...(isRetriable && { 'retry-after': String(RETRY_SECONDS) }),
   })
 }

@@ -5,7 +5,7 @@ import type { EffectiveSetting } from '#base/config/text/render'
 import type { LogLevel } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { VERSION } from '#base/version'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { ConfigTarget } from '../config/runtime-config.ts'
 
@@ -33,7 +33,7 @@ export interface RaftGroupReport {
   readonly learners: readonly number[]
 }
 
-export interface NodeAbout extends Omit<ProcessView, 'settings' | 'config'> {
+export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config'> {
   readonly nodeId: number
   readonly clusterName: string
   readonly roles: readonly string[]
@@ -94,19 +94,19 @@ const MEMBER = z
 
 const LEVEL = z.object({ level: z.enum(['debug', 'info', 'warn', 'error']) })
 
-export function nodeRoutes(nodes: EveryNode, about: NodeAbout): readonly ApiRoute[] {
-  const { nodeId, clusterName } = about
-  const common = { tag: 'Node', isOfOneNode: true } as const
+export function nodeRoutes(nodes: ClusterQueries, info: NodeInfo): readonly ApiRoute[] {
+  const { nodeId, clusterName } = info
+  const common = { tag: 'Node', isNodeScoped: true } as const
   return [
-    membersRoute(nodes, about),
+    membersRoute(nodes, info),
     route({ ...common, method: 'get', path: '/node', summary: 'Show the status of a node', role: 'viewer', reply: NODE }, async () => ({
       nodeId,
       clusterName,
-      ...stateOf(about),
-      raftGroups: about.raftGroups().map(shownGroup),
+      ...stateOf(info),
+      raftGroups: info.raftGroups().map(groupResponse),
     })),
     route({ ...common, method: 'get', path: '/log-level', summary: 'Show the log level', role: 'viewer', reply: LEVEL }, async () => ({
-      level: about.logLevel(),
+      level: info.logLevel(),
     })),
     route(
       {
@@ -119,19 +119,19 @@ export function nodeRoutes(nodes: EveryNode, about: NodeAbout): readonly ApiRout
         reply: LEVEL,
       },
       async ({ body: { level } }) => {
-        about.setLogLevel(level)
+        info.setLogLevel(level)
         return { level }
       },
     ),
   ]
 }
 
-function membersRoute(nodes: EveryNode, about: NodeAbout): ApiRoute {
+function membersRoute(nodes: ClusterQueries, info: NodeInfo): ApiRoute {
   const reports = nodes.share('reports', {
     show: async () => {
-      const groups = about.raftGroups()
+      const groups = info.raftGroups()
       const groupsLed = groups.filter(({ role }) => role === 'leader').length
-      return { ...stateOf(about), connections: about.connections(), groupsLed, groups: groups.length }
+      return { ...stateOf(info), connections: info.connections(), groupsLed, groups: groups.length }
     },
   })
   return route(
@@ -154,7 +154,7 @@ function membersRoute(nodes: EveryNode, about: NodeAbout): ApiRoute {
   )
 }
 
-function stateOf({ roles, startedMs, unready, warnings, addresses }: NodeAbout) {
+function stateOf({ roles, startedMs, unready, warnings, addresses }: NodeInfo) {
   const reasons = [...unready()]
   return {
     version: VERSION,
@@ -167,7 +167,7 @@ function stateOf({ roles, startedMs, unready, warnings, addresses }: NodeAbout) 
   }
 }
 
-const shownGroup = ({ leader, voters, learners, ...group }: RaftGroupReport): z.input<typeof RAFT_GROUP> => ({
+const groupResponse = ({ leader, voters, learners, ...group }: RaftGroupReport): z.input<typeof RAFT_GROUP> => ({
   ...group,
   leader: leader === 0 ? null : leader,
   voters: [...voters],

@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // HTTP layer of the schema registry at /registry: authentication, authorization, body limits and Confluent-compatible responses.
 import { type Context, Hono } from 'hono'
-import type { RegistryOpening } from '#base/config/section/admin-schema'
+import type { RegistryAccessLevel } from '#base/config/section/admin-schema'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { type RegistryAction, type RegistryAnswer, type RegistryRefusal, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import {
+  type RegistryAction,
+  type RegistryRefusal,
+  type RegistryResponse,
+  type RegistryRoute,
+  refusal,
+} from '#contract/http/registry-route'
 import { type Caller, hasRole, type Role } from '#contract/http/route'
 import { BODY_BYTES_MAX, readJson } from './json-body.ts'
 import { RequestBodies } from './request-bodies.ts'
@@ -22,7 +28,7 @@ const HEADERS = {
 
 /** A new version widens what topics accept, so registering one takes the role that the admin API asks for. */
 const ROLE_OF: Readonly<Record<RegistryAction, Role>> = { read: 'viewer', register: 'admin', administer: 'admin' }
-const OPEN_ACTIONS: Readonly<Record<RegistryOpening, readonly RegistryAction[]>> = {
+const OPEN_ACTIONS: Readonly<Record<RegistryAccessLevel, readonly RegistryAction[]>> = {
   none: [],
   read: ['read'],
   register: ['read', 'register'],
@@ -32,7 +38,7 @@ export interface RegistryOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** The actions allowed without credentials. */
-  readonly open: RegistryOpening
+  readonly open: RegistryAccessLevel
   /** Authenticates an Authorization header; undefined if the credentials are invalid. */
   readonly identify: (authorization: string, address: string) => Promise<Caller | undefined>
   readonly addressOf: (context: Context) => string
@@ -48,7 +54,7 @@ export function createRegistryApp(routes: readonly RegistryRoute[], options: Reg
   for (const route of routes) {
     // Clients differ in whether they end a path with a slash.
     const paths = route.path === '/' ? [PATH, `${PATH}/`] : [PATH + route.path, `${PATH}${route.path}/`]
-    app.on(route.method.toUpperCase(), paths, async (context) => responseOf(await answerOf(route, context, readBody, options)))
+    app.on(route.method.toUpperCase(), paths, async (context) => responseOf(await handle(route, context, readBody, options)))
   }
   for (const path of new Set(routes.map(({ path }) => path)))
     app.all(PATH + path, ({ req }) => responseOf(refusal(405, `${req.path} does not allow ${req.method}`)))
@@ -56,7 +62,7 @@ export function createRegistryApp(routes: readonly RegistryRoute[], options: Reg
   return app
 }
 
-async function answerOf(route: RegistryRoute, context: Context, readBody: BodyReader, options: RegistryOptions): Promise<RegistryAnswer> {
+async function handle(route: RegistryRoute, context: Context, readBody: BodyReader, options: RegistryOptions): Promise<RegistryResponse> {
   const { req } = context
   const { method, path } = req
   const address = options.addressOf(context)
@@ -66,7 +72,7 @@ async function answerOf(route: RegistryRoute, context: Context, readBody: BodyRe
     if (authorization !== undefined && caller === undefined) return refusal(401, 'Unauthorized: the name or the secret is wrong')
     const refused = refusalOf(route, context, caller, options.open)
     if (refused !== undefined && caller === undefined) return refused
-    const answer = refused ?? (await route.answer({ params: req.param(), query: req.query(), body: await readBody(req.raw) }))
+    const answer = refused ?? (await route.handle({ params: req.param(), query: req.query(), body: await readBody(req.raw) }))
     if (route.action !== 'read') {
       const outcome = answer.kind === 'refused' ? String(answer.errorCode) : 'done'
       options.logger.scope('audit').log('info', 'request', { operator: caller?.name ?? '', address, method, path, outcome })
@@ -85,7 +91,7 @@ function refusalOf(
   { action }: RegistryRoute,
   { req }: Context,
   caller: Caller | undefined,
-  open: RegistryOpening,
+  open: RegistryAccessLevel,
 ): RegistryRefusal | undefined {
   // CSRF protection: any page can make a browser submit a form with its cached Basic credentials.
   if (action !== 'read' && req.header('origin') !== undefined) return refusal(40301, 'browsers must change schemas through /api/v1')
@@ -98,7 +104,7 @@ function refusalOf(
     : refusal(40301, `this requires the role ${role}, and ${caller.name} has the role ${caller.role}`)
 }
 
-function responseOf(answer: RegistryAnswer): Response {
+function responseOf(answer: RegistryResponse): Response {
   if (answer.kind !== 'refused')
     return new Response(answer.kind === 'text' ? answer.text : JSON.stringify(answer.value), { headers: HEADERS })
   const { errorCode, message } = answer

@@ -30,7 +30,7 @@ export interface ConfigTarget {
   /** Validates the overrides without applying them. Returns one message per error. */
   check(values: RuntimeValues): Promise<readonly string[]>
   /** Applies the overrides. If they are invalid on this node, returns the errors and leaves the configuration unchanged. */
-  adopt(values: RuntimeValues): Promise<readonly string[]>
+  apply(values: RuntimeValues): Promise<readonly string[]>
 }
 
 /** The length of the history. */
@@ -41,9 +41,9 @@ export class RuntimeConfig implements Component {
   readonly #clock: Clock
   readonly #versions: ClusterTable<ConfigVersion>
   readonly #target: ConfigTarget
-  #adopting: Promise<void> = Promise.resolve()
-  #adoptedVersion: number | undefined
-  #problems: readonly string[] = []
+  #applying: Promise<void> = Promise.resolve()
+  #appliedVersion: number | undefined
+  #errors: readonly string[] = []
 
   constructor(clock: Clock, tables: ClusterTables, target: ConfigTarget) {
     this.#clock = clock
@@ -52,17 +52,17 @@ export class RuntimeConfig implements Component {
   }
 
   async start(): Promise<void> {
-    await this.#versions.follow(() => this.#follow())
+    await this.#versions.watch(() => this.#applyLatest())
   }
 
   async stop(): Promise<void> {}
 
   warnings(): readonly string[] {
-    const problems = this.#problems.map((problem) => `the runtime configuration could not be applied on this node: ${problem}`)
+    const errors = this.#errors.map((problem) => `the runtime configuration could not be applied on this node: ${problem}`)
     const waiting = [...this.afterRestart.keys()]
     return waiting.length === 0
-      ? problems
-      : [...problems, `${waiting.join(', ')}: changed at run time, takes effect after a restart of this node`]
+      ? errors
+      : [...errors, `${waiting.join(', ')}: changed at run time, takes effect after a restart of this node`]
   }
 
   /** Changes that need a restart of this node, by path. Undefined means that the override was removed. */
@@ -103,24 +103,24 @@ export class RuntimeConfig implements Component {
       const changes = changesOf(newest.values, values)
       if (changes.length === 0) return { ...newest, changes }
       const version = newest.version + 1
-      const problems = await this.#target.check({ version, values })
-      if (problems.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, problems.join('\n'))
+      const errors = await this.#target.check({ version, values })
+      if (errors.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, errors.join('\n'))
       const entry = { version, values, changes, changedMs: this.#clock.realtime(), changedBy: name, address }
       // A concurrent change may have taken this version number.
       if (!(await this.#versions.add(nameOf(version), entry))) continue
-      await this.#adopting
+      await this.#applying
       await this.#versions.remove(nameOf(version - VERSIONS_MAX))
       return entry
     }
   }
 
-  #follow(): void {
+  #applyLatest(): void {
     const newest = this.versions[0] ?? NO_RUNTIME_VALUES
-    if (newest.version === this.#adoptedVersion) return
-    this.#adoptedVersion = newest.version
+    if (newest.version === this.#appliedVersion) return
+    this.#appliedVersion = newest.version
     const { version, values } = newest
-    this.#adopting = this.#adopting.then(async () => {
-      this.#problems = await this.#target.adopt({ version, values })
+    this.#applying = this.#applying.then(async () => {
+      this.#errors = await this.#target.apply({ version, values })
     })
   }
 }

@@ -10,10 +10,10 @@ import { GrpcPool, type PoolPorts } from './grpc-pool.ts'
 import { GrpcServer, type GrpcServerOptions } from './grpc-server.ts'
 import { GrpcTransport } from './grpc-transport.ts'
 import { Certificates } from './trust/certificates.ts'
-import { JoinOffice } from './trust/join-office.ts'
+import { JoinService } from './trust/join-office.ts'
 import type { KnownPeers } from './trust/known-peers.ts'
 import { type NodeIdentity, PeerRegistry } from './trust/peer-registry.ts'
-import { Reception } from './trust/reception.ts'
+import { PeerAuthenticator } from './trust/reception.ts'
 import { PROTOCOL } from './wire/protocol-version.ts'
 
 export interface ClusterGrpc {
@@ -24,7 +24,7 @@ export interface ClusterGrpc {
   /** The relay of each peer that is not reached directly. */
   readonly relays: () => ReadonlyMap<NodeId, NodeId>
   /** Admits new nodes that present a join token. */
-  readonly joins: JoinOffice
+  readonly joins: JoinService
 }
 
 export type ClusterGrpcPorts = PoolPorts & { readonly metrics: Metrics }
@@ -47,18 +47,18 @@ export function createClusterGrpc(
       return certificates?.current
     },
   }
-  const reception = new Reception(ports.random, registry, protection)
+  const authenticator = new PeerAuthenticator(ports.random, registry, protection)
   const metrics = new GrpcMetrics(ports.metrics)
-  metrics.declareProtocol(() => reception.lowestProtocol())
-  const server = new GrpcServer(ports.clock, logger, registry, reception, metrics, certificates, options)
+  metrics.declareProtocol(() => authenticator.lowestProtocol())
+  const server = new GrpcServer(ports.clock, logger, registry, authenticator, metrics, certificates, options)
   const { messageBytesMax, directSocket } = options
   const pool = new GrpcPool({ ...ports, logger }, registry, { protection, messageBytesMax, directSocket }, metrics)
-  const transport = new GrpcTransport({ ...ports, logger }, server, reception, pool, metrics)
+  const transport = new GrpcTransport({ ...ports, logger }, server, authenticator, pool, metrics)
   return {
     server,
     transport,
     relays: () => transport.relays,
     client: new GrpcClient(pool),
-    joins: new JoinOffice(server, secret),
+    joins: new JoinService(server, secret),
   }
 }

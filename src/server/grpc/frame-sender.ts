@@ -10,7 +10,7 @@ import type { Backoff } from '#base/pace/backoff'
 import type { Clock, Timer } from '#base/port/clock'
 import type { GrpcLink } from './grpc-link.ts'
 import { encodeFrames } from './wire/peer-codec.ts'
-import type { CallerWire } from './wire/wire.ts'
+import type { ClientWire } from './wire/wire.ts'
 
 export const FRAMES_CALL = 'Peer/Frames'
 
@@ -38,9 +38,9 @@ export class FrameSender {
   #writtenBytes = 0
   #isFlushing = false
   /** The most recently opened stream. */
-  #opening: CallerWire | undefined
+  #opening: ClientWire | undefined
   /** That stream once the peer has accepted it. */
-  #stream: CallerWire | undefined
+  #stream: ClientWire | undefined
   /** The incarnation that the last stream went to. */
   #bootEpoch: number | undefined
   #retry: Timer | undefined
@@ -95,10 +95,10 @@ export class FrameSender {
     this.#bootEpoch = link.peer.bootEpoch
     const wire = await link.wire(FRAMES_CALL)
     if (this.#isClosed) wire.cancel()
-    else this.#begin(wire)
+    else this.#attach(wire)
   }
 
-  #begin(wire: CallerWire): void {
+  #attach(wire: ClientWire): void {
     this.#opening = wire
     wire.listen({
       onAccepted: () => {
@@ -144,7 +144,7 @@ export class FrameSender {
     }
   }
 
-  #written(stream: CallerWire, bytes: number): void {
+  #written(stream: ClientWire, bytes: number): void {
     if (this.#stream !== stream) return
     this.#writtenBytes -= bytes
     if (!this.#isFlushing) this.#flush()

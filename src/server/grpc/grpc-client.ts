@@ -38,7 +38,7 @@ export class GrpcClient implements RpcClient {
     const stream = new CallStream(handler)
     this.#pool
       .callLink(to)
-      .then((link) => stream.begin(link.serverStream(call, request), (status) => this.#streamFailure(to, link, call, status)))
+      .then((link) => stream.attach(link.serverStream(call, request), (status) => this.#streamFailure(to, link, call, status)))
       .catch((error: unknown) => {
         if (!isPlatformError(error)) throw error
         stream.end(error)
@@ -51,10 +51,10 @@ export class GrpcClient implements RpcClient {
     stream.listen(listener)
     const wired = this.#pool.streamLink(to).then((link) => link.wire(call))
     wired.then(
-      (wire) => stream.begin(wire),
+      (wire) => stream.attach(wire),
       (error: unknown) => {
         if (!isPlatformError(error)) throw error
-        stream.break(error)
+        stream.abort(error)
       },
     )
     return stream
@@ -62,13 +62,13 @@ export class GrpcClient implements RpcClient {
 
   #link(to: NodeId, deadlineMs: number): Promise<GrpcLink> {
     return new Promise((resolve, reject) => {
-      const late = this.#pool.clock.after(deadlineMs, () =>
+      const timeout = this.#pool.clock.after(deadlineMs, () =>
         reject(new PlatformError(ERROR_CODES.unreachable, `node ${to} was not reached in time`, { detail: { node: to } })),
       )
       const settle =
         <T>(how: (value: T) => void) =>
         (value: T): void => {
-          late.cancel()
+          timeout.cancel()
           how(value)
         }
       this.#pool.callLink(to).then(settle(resolve), settle(reject))
@@ -98,29 +98,29 @@ class CallStream implements RpcStream {
   readonly #handler: RpcStreamHandler
   #stream: ClientReadableStream<Buffer> | undefined
   #isPaused = false
-  #isOver = false
+  #isEnded = false
 
   constructor(handler: RpcStreamHandler) {
     this.#handler = handler
   }
 
-  begin(stream: ClientReadableStream<Buffer>, failure: (status: StatusObject) => PlatformError): void {
+  attach(stream: ClientReadableStream<Buffer>, failure: (status: StatusObject) => PlatformError): void {
     this.#stream = stream
     // Every outcome arrives as 'status'. Failures are also emitted as 'error', which needs a listener.
     stream.on('error', () => undefined)
-    stream.on('data', (message: Buffer) => this.#isOver || this.#handler.onMessage(message))
+    stream.on('data', (message: Buffer) => this.#isEnded || this.#handler.onMessage(message))
     stream.once('status', (status: StatusObject) => {
       const error = status.code === GRPC.OK ? undefined : failure(status)
       if (error !== undefined || stream.readableEnded) this.end(error)
       else stream.once('end', () => this.end(undefined))
     })
     if (this.#isPaused) stream.pause()
-    if (this.#isOver) stream.cancel()
+    if (this.#isEnded) stream.cancel()
   }
 
   end(error: PlatformError | undefined): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.#isEnded) return
+    this.#isEnded = true
     this.#handler.onEnd(error)
   }
 
@@ -135,7 +135,7 @@ class CallStream implements RpcStream {
   }
 
   cancel(): void {
-    this.#isOver = true
+    this.#isEnded = true
     this.#stream?.cancel()
   }
 }

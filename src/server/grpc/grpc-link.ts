@@ -20,17 +20,17 @@ import { asIs, NO_BYTES, pathOf } from './grpc-call.ts'
 import { type ClusterProtection, channelCredentials, channelOptions } from './grpc-options.ts'
 import { type PeerRegistry, refusal, refusalReasonOf } from './trust/peer-registry.ts'
 import { HELLO_KEY, metadataOf, NONCE_BYTES, PROOF_KEY } from './trust/reception.ts'
-import { isSeal, sealOfCalled, sealOfCaller, sealOfSocket } from './trust/seal.ts'
-import { GrpcCallerWire } from './wire/grpc-wire.ts'
-import { decodeHello, decodeSealed, encodeHello, type Hello } from './wire/peer-codec.ts'
+import { clientProof, macEquals, serverProof, socketTicket } from './trust/seal.ts'
+import { GrpcClientWire } from './wire/grpc-wire.ts'
+import { decodeHello, decodeSignedHello, encodeHello, type Hello } from './wire/peer-codec.ts'
 import { SOCKETS_PROTOCOL } from './wire/protocol-version.ts'
-import { greet } from './wire/socket-greeting.ts'
+import { connectStreamSocket } from './wire/socket-greeting.ts'
 import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
 import { brokenStream, failureOf, refusalOf } from './wire/status.ts'
-import type { CallerWire } from './wire/wire.ts'
+import type { ClientWire } from './wire/wire.ts'
 
 /** Timeout for each of the two handshake steps. The first includes connecting. */
-const MEETING_MS = 5000
+const HANDSHAKE_MS = 5000
 
 export interface LinkPorts {
   readonly clock: Clock
@@ -45,7 +45,7 @@ export interface LinkOptions {
 }
 
 /** Opens a dedicated socket to the same process. Resolves with undefined on failure. */
-type OpenSocket = (call: string) => Promise<CallerWire | undefined>
+type OpenSocket = (call: string) => Promise<ClientWire | undefined>
 
 export class GrpcLink {
   readonly peer: RpcPeer
@@ -59,22 +59,22 @@ export class GrpcLink {
   static async open(ports: LinkPorts, registry: PeerRegistry, to: NodeId, address: string, options: LinkOptions): Promise<GrpcLink> {
     const { protection, messageBytesMax, directSocket } = options
     const client = new Client(address, channelCredentials(protection), channelOptions(messageBytesMax, to, protection))
-    let isMet = false
+    let isAuthenticated = false
     try {
-      const { called, proof, ticket } = await meet(ports, registry, client, to, address, protection)
-      isMet = true
+      const { called: serverHello, proof, ticket } = await exchangeHellos(ports, registry, client, to, address, protection)
+      isAuthenticated = true
       const metadata = metadataOf(PROOF_KEY, proof)
       const reached = await prove(ports.clock, client, metadata)
       const openSocket: OpenSocket = async (call) => {
-        const socket = await greet(ports.clock, { node: to, address: reached, tls: protection.tls }, { ticket, call })
+        const socket = await connectStreamSocket(ports.clock, { node: to, address: reached, tls: protection.tls }, { ticket, call })
         const broken = (reason: string): PlatformError => brokenStream(to, call, reason)
         return socket && new SocketWire(socket, ports.clock, { messageBytesMax, directSocket, broken })
       }
-      const peer = { nodeId: called.node, bootEpoch: called.boot }
-      return new GrpcLink(client, metadata, peer, registry.protocolWith(called) >= SOCKETS_PROTOCOL ? openSocket : undefined)
+      const peer = { nodeId: serverHello.node, bootEpoch: serverHello.boot }
+      return new GrpcLink(client, metadata, peer, registry.protocolWith(serverHello) >= SOCKETS_PROTOCOL ? openSocket : undefined)
     } catch (error) {
       client.close()
-      throw isPlatformError(error) ? error : openFailure(to, address, error as ServiceError, isMet)
+      throw isPlatformError(error) ? error : openFailure(to, address, error as ServiceError, isAuthenticated)
     }
   }
 
@@ -104,7 +104,7 @@ export class GrpcLink {
   }
 
   /** Consumes the link to open one long-lived stream. Prefers a dedicated socket and falls back to gRPC, as behind an HTTP/2 proxy. */
-  async wire(call: string): Promise<CallerWire> {
+  async wire(call: string): Promise<ClientWire> {
     const { nodeId } = this.peer
     const wire = await this.#openSocket?.(call)
     if (wire !== undefined) {
@@ -112,7 +112,7 @@ export class GrpcLink {
       return wire
     }
     const stream = this.stream(call).once('status', () => this.close())
-    return new GrpcCallerWire(stream, (status) => refusalOf(nodeId, call, status) ?? brokenStream(nodeId, call, status.details))
+    return new GrpcClientWire(stream, (status) => refusalOf(nodeId, call, status) ?? brokenStream(nodeId, call, status.details))
   }
 
   /** Does not cancel calls and streams in flight; their owners end them. */
@@ -135,7 +135,7 @@ export async function callOnce(
   header: Metadata,
 ): Promise<Buffer> {
   try {
-    return await unary(client, call, NO_BYTES, header, { deadline: deadline(clock, MEETING_MS) })
+    return await unary(client, call, NO_BYTES, header, { deadline: deadline(clock, HANDSHAKE_MS) })
   } catch (error) {
     throw isPlatformError(error) ? error : openFailure(node, address, error as ServiceError, true)
   }
@@ -144,46 +144,46 @@ export async function callOnce(
 /** gRPC deadlines are absolute wall-clock times. */
 export const deadline = (clock: Clock, durationMs: number): Date => new Date(clock.realtime() + durationMs)
 
-interface Met {
+interface Handshake {
   readonly called: Hello
   readonly proof: Buffer
   readonly ticket: Buffer
 }
 
-async function meet(
+async function exchangeHellos(
   { clock, random }: LinkPorts,
   registry: PeerRegistry,
   client: Client,
   to: NodeId,
   address: string,
   { secret }: ClusterProtection,
-): Promise<Met> {
+): Promise<Handshake> {
   const own = encodeHello(registry.hello(to, random.bytes(NONCE_BYTES)))
-  const answer = await unary(client, 'Peer/Meet', NO_BYTES, metadataOf(HELLO_KEY, own), { deadline: deadline(clock, MEETING_MS) })
-  const { hello, seal } = decodeSealed(answer)
-  const called = decodeHello(hello)
-  const objection = registry.objection(called, address)
-  if (objection !== undefined) throw objection
-  if (called.node !== to)
-    throw refusal('node', `${address} is node ${called.node}, not node ${to}: correct the addresses in meta_addrs, or node_id`)
-  if (!isSeal(sealOfCalled(secret, own, hello), seal))
+  const response = await unary(client, 'Peer/Meet', NO_BYTES, metadataOf(HELLO_KEY, own), { deadline: deadline(clock, HANDSHAKE_MS) })
+  const { hello, seal } = decodeSignedHello(response)
+  const serverHello = decodeHello(hello)
+  const rejection = registry.validateHello(serverHello, address)
+  if (rejection !== undefined) throw rejection
+  if (serverHello.node !== to)
+    throw refusal('node', `${address} is node ${serverHello.node}, not node ${to}: correct the addresses in meta_addrs, or node_id`)
+  if (!macEquals(serverProof(secret, own, hello), seal))
     throw refusal('secret', `node ${to} (${address}) does not have the secret of the cluster: set the same cluster.secret on all nodes`)
-  const proof = sealOfCaller(secret, own, hello)
+  const proof = clientProof(secret, own, hello)
   try {
-    await registry.admit(called)
+    await registry.admit(serverHello)
   } catch (error) {
     // The other node acts on our evidence only once we are authenticated, and one with a wrong disk may never call us.
-    if (isPlatformError(error) && refusalReasonOf(error) === 'disk' && called.evidence !== undefined)
+    if (isPlatformError(error) && refusalReasonOf(error) === 'disk' && serverHello.evidence !== undefined)
       await Promise.allSettled([prove(clock, client, metadataOf(PROOF_KEY, proof))])
     throw error
   }
-  return { called, proof, ticket: sealOfSocket(secret, own, hello) }
+  return { called: serverHello, proof, ticket: socketTicket(secret, own, hello) }
 }
 
 /** Resolves with the 'ip:port' that responded, since a host name may resolve to several. */
 function prove(clock: Clock, client: Client, metadata: Metadata): Promise<string> {
   return new Promise((resolve, reject) => {
-    const options = { deadline: deadline(clock, MEETING_MS) }
+    const options = { deadline: deadline(clock, HANDSHAKE_MS) }
     const call = client.makeUnaryRequest(pathOf('Peer/Prove'), asIs, asIs, NO_BYTES, metadata, options, (error) =>
       error === null ? resolve(call.getPeer()) : reject(error),
     )
@@ -191,14 +191,14 @@ function prove(clock: Clock, client: Client, metadata: Metadata): Promise<string
 }
 
 /** Error details from a peer that is not yet authenticated are dropped, so that they cannot make this node stop. */
-function openFailure(to: NodeId, address: string, cause: ServiceError, isMet: boolean): PlatformError {
+function openFailure(to: NodeId, address: string, cause: ServiceError, isAuthenticated: boolean): PlatformError {
   const failure = failureOf(cause)
   // Containers inherit each other's addresses: the node is down or has moved, and nothing is misconfigured.
   if (failure !== undefined && hasAssignedId(to) && refusalReasonOf(failure) === 'node')
     return new PlatformError(ERROR_CODES.unreachable, `cannot reach node ${to}: another node now has its last address, ${address}`, {
       detail: { node: to, address },
     })
-  if (failure !== undefined) return isMet ? failure : new PlatformError(failure.code, failure.message)
+  if (failure !== undefined) return isAuthenticated ? failure : new PlatformError(failure.code, failure.message)
   const text = `cannot reach node ${to} at ${address}: ${REASON.exec(cause.details)?.[1] ?? cause.details}`
   return new PlatformError(ERROR_CODES.unreachable, text, { detail: { node: to, address, isRefused: REFUSED.test(cause.details) }, cause })
 }
@@ -209,8 +209,8 @@ const REFUSED = /\bECONNREFUSED\b/
 
 function unary(client: Client, call: string, request: Buffer, metadata: Metadata, options: CallOptions): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(pathOf(call), asIs, asIs, request, metadata, options, (error, answer) => {
-      if (error === null && answer !== undefined) resolve(answer)
+    client.makeUnaryRequest(pathOf(call), asIs, asIs, request, metadata, options, (error, response) => {
+      if (error === null && response !== undefined) resolve(response)
       else reject(error ?? new PlatformError(ERROR_CODES.internal, `the call ${call} returned no response`))
     })
   })

@@ -8,14 +8,14 @@ import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Random } from '#base/port/random'
-import { replacementOf } from '#base/replacement'
+import { lostNodeAdvice } from '#base/replacement'
 import { GrpcLink, type LinkOptions } from './grpc-link.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import { isDiskLost, type PeerRegistry } from './trust/peer-registry.ts'
 
 const RECONNECT_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 
-const COMPLAINT_INTERVAL_MS = 60_000
+const FAILURE_LOG_INTERVAL_MS = 60_000
 
 export interface PoolPorts {
   readonly clock: Clock
@@ -45,7 +45,7 @@ export class GrpcPool {
   readonly #metrics: GrpcMetrics | undefined
   #addresses: ReadonlyMap<NodeId, string> = new Map()
   readonly #calls = new Map<NodeId, CallLink>()
-  readonly #complainedAtMs = new Map<NodeId, number>()
+  readonly #loggedAtMs = new Map<NodeId, number>()
 
   constructor(ports: PoolPorts, registry: PeerRegistry, options: LinkOptions, metrics?: GrpcMetrics) {
     this.clock = ports.clock
@@ -123,7 +123,7 @@ export class GrpcPool {
   }
 
   /** Logs a connection failure with rate limiting, or ends the process if it shows that this node has lost its data. */
-  complain(to: NodeId, error: PlatformError): void {
+  reportFailure(to: NodeId, error: PlatformError): void {
     const { clock, logger, crash } = this.#ports
     const { nodeId, diskId } = this.#registry.self
     if (isDiskLost(error, nodeId) && !this.#registry.isEstablished) {
@@ -131,16 +131,16 @@ export class GrpcPool {
         new PlatformError(
           ERROR_CODES.dataDamaged,
           `node ${to} knows node ${nodeId} with another disk than this one, ${diskId}: this node has lost its data, or its node_id is another's. ` +
-            replacementOf(nodeId),
+            lostNodeAdvice(nodeId),
           { cause: error },
         ),
       )
       return
     }
     const nowMs = clock.monotonic()
-    const beforeMs = this.#complainedAtMs.get(to)
-    if (beforeMs !== undefined && nowMs - beforeMs < COMPLAINT_INTERVAL_MS) return
-    this.#complainedAtMs.set(to, nowMs)
+    const beforeMs = this.#loggedAtMs.get(to)
+    if (beforeMs !== undefined && nowMs - beforeMs < FAILURE_LOG_INTERVAL_MS) return
+    this.#loggedAtMs.set(to, nowMs)
     logger.log('warn', 'cannot talk to another node', { node: to, address: this.#addresses.get(to), reason: error.message })
   }
 
@@ -181,7 +181,7 @@ export class GrpcPool {
       entry.notBeforeMs = this.clock.monotonic() + entry.backoff.next()
       if (!isPlatformError(error)) throw error
       entry.reason = error.message
-      this.complain(to, error)
+      this.reportFailure(to, error)
       throw error
     }
   }

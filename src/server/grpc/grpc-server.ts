@@ -19,12 +19,12 @@ import { type ClusterProtection, serverCredentials, serverOptions, WINDOW_BYTES 
 import { http2ServersOf, widenWindows } from './http2-servers.ts'
 import type { Certificates, ClusterTls } from './trust/certificates.ts'
 import { type PeerRegistry, refusalReasonOf } from './trust/peer-registry.ts'
-import { binary, isNode, type Reception, type Session } from './trust/reception.ts'
-import { GrpcServedWire } from './wire/grpc-wire.ts'
-import { type Greeting, SocketDoor } from './wire/socket-greeting.ts'
+import { binaryHeader, isNode, type PeerAuthenticator, type Session } from './trust/reception.ts'
+import { GrpcServerWire } from './wire/grpc-wire.ts'
+import { type Preface, SocketAcceptor } from './wire/socket-greeting.ts'
 import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
-import { brokenStream, CallFailure, toldFailure, unauthenticated } from './wire/status.ts'
-import type { ServedWire } from './wire/wire.ts'
+import { brokenStream, CallFailure, toPeerError, unauthenticated } from './wire/status.ts'
+import type { ServerWire } from './wire/wire.ts'
 
 export interface GrpcServerOptions {
   readonly host: string
@@ -39,18 +39,18 @@ export interface GrpcServerOptions {
 }
 
 /** May throw, which fails the wire. */
-type WireHandler = (wire: ServedWire, session: Session) => void
+type WireHandler = (wire: ServerWire, session: Session) => void
 
 export class GrpcServer implements Component, RpcServer {
   readonly name = 'grpc'
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #reception: Reception
+  readonly #authenticator: PeerAuthenticator
   readonly #options: GrpcServerOptions
   readonly #metrics: GrpcMetrics
   readonly #certificates: Certificates | undefined
   readonly #server: Server
-  readonly #door: SocketDoor
+  readonly #acceptor: SocketAcceptor
   readonly #wireHandlers = new Map<string, WireHandler>()
   #address: string | undefined
 
@@ -58,7 +58,7 @@ export class GrpcServer implements Component, RpcServer {
     clock: Clock,
     logger: Logger,
     registry: PeerRegistry,
-    reception: Reception,
+    authenticator: PeerAuthenticator,
     metrics: GrpcMetrics,
     certificates: Certificates | undefined,
     options: GrpcServerOptions,
@@ -70,13 +70,13 @@ export class GrpcServer implements Component, RpcServer {
     )
     this.#clock = clock
     this.#logger = logger
-    this.#reception = reception
+    this.#authenticator = authenticator
     this.#options = options
     this.#metrics = metrics
     this.#certificates = certificates
     this.#server = new Server(serverOptions(options.messageBytesMax))
-    this.#door = new SocketDoor(clock, (greeting) => this.#admit(greeting))
-    this.#serveMeetings(registry)
+    this.#acceptor = new SocketAcceptor(clock, (preface) => this.#admit(preface))
+    this.#serveHandshake(registry)
   }
 
   addresses(): readonly string[] {
@@ -102,7 +102,7 @@ export class GrpcServer implements Component, RpcServer {
       }
     }
     this.handle(call, (served, session) =>
-      guarded(new GrpcServedWire(served, (reason) => brokenStream(session.peer.nodeId, call, reason)), session),
+      guarded(new GrpcServerWire(served, (reason) => brokenStream(session.peer.nodeId, call, reason)), session),
     )
     this.#wireHandlers.set(call, guarded)
   }
@@ -110,7 +110,7 @@ export class GrpcServer implements Component, RpcServer {
   /** Registers a call for authenticated nodes and operators. */
   handle(call: string, serve: (call: ServerCall, session: Session) => void): void {
     this.#register(call, (served) => {
-      const session = this.#reception.sessionOf(served)
+      const session = this.#authenticator.sessionOf(served)
       if (session === undefined) {
         served.emit('error', unauthenticated())
         return
@@ -121,7 +121,7 @@ export class GrpcServer implements Component, RpcServer {
   }
 
   /** Like `handle`, but rejects operators. */
-  handleOfNodes(call: string, serve: (call: ServerCall, session: Session) => void): void {
+  handleFromNodes(call: string, serve: (call: ServerCall, session: Session) => void): void {
     this.handle(call, (served, session) => {
       if (isNode(session)) serve(served, session)
       else this.fail(served, forNodesOnly(call))
@@ -129,9 +129,9 @@ export class GrpcServer implements Component, RpcServer {
   }
 
   /** Registers an unauthenticated call. Its only input is the header `key`. */
-  handleStrangers(call: string, key: string, answer: (said: Buffer) => Promise<Buffer>): void {
+  handleUnauthenticated(call: string, key: string, answer: (header: Buffer) => Promise<Buffer>): void {
     this.#register(call, (served) => {
-      answer(binary(served, key)).then(
+      answer(binaryHeader(served, key)).then(
         (bytes) => reply(served, bytes),
         (error: unknown) => this.fail(served, error),
       )
@@ -143,9 +143,9 @@ export class GrpcServer implements Component, RpcServer {
     call.emit('error', new CallFailure(error))
   }
 
-  failWire(call: string, wire: ServedWire, error: unknown): void {
+  failWire(call: string, wire: ServerWire, error: unknown): void {
     this.#noteFailure(pathOf(call), error)
-    wire.fail(toldFailure(error))
+    wire.fail(toPeerError(error))
   }
 
   /** Rejects with addressInUse, or with configInvalid. */
@@ -161,8 +161,8 @@ export class GrpcServer implements Component, RpcServer {
         }
         for (const http2 of http2ServersOf(this.#server)) {
           widenWindows(http2, WINDOW_BYTES)
-          if (this.#certificates === undefined) this.#door.standBefore(http2)
-          else this.#door.standBehind(http2 as Http2SecureServer)
+          if (this.#certificates === undefined) this.#acceptor.interceptPlain(http2)
+          else this.#acceptor.interceptTls(http2 as Http2SecureServer)
         }
         this.#address = joinAddress(host, bound)
         resolve()
@@ -179,7 +179,7 @@ export class GrpcServer implements Component, RpcServer {
   /** Closes all connections. Calls in flight fail with an unknown outcome. */
   stop(): Promise<void> {
     this.#server.forceShutdown()
-    this.#door.close()
+    this.#acceptor.close()
     return Promise.resolve()
   }
 
@@ -190,8 +190,8 @@ export class GrpcServer implements Component, RpcServer {
   }
 
   /** A client whose socket is refused falls back to gRPC, where it receives the reason. */
-  #admit({ ticket, call }: Greeting): ((socket: Socket) => void) | undefined {
-    const session = this.#reception.redeem(ticket)
+  #admit({ ticket, call }: Preface): ((socket: Socket) => void) | undefined {
+    const session = this.#authenticator.redeem(ticket)
     const serve = this.#wireHandlers.get(call)
     if (session === undefined || serve === undefined) return undefined
     this.#metrics.calls.add(1)
@@ -206,7 +206,7 @@ export class GrpcServer implements Component, RpcServer {
     assert(isNew, 'a call is served by one handler')
   }
 
-  #serveMeetings(registry: PeerRegistry): void {
+  #serveHandshake(registry: PeerRegistry): void {
     const { nodeId } = registry.self
     const refuse = (call: ServerCall, error: unknown): void => {
       this.#logger.log('warn', 'refused another node', { node: nodeId, from: call.getPeer(), reason: messageOf(error) })
@@ -215,13 +215,13 @@ export class GrpcServer implements Component, RpcServer {
     }
     this.#register('Peer/Meet', (call) => {
       try {
-        reply(call, this.#reception.meet(call))
+        reply(call, this.#authenticator.exchangeHellos(call))
       } catch (error) {
         refuse(call, error)
       }
     })
     this.#register('Peer/Prove', (call) => {
-      this.#reception.prove(call).then(
+      this.#authenticator.prove(call).then(
         () => {
           this.#metrics.admitted.add(1)
           reply(call, NO_BYTES)
@@ -232,10 +232,10 @@ export class GrpcServer implements Component, RpcServer {
   }
 
   #serveUnary(handler: UnaryHandler, call: ServerCall, { peer }: Session): void {
-    let isAsked = false
+    let hasRequest = false
     call.on('data', (request: Buffer) => {
-      if (isAsked) return
-      isAsked = true
+      if (hasRequest) return
+      hasRequest = true
       call.pause()
       // A handler that throws while it decodes the request fails this call only.
       new Promise<Buffer>((resolve) => resolve(handler(request, peer))).then(
@@ -243,7 +243,7 @@ export class GrpcServer implements Component, RpcServer {
         (error: unknown) => this.fail(call, error),
       )
     })
-    call.on('end', () => isAsked || this.fail(call, new PlatformError(ERROR_CODES.invalid, 'a call has no request')))
+    call.on('end', () => hasRequest || this.fail(call, new PlatformError(ERROR_CODES.invalid, 'a call has no request')))
   }
 
   #serveStream(handler: ServerStreamHandler, call: ServerCall, { peer }: Session): void {
@@ -266,10 +266,10 @@ export class GrpcServer implements Component, RpcServer {
     })
   }
 
-  #serveDuplex(handler: DuplexHandler, wire: ServedWire, { peer }: Session): void {
+  #serveDuplex(handler: DuplexHandler, wire: ServerWire, { peer }: Session): void {
     const stream = new DuplexStream(this.#clock, this.#options.messageBytesMax)
     stream.listen(handler(stream, peer))
-    stream.begin(wire)
+    stream.attach(wire)
   }
 }
 

@@ -14,11 +14,11 @@ import type { GrpcMetrics } from './grpc-metrics.ts'
 import type { GrpcPool } from './grpc-pool.ts'
 import { forNodesOnly, type GrpcServer } from './grpc-server.ts'
 import { Relay, type RelayPorts } from './relay/relay.ts'
-import { Guests } from './trust/guests.ts'
-import { isNode, type Reception, type Session } from './trust/reception.ts'
+import { InboundPeers } from './trust/guests.ts'
+import { isNode, type PeerAuthenticator, type Session } from './trust/reception.ts'
 import { decodeFrames } from './wire/peer-codec.ts'
 import { receiveSnapshot, sendSnapshot } from './wire/snapshot-stream.ts'
-import type { ServedWire } from './wire/wire.ts'
+import type { ServerWire } from './wire/wire.ts'
 
 /** Send queue limits per peer. Dropping is safe: late votes are useless, and entries are resent from the log. */
 const QUEUE_BYTES_MAX: Readonly<Record<TrafficClass, number>> = { control: 4 * 1024 * 1024, append: 16 * 1024 * 1024 }
@@ -33,33 +33,33 @@ interface Peer {
 export class GrpcTransport implements PeerTransport {
   readonly #logger: Logger
   readonly #server: GrpcServer
-  readonly #reception: Reception
+  readonly #authenticator: PeerAuthenticator
   readonly #pool: GrpcPool
   readonly #metrics: GrpcMetrics
   readonly #relay: Relay
   readonly #peers = new Map<NodeId, Peer>()
   /** The addresses from `setPeers`. */
   #addresses: ReadonlyMap<NodeId, string> = new Map()
-  readonly #guests = new Guests(() => this.#reach())
+  readonly #inboundPeers = new InboundPeers(() => this.#updateRoutes())
   #handler: TransportHandler | undefined
   readonly #snapshots = { in: 0, out: 0 }
 
-  constructor(ports: RelayPorts, server: GrpcServer, reception: Reception, pool: GrpcPool, metrics: GrpcMetrics) {
+  constructor(ports: RelayPorts, server: GrpcServer, authenticator: PeerAuthenticator, pool: GrpcPool, metrics: GrpcMetrics) {
     this.#logger = ports.logger
     this.#server = server
-    this.#reception = reception
+    this.#authenticator = authenticator
     this.#pool = pool
     this.#metrics = metrics
     this.#relay = new Relay(ports, server, pool, {
       addresses: () => this.#knownAddresses(),
       isResponsive: (node) => this.#peers.get(node)?.senders.control.isResponsive === true,
       onRerouted: (node) => {
-        this.#reach()
+        this.#updateRoutes()
         this.#handler?.onUnreachable(node)
       },
     })
     server.handleWire(FRAMES_CALL, (wire, session) => this.#receiveFrames(wire, session))
-    server.handleOfNodes('Peer/Snapshot', (call, session) => void this.#receiveSnapshot(call, session))
+    server.handleFromNodes('Peer/Snapshot', (call, session) => void this.#receiveSnapshot(call, session))
   }
 
   /** The relay of each peer that is not reached directly. */
@@ -70,7 +70,7 @@ export class GrpcTransport implements PeerTransport {
   start(handler: TransportHandler): Promise<void> {
     assert(this.#handler === undefined, 'a transport is started once')
     this.#handler = handler
-    this.#reach()
+    this.#updateRoutes()
     this.#relay.start()
     return Promise.resolve()
   }
@@ -98,7 +98,7 @@ export class GrpcTransport implements PeerTransport {
 
   setPeers(peers: ReadonlyMap<NodeId, string>): void {
     this.#addresses = new Map(peers)
-    this.#reach()
+    this.#updateRoutes()
   }
 
   stop(): Promise<void> {
@@ -111,10 +111,10 @@ export class GrpcTransport implements PeerTransport {
 
   /** An address from `setPeers` overrides the one that a peer advertises. */
   #knownAddresses(): ReadonlyMap<NodeId, string> {
-    return new Map([...this.#guests.addresses, ...this.#addresses])
+    return new Map([...this.#inboundPeers.addresses, ...this.#addresses])
   }
 
-  #reach(): void {
+  #updateRoutes(): void {
     const addresses = new Map([...this.#knownAddresses()].map(([node, address]) => [node, this.#relay.entranceTo(node) ?? address]))
     this.#pool.setPeers(addresses)
     if (this.#handler !== undefined) this.#connect(addresses)
@@ -143,18 +143,18 @@ export class GrpcTransport implements PeerTransport {
       onLoss: () => this.#handler?.onUnreachable(node),
       onFailure: (error) => {
         if (error.detail['isRefused'] === true) this.#handler?.onGone(node)
-        this.#pool.complain(node, error)
+        this.#pool.reportFailure(node, error)
       },
     })
   }
 
-  #receiveFrames(wire: ServedWire, session: Session): void {
+  #receiveFrames(wire: ServerWire, session: Session): void {
     if (!isNode(session)) throw forNodesOnly(FRAMES_CALL)
     if (this.#handler === undefined) throw notReady()
     const { peer, address } = session
-    const leave = address === '' ? undefined : this.#guests.enter(peer.nodeId, address)
+    const leave = address === '' ? undefined : this.#inboundPeers.addStream(peer.nodeId, address)
     this.#metrics.streams++
-    const over = (): void => {
+    const onClosed = (): void => {
       this.#metrics.streams--
       leave?.()
     }
@@ -167,31 +167,31 @@ export class GrpcTransport implements PeerTransport {
           if (!isPlatformError(error)) throw error
           this.#logger.log('warn', 'closed a stream from another node', { node: peer.nodeId, reason: messageOf(error) })
           this.#server.failWire(FRAMES_CALL, wire, error)
-          over()
+          onClosed()
         }
       },
       onEnd: () => {
         wire.end()
-        over()
+        onClosed()
       },
-      onBreak: over,
+      onBreak: onClosed,
     })
     wire.accept()
   }
 
   #deliver(message: Buffer, session: Session): void {
     const { nodeId } = session.peer
-    if (!this.#reception.isNewest(session)) throw new PlatformError(ERROR_CODES.fenced, `node ${nodeId} has restarted`)
+    if (!this.#authenticator.isNewest(session)) throw new PlatformError(ERROR_CODES.fenced, `node ${nodeId} has restarted`)
     if (this.#handler === undefined) throw notReady()
     for (const frame of decodeFrames(message)) this.#handler?.onFrame(nodeId, frame)
   }
 
   async #receiveSnapshot(call: ServerCall, session: Session): Promise<void> {
     const { nodeId } = session.peer
-    const { in: under } = this.#snapshots
+    const { in: active } = this.#snapshots
     this.#snapshots.in++
     try {
-      if (under >= SNAPSHOTS_MAX) throw tooManySnapshots('receives')
+      if (active >= SNAPSHOTS_MAX) throw tooManySnapshots('receives')
       call.sendMetadata(new Metadata())
       const { header, chunks } = await receiveSnapshot(call)
       if (this.#handler === undefined) throw notReady()
@@ -213,5 +213,5 @@ function disconnect({ senders }: Peer): void {
 
 const notReady = (): PlatformError => new PlatformError(ERROR_CODES.notReady, 'the node is starting or stopping')
 
-const tooManySnapshots = (does: string): PlatformError =>
-  new PlatformError(ERROR_CODES.quotaExceeded, `a node ${does} at most ${SNAPSHOTS_MAX} snapshots at once`)
+const tooManySnapshots = (verb: string): PlatformError =>
+  new PlatformError(ERROR_CODES.quotaExceeded, `a node ${verb} at most ${SNAPSHOTS_MAX} snapshots at once`)

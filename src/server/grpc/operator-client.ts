@@ -9,7 +9,7 @@ import type { RpcClient } from '#contract/client/cluster/rpc'
 import { GrpcClient } from './grpc-client.ts'
 import type { LinkOptions } from './grpc-link.ts'
 import { GrpcPool } from './grpc-pool.ts'
-import { NOTHING_REMEMBERED } from './trust/known-peers.ts'
+import { NO_KNOWN_PEERS } from './trust/known-peers.ts'
 import { type HandshakeObserver, PeerRegistry } from './trust/peer-registry.ts'
 import type { Hello } from './wire/peer-codec.ts'
 
@@ -37,7 +37,7 @@ export function createOperatorClient(
   const observer: HandshakeObserver = { hasQuorum: () => false, onVerdict: (_verdict, peer) => hellos.set(peer.node, peer) }
   const self = { clusterName, nodeId, diskId: '', bootEpoch: 0, address: '', isOperator: true, observer }
   // The pool crashes only over a lost disk, and a CLI command has none.
-  const pool = new GrpcPool({ ...ports, crash: () => undefined }, new PeerRegistry(self, NOTHING_REMEMBERED), options)
+  const pool = new GrpcPool({ ...ports, crash: () => undefined }, new PeerRegistry(self, NO_KNOWN_PEERS), options)
   const handshake = async (node: NodeId): Promise<Hello> => {
     const link = await pool.connect(node)
     link.close()

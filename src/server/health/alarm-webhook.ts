@@ -11,11 +11,11 @@ import type { Logger } from '#base/port/logger'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { formatRfc3339 } from '#base/text/rfc3339'
 
-const ANSWER_MS_MAX = 5_000
+const TIMEOUT_MS = 5_000
 const ATTEMPTS_MAX = 5
 const RETRY_BACKOFF = { initialMs: 1_000, maxMs: Number.POSITIVE_INFINITY }
 /** Statuses below 500 that are worth retrying. */
-const PASSING: readonly number[] = [408, 425, 429]
+const RETRIABLE_STATUSES: readonly number[] = [408, 425, 429]
 
 export interface WebhookPorts {
   readonly clock: Clock
@@ -31,7 +31,7 @@ export class AlarmWebhook implements Component {
   readonly #failures: Counter
   readonly #node: Pick<Config, 'nodeId' | 'clusterName'>
   readonly #sleeper: Sleeper
-  readonly #waiting = new Map<AlarmName, Alarm>()
+  readonly #pending = new Map<AlarmName, Alarm>()
   /** Empty if the webhook is disabled. */
   #url: string
   #isSending = false
@@ -46,7 +46,7 @@ export class AlarmWebhook implements Component {
     this.#sleeper = new Sleeper(ports.clock)
     this.#node = config
     this.#url = config.alarm.webhook
-    alarms.follow((alarm) => this.#tell(alarm))
+    alarms.watch((alarm) => this.#enqueue(alarm))
   }
 
   async start(): Promise<void> {}
@@ -60,16 +60,16 @@ export class AlarmWebhook implements Component {
     this.#url = alarm.webhook
   }
 
-  #tell(alarm: Alarm): void {
+  #enqueue(alarm: Alarm): void {
     if (this.#url === '') return
-    this.#waiting.set(alarm.name, alarm)
+    this.#pending.set(alarm.name, alarm)
     if (!this.#isSending) void this.#sendAll()
   }
 
   async #sendAll(): Promise<void> {
     this.#isSending = true
-    for (const [name, alarm] of this.#waiting) {
-      this.#waiting.delete(name)
+    for (const [name, alarm] of this.#pending) {
+      this.#pending.delete(name)
       await this.#send(alarm)
     }
     this.#isSending = false
@@ -81,13 +81,13 @@ export class AlarmWebhook implements Component {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (attempt > 0) await this.#sleeper.sleep(backoffMs(RETRY_BACKOFF, attempt - 1))
       // A newer state of the same alarm supersedes this one.
-      if (this.#isStopped || this.#waiting.has(alarm.name) || this.#url === '') return
+      if (this.#isStopped || this.#pending.has(alarm.name) || this.#url === '') return
       const headers = { 'content-type': 'application/json' }
-      const outcome = await http?.send({ method: 'POST', url: this.#url, headers, body: this.#bodyOf(alarm), timeoutMs: ANSWER_MS_MAX })
+      const outcome = await http?.send({ method: 'POST', url: this.#url, headers, body: this.#bodyOf(alarm), timeoutMs: TIMEOUT_MS })
       if (outcome === undefined) return
       if (outcome.kind === 'answered' && outcome.status >= 200 && outcome.status < 300) return
       problem = outcome.kind === 'failed' ? outcome.reason : `HTTP status ${outcome.status}`
-      if (outcome.kind === 'answered' && outcome.status < 500 && !PASSING.includes(outcome.status)) break
+      if (outcome.kind === 'answered' && outcome.status < 500 && !RETRIABLE_STATUSES.includes(outcome.status)) break
     }
     this.#failures.add(1)
     logger.log('warn', 'failed to deliver an alarm to alarm.webhook', { alarm: alarm.name, problem })

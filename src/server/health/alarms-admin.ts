@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ALARM_NAMES, type Alarm, type Alarms } from '#base/alarms'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route, TIME } from '#contract/http/route'
 
 const ALARM = z
@@ -17,8 +17,8 @@ const ALARM = z
   })
   .meta({ id: 'Alarm' })
 
-export function alarmRoute(nodes: EveryNode, alarms: Alarms): ApiRoute {
-  const part = nodes.share('alarms', { list: async (isOver: boolean) => (isOver ? alarms.cleared : alarms.raised) })
+export function alarmRoute(nodes: ClusterQueries, alarms: Alarms): ApiRoute {
+  const service = nodes.share('alarms', { list: async (isCleared: boolean) => (isCleared ? alarms.cleared : alarms.raised) })
   return route(
     {
       method: 'get',
@@ -33,15 +33,15 @@ export function alarmRoute(nodes: EveryNode, alarms: Alarms): ApiRoute {
       reply: z.object({ data: z.array(ALARM), meta: z.object(MISSING_NODES) }),
     },
     async ({ query: { cleared, node } }) => {
-      const { answers, missing } = await part.all('list', [cleared === 'true'], { node })
+      const { answers, missing } = await service.all('list', [cleared === 'true'], { node })
       const all = answers.flatMap(({ node: raiser, value }) => value.map((alarm) => ({ node: raiser, alarm })))
       const ageOf = ({ alarm }: { readonly alarm: Alarm }): number => -(alarm.clearedMs ?? alarm.raisedMs)
-      return { data: all.sort((a, b) => ageOf(a) - ageOf(b)).map(shownOf), meta: missingIn(missing) }
+      return { data: all.sort((a, b) => ageOf(a) - ageOf(b)).map(alarmResponse), meta: missingIn(missing) }
     },
   )
 }
 
-const shownOf = ({ node, alarm }: { readonly node: number; readonly alarm: Alarm }): z.input<typeof ALARM> => ({
+const alarmResponse = ({ node, alarm }: { readonly node: number; readonly alarm: Alarm }): z.input<typeof ALARM> => ({
   name: alarm.name,
   node,
   severity: alarm.severity,

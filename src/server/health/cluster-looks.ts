@@ -3,8 +3,8 @@
 import type { Alarms } from '#base/alarms'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
-import type { EveryNode } from '#contract/client/cluster/every-node'
-import type { Look } from './health-watch.ts'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { HealthCheck } from './health-watch.ts'
 
 export interface ReplicatedGroup {
   readonly kind: 'metadata' | 'offset' | 'data' | 'log'
@@ -14,24 +14,30 @@ export interface ReplicatedGroup {
   readonly absent: readonly number[]
 }
 
-export function lookAtReplicas(alarms: Alarms, groups: () => readonly ReplicatedGroup[], engineShortage?: () => string | undefined): Look {
+export function replicationCheck(
+  alarms: Alarms,
+  groups: () => readonly ReplicatedGroup[],
+  engineShortage?: () => string | undefined,
+): HealthCheck {
   return () => {
     const all = groups()
     const leaderless = all.filter(({ leader }) => leader === 0)
-    const short = all.filter(({ absent }) => absent.length > 0)
-    const nodes = [...new Set(short.flatMap(({ absent }) => absent))].sort((a, b) => a - b)
+    const underReplicated = all.filter(({ absent }) => absent.length > 0)
+    const nodes = [...new Set(underReplicated.flatMap(({ absent }) => absent))].sort((a, b) => a - b)
     const problems = [
-      ...(leaderless.length > 0 ? [`no quorum for ${counted(leaderless)}`] : []),
-      ...(short.length > 0 ? [`node ${nodes.join(', ')} is unreachable or lagging, leaving ${counted(short)} under-replicated`] : []),
+      ...(leaderless.length > 0 ? [`no quorum for ${describeGroups(leaderless)}`] : []),
+      ...(underReplicated.length > 0
+        ? [`node ${nodes.join(', ')} is unreachable or lagging, leaving ${describeGroups(underReplicated)} under-replicated`]
+        : []),
     ]
-    alarms.tell(
+    alarms.report(
       'replicas',
       problems.length === 0 ? engineShortage?.() : `${problems.join('; ')}: start the nodes that are down, or replace them`,
     )
   }
 }
 
-function counted(groups: readonly ReplicatedGroup[]): string {
+function describeGroups(groups: readonly ReplicatedGroup[]): string {
   const logs = groups.filter(({ kind }) => kind === 'log').length
   const parts = [
     ...(logs > 0 ? [`${logs} ${logs === 1 ? 'log' : 'logs'}`] : []),
@@ -41,40 +47,43 @@ function counted(groups: readonly ReplicatedGroup[]): string {
 }
 
 /** `relays` maps each peer that has no direct link to the node that relays for it. */
-export function lookAtLinks(alarms: Alarms, relays: () => ReadonlyMap<number, number>): Look {
+export function linkCheck(alarms: Alarms, relays: () => ReadonlyMap<number, number>): HealthCheck {
   return () => {
-    const detours = [...relays()].map(([peer, relay]) => `node ${peer} is reached only through node ${relay}`)
-    alarms.tell('link', detours.length === 0 ? undefined : `${detours.join('; ')}: check the network, the firewall and the node's address`)
+    const relayed = [...relays()].map(([peer, relay]) => `node ${peer} is reached only through node ${relay}`)
+    alarms.report(
+      'link',
+      relayed.length === 0 ? undefined : `${relayed.join('; ')}: check the network, the firewall and the node's address`,
+    )
   }
 }
 
 /** Clocks are compared once in this many checks. */
 const COMPARE_EVERY = 10
 /** Sessions, expiry and tokens have a resolution of seconds, so smaller skew is harmless. */
-const APART_MS = 2_000
-const TOGETHER_MS = 1_000
+const SKEW_RAISE_MS = 2_000
+const SKEW_CLEAR_MS = 1_000
 
-export function lookAtClocks(alarms: Alarms, nodes: EveryNode, clock: Clock): Look {
+export function clockSkewCheck(alarms: Alarms, nodes: ClusterQueries, clock: Clock): HealthCheck {
   const clocks = nodes.share('clock', { read: async () => clock.realtime() })
-  let looks = 0
-  let isApart = false
+  let checks = 0
+  let isSkewed = false
   const compare = async (): Promise<void> => {
-    const beganMs = clock.realtime()
+    const startedMs = clock.realtime()
     const { answers } = await clocks.all('read', [])
     const endedMs = clock.realtime()
     const others = answers.filter(({ node }) => node !== nodes.self)
     if (others.length === 0) return
-    const apart = others
-      .map(({ node, value }) => ({ node, aheadMs: value > endedMs ? value - endedMs : Math.min(0, value - beganMs) }))
-      .filter(({ aheadMs }) => Math.abs(aheadMs) >= (isApart ? TOGETHER_MS : APART_MS))
-    isApart = apart.length > 0
-    const named = apart.map(
+    const skewed = others
+      .map(({ node, value }) => ({ node, aheadMs: value > endedMs ? value - endedMs : Math.min(0, value - startedMs) }))
+      .filter(({ aheadMs }) => Math.abs(aheadMs) >= (isSkewed ? SKEW_CLEAR_MS : SKEW_RAISE_MS))
+    isSkewed = skewed.length > 0
+    const named = skewed.map(
       ({ node, aheadMs }) => `node ${node} is ${(Math.abs(aheadMs) / 1000).toFixed(1)} s ${aheadMs > 0 ? 'ahead' : 'behind'}`,
     )
-    alarms.tell('clock', isApart ? `clock skew relative to this node: ${named.join(', ')}; synchronize all nodes with NTP` : undefined)
+    alarms.report('clock', isSkewed ? `clock skew relative to this node: ${named.join(', ')}; synchronize all nodes with NTP` : undefined)
   }
   return () => {
-    if (looks++ % COMPARE_EVERY !== 0) return
+    if (checks++ % COMPARE_EVERY !== 0) return
     void compare().catch((error: unknown) => {
       // The next comparison retries.
       if (!isPlatformError(error)) throw error

@@ -5,21 +5,21 @@ import type { Component } from '#base/component'
 import type { Clock, Timer } from '#base/port/clock'
 
 /** A periodic check. `lagMs` is how late its timer fired because the event loop was blocked or the process suspended. */
-export type Look = (lateMs: number) => void
+export type HealthCheck = (lagMs: number) => void
 
-export const LOOK_MS = 1_000
+export const CHECK_INTERVAL_MS = 1_000
 
-export class HealthWatch implements Component {
+export class HealthMonitor implements Component {
   readonly name = 'alarms'
   readonly #clock: Clock
   readonly #alarms: Alarms
-  readonly #looks: readonly Look[]
+  readonly #checks: readonly HealthCheck[]
   #timer: Timer | undefined
 
-  constructor(clock: Clock, alarms: Alarms, looks: readonly Look[]) {
+  constructor(clock: Clock, alarms: Alarms, checks: readonly HealthCheck[]) {
     this.#clock = clock
     this.#alarms = alarms
-    this.#looks = looks
+    this.#checks = checks
   }
 
   async start(): Promise<void> {
@@ -35,10 +35,10 @@ export class HealthWatch implements Component {
   }
 
   #arm(): void {
-    const dueMs = this.#clock.monotonic() + LOOK_MS
-    this.#timer = this.#clock.after(LOOK_MS, () => {
-      const lateMs = Math.max(0, this.#clock.monotonic() - dueMs)
-      for (const look of this.#looks) look(lateMs)
+    const dueMs = this.#clock.monotonic() + CHECK_INTERVAL_MS
+    this.#timer = this.#clock.after(CHECK_INTERVAL_MS, () => {
+      const lagMs = Math.max(0, this.#clock.monotonic() - dueMs)
+      for (const check of this.#checks) check(lagMs)
       this.#arm()
     })
   }

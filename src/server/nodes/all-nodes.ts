@@ -6,60 +6,60 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type {
-  Answers,
-  AskOptions,
-  EveryNode,
+  ClusterFeed,
+  ClusterQueries,
+  ClusterQueryClient,
   Feed,
-  FeedOfNodes,
-  NodePart,
-  PartOfNodes,
-  Questions,
+  NodeQueryOptions,
+  NodeResponses,
+  QueryHandlers,
+  QueryServiceName,
 } from '#contract/client/cluster/every-node'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import { RequestProblem } from '#contract/http/route'
-import { JoinedFeed, serveFeed } from './joined-feed.ts'
+import { MergedFeed, serveFeed } from './joined-feed.ts'
 import {
-  type Answer,
-  ASK,
-  decodeAnswer,
-  decodeQuestion,
-  encodeAnswer,
-  encodeQuestion,
-  FOLLOW,
+  decodeQuery,
+  decodeReply,
+  encodeQuery,
+  encodeReply,
   NODES_SERVICE,
-  type Question,
+  type NodeQuery,
+  type NodeReply,
+  QUERY_METHOD,
+  WATCH_METHOD,
 } from './question-wire.ts'
 
 /** RPC access to the rest of the cluster. A standalone node has none. */
-export interface OtherNodes {
+export interface ClusterRpc {
   readonly server: RpcServer
   readonly client: Pick<RpcClient, 'unary' | 'serverStream'>
   /** The current ids of all other nodes. */
   readonly others: () => readonly number[]
 }
 
-const ANSWER_MS = 1_000
+const TIMEOUT_MS = 1_000
 /** Errors that mark a node as missing from the result instead of failing the whole query. */
-const SILENCE = [ERROR_CODES.unreachable, ERROR_CODES.outcomeUnknown, ERROR_CODES.notReady, ERROR_CODES.stopping]
+const UNAVAILABLE_CODES = [ERROR_CODES.unreachable, ERROR_CODES.outcomeUnknown, ERROR_CODES.notReady, ERROR_CODES.stopping]
 
-export class AllNodes implements EveryNode {
+export class AllNodes implements ClusterQueries {
   readonly self: number
   readonly #clock: Clock
-  readonly #cluster: OtherNodes | undefined
-  readonly #parts = new Map<NodePart, Questions>()
-  readonly #feeds = new Map<NodePart, Feed<never, unknown>>()
+  readonly #cluster: ClusterRpc | undefined
+  readonly #services = new Map<QueryServiceName, QueryHandlers>()
+  readonly #feeds = new Map<QueryServiceName, Feed<never, unknown>>()
 
-  constructor(self: number, clock: Clock, cluster?: OtherNodes) {
+  constructor(self: number, clock: Clock, cluster?: ClusterRpc) {
     this.self = self
     this.#clock = clock
     this.#cluster = cluster
     cluster?.server.register(NODES_SERVICE, {
-      unary: new Map([[ASK, (request) => this.#answer(decodeQuestion(request))]]),
+      unary: new Map([[QUERY_METHOD, (request) => this.#handle(decodeQuery(request))]]),
       serverStream: new Map([
         [
-          FOLLOW,
+          WATCH_METHOD,
           (request, sink) => {
-            const { part, parameters } = decodeQuestion(request)
+            const { part, parameters } = decodeQuery(request)
             return serveFeed(this.#feeds.get(part)?.open(parameters[0] as never), sink)
           },
         ],
@@ -67,22 +67,22 @@ export class AllNodes implements EveryNode {
     })
   }
 
-  share<Q extends Questions>(part: NodePart, questions: Q): PartOfNodes<Q> {
-    assert(!this.#parts.has(part), 'a query service is registered only once')
-    this.#parts.set(part, questions)
-    const at: PartOfNodes<Q>['at'] = async (node, question, parameters, withinMs = ANSWER_MS) => {
+  share<Q extends QueryHandlers>(part: QueryServiceName, handlers: Q): ClusterQueryClient<Q> {
+    assert(!this.#services.has(part), 'a query service is registered only once')
+    this.#services.set(part, handlers)
+    const at: ClusterQueryClient<Q>['at'] = async (node, question, parameters, withinMs = TIMEOUT_MS) => {
       const value =
         node === this.self
-          ? await questions[question]?.(...(parameters as never[]))
-          : (await this.#ask(node, { part, question, parameters }, withinMs)).value
+          ? await handlers[question]?.(...(parameters as never[]))
+          : (await this.#query(node, { part, question, parameters }, withinMs)).value
       return value as Awaited<ReturnType<Q[typeof question]>> | undefined
     }
     return {
       at,
-      all: async (question, parameters, { node, withinMs = ANSWER_MS }: AskOptions = {}) => {
-        const own = node === undefined || node === this.self ? [at(this.self, question, parameters)] : []
-        const others = this.#othersOr(node).map((other) => this.#askOrMiss(other, { part, question, parameters }, withinMs))
-        const [first, replies] = await Promise.all([Promise.all(own), Promise.all(others)])
+      all: async (question, parameters, { node, withinMs = TIMEOUT_MS }: NodeQueryOptions = {}) => {
+        const local = node === undefined || node === this.self ? [at(this.self, question, parameters)] : []
+        const others = this.#remoteTargets(node).map((other) => this.#tryQuery(other, { part, question, parameters }, withinMs))
+        const [first, replies] = await Promise.all([Promise.all(local), Promise.all(others)])
         const answers = [
           ...first.map((value) => ({ node: this.self, value })),
           ...replies.flatMap(({ node: other, answer }) =>
@@ -90,29 +90,29 @@ export class AllNodes implements EveryNode {
           ),
         ]
         const missing = replies.filter(({ answer }) => answer === undefined).map(({ node: other }) => other)
-        return { answers: answers as Answers<Awaited<ReturnType<Q[typeof question]>>>['answers'], missing }
+        return { answers: answers as NodeResponses<Awaited<ReturnType<Q[typeof question]>>>['answers'], missing }
       },
     }
   }
 
-  shareFeed<R, T>(part: NodePart, feed: Feed<R, T>): FeedOfNodes<R, T> {
+  shareFeed<R, T>(part: QueryServiceName, feed: Feed<R, T>): ClusterFeed<R, T> {
     assert(!this.#feeds.has(part), 'a feed is registered only once')
     this.#feeds.set(part, feed as Feed<never, unknown>)
     return async (request, node) => {
-      const others = this.#othersOr(node)
-      const own = node === undefined || node === this.self ? await feed.open(request) : undefined
-      if (own !== undefined && others.length === 0) return own
-      const question = encodeQuestion({ part, question: '', parameters: [request] })
-      const joined = new JoinedFeed(this.#clock, feed, own, others, (other, handler) =>
-        this.#clientOf(other).serverStream(other, `${NODES_SERVICE}/${FOLLOW}`, question, handler),
+      const others = this.#remoteTargets(node)
+      const local = node === undefined || node === this.self ? await feed.open(request) : undefined
+      if (local !== undefined && others.length === 0) return local
+      const question = encodeQuery({ part, question: '', parameters: [request] })
+      const merged = new MergedFeed(this.#clock, feed, local, others, (other, handler) =>
+        this.#clientOf(other).serverStream(other, `${NODES_SERVICE}/${WATCH_METHOD}`, question, handler),
       )
-      await joined.begun()
-      return joined
+      await merged.started()
+      return merged
     }
   }
 
   /** The remote nodes to query for the selected `node`; undefined selects all. */
-  #othersOr(node: number | undefined): readonly number[] {
+  #remoteTargets(node: number | undefined): readonly number[] {
     const others = this.#cluster?.others() ?? []
     if (node === undefined) return others
     if (node !== this.self && !others.includes(node))
@@ -120,37 +120,37 @@ export class AllNodes implements EveryNode {
     return others.filter((other) => other === node)
   }
 
-  async #askOrMiss(node: number, question: Question, withinMs: number) {
+  async #tryQuery(node: number, question: NodeQuery, withinMs: number) {
     try {
-      return { node, answer: await this.#ask(node, question, withinMs) }
+      return { node, answer: await this.#query(node, question, withinMs) }
     } catch (error) {
-      if (!isSilence(error)) throw error
+      if (!isUnavailable(error)) throw error
       return { node, answer: undefined }
     }
   }
 
-  async #ask(node: number, question: Question, withinMs: number): Promise<Answer> {
+  async #query(node: number, question: NodeQuery, withinMs: number): Promise<NodeReply> {
     const client = this.#clientOf(node)
     try {
-      return decodeAnswer(await client.unary(node, `${NODES_SERVICE}/${ASK}`, encodeQuestion(question), withinMs))
+      return decodeReply(await client.unary(node, `${NODES_SERVICE}/${QUERY_METHOD}`, encodeQuery(question), withinMs))
     } catch (error) {
-      if (!isSilence(error)) throw error
+      if (!isUnavailable(error)) throw error
       throw new PlatformError(error.code, `node ${node} did not respond: ${error.message}`)
     }
   }
 
-  #clientOf(node: number): OtherNodes['client'] {
+  #clientOf(node: number): ClusterRpc['client'] {
     if (this.#cluster === undefined) throw new PlatformError(ERROR_CODES.notFound, `the cluster has no node ${node}`)
     return this.#cluster.client
   }
 
-  async #answer({ part, question, parameters }: Question): Promise<Buffer> {
-    const questions = this.#parts.get(part)
-    if (questions === undefined) return encodeAnswer({ isAbsent: true })
-    if (!Object.hasOwn(questions, question))
+  async #handle({ part, question, parameters }: NodeQuery): Promise<Buffer> {
+    const handlers = this.#services.get(part)
+    if (handlers === undefined) return encodeReply({ isAbsent: true })
+    if (!Object.hasOwn(handlers, question))
       throw new PlatformError(ERROR_CODES.notReady, `the version of this node does not support the query '${part}/${question}'`)
-    return encodeAnswer({ value: await questions[question]?.(...(parameters as never[])) })
+    return encodeReply({ value: await handlers[question]?.(...(parameters as never[])) })
   }
 }
 
-const isSilence = (error: unknown): error is PlatformError => isPlatformError(error) && SILENCE.includes(error.code)
+const isUnavailable = (error: unknown): error is PlatformError => isPlatformError(error) && UNAVAILABLE_CODES.includes(error.code)

@@ -11,68 +11,68 @@ import type { Feed } from '#contract/client/cluster/every-node'
 import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
 
 /** Limits the values buffered for a slow reader. */
-const WAITING_MAX = 1_000
+const BUFFERED_MAX = 1_000
 const RETRY_MS = 2_000
 /** How long opening the feed waits for the remote streams to start. */
-const BEGIN_MS = 1_000
+const START_TIMEOUT_MS = 1_000
 
-type Follow = (node: number, handler: RpcStreamHandler) => RpcStream
+type OpenStream = (node: number, handler: RpcStreamHandler) => RpcStream
 
 interface Source {
   stream: RpcStream | undefined
   /** The pending reconnect. */
   timer: Timer | undefined
   /** Whether the reader has been notified that this node is unreachable. */
-  isSilent: boolean
+  isUnreachable: boolean
 }
 
-export class JoinedFeed<T> implements AsyncIterableIterator<T> {
+export class MergedFeed<T> implements AsyncIterableIterator<T> {
   readonly #clock: Clock
   readonly #feed: Pick<Feed<never, T>, 'lost' | 'silent'>
-  readonly #follow: Follow
-  readonly #joined: LiveFeed<T, T>
+  readonly #openStream: OpenStream
+  readonly #merged: LiveFeed<T, T>
   readonly #sources = new Map<number, Source>()
   /** If there is a local feed, the merged feed ends with it. */
-  readonly #hasOwn: boolean
+  readonly #hasLocal: boolean
   #isClosed = false
   /** Nodes whose stream has neither started nor failed yet. */
-  readonly #beginning: Set<number>
+  readonly #starting: Set<number>
   readonly #sleeper: Sleeper
 
   /** `local` is undefined when only remote nodes are selected. */
   constructor(
     clock: Clock,
     feed: Pick<Feed<never, T>, 'lost' | 'silent'>,
-    own: AsyncIterableIterator<T> | undefined,
+    local: AsyncIterableIterator<T> | undefined,
     others: readonly number[],
-    follow: Follow,
+    openStream: OpenStream,
   ) {
     this.#clock = clock
     this.#sleeper = new Sleeper(clock)
     this.#feed = feed
-    this.#follow = follow
-    this.#hasOwn = own !== undefined
-    this.#joined = new LiveFeed<T, T>({
-      sizeMax: WAITING_MAX,
+    this.#openStream = openStream
+    this.#hasLocal = local !== undefined
+    this.#merged = new LiveFeed<T, T>({
+      sizeMax: BUFFERED_MAX,
       show: (value) => value,
       showLost: (count) => feed.lost(count),
       closed: () => {
         this.#close()
-        void own?.return?.()
+        void local?.return?.()
       },
     })
-    if (own !== undefined) void this.#drain(own)
-    this.#beginning = new Set(others)
+    if (local !== undefined) void this.#drain(local)
+    this.#starting = new Set(others)
     for (const node of others) {
-      const source: Source = { stream: undefined, timer: undefined, isSilent: false }
+      const source: Source = { stream: undefined, timer: undefined, isUnreachable: false }
       this.#sources.set(node, source)
       this.#open(node, source)
     }
   }
 
   /** Resolves once every remote stream has started or failed, or after a timeout. */
-  async begun(): Promise<void> {
-    if (this.#beginning.size > 0) await this.#sleeper.sleep(BEGIN_MS)
+  async started(): Promise<void> {
+    if (this.#starting.size > 0) await this.#sleeper.sleep(START_TIMEOUT_MS)
   }
 
   [Symbol.asyncIterator](): this {
@@ -80,21 +80,21 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   }
 
   next(): Promise<IteratorResult<T>> {
-    return this.#joined.next()
+    return this.#merged.next()
   }
 
   return(): Promise<IteratorReturnResult<undefined>> {
-    return this.#joined.return()
+    return this.#merged.return()
   }
 
-  async #drain(own: AsyncIterableIterator<T>): Promise<void> {
-    for await (const value of own) this.#joined.push(value)
+  async #drain(local: AsyncIterableIterator<T>): Promise<void> {
+    for await (const value of local) this.#merged.push(value)
     this.#end()
   }
 
   #end(): void {
     this.#close()
-    this.#joined.end()
+    this.#merged.end()
   }
 
   #close(): void {
@@ -107,33 +107,33 @@ export class JoinedFeed<T> implements AsyncIterableIterator<T> {
   }
 
   #open(node: number, source: Source): void {
-    source.stream = this.#follow(node, {
+    source.stream = this.#openStream(node, {
       onMessage: (message) => {
-        source.isSilent = false
-        this.#hasBegun(node)
+        source.isUnreachable = false
+        this.#markStarted(node)
         // An empty first message confirms that the remote feed is open.
         if (message.length === 0) return
         const value = parseJson(message)
-        this.#joined.push(value === undefined ? this.#feed.lost(1) : (value as T))
+        this.#merged.push(value === undefined ? this.#feed.lost(1) : (value as T))
       },
       onEnd: (error) => this.#ended(node, source, error),
     })
   }
 
-  #hasBegun(node: number): void {
-    if (this.#beginning.delete(node) && this.#beginning.size === 0) this.#sleeper.wake()
+  #markStarted(node: number): void {
+    if (this.#starting.delete(node) && this.#starting.size === 0) this.#sleeper.wake()
   }
 
   #ended(node: number, source: Source, error: PlatformError | undefined): void {
     if (this.#isClosed) return
     source.stream = undefined
-    this.#hasBegun(node)
+    this.#markStarted(node)
     if (error === undefined) {
-      if (!this.#hasOwn) this.#end()
+      if (!this.#hasLocal) this.#end()
       return
     }
-    if (!source.isSilent) this.#joined.push(this.#feed.silent(node))
-    source.isSilent = true
+    if (!source.isUnreachable) this.#merged.push(this.#feed.silent(node))
+    source.isUnreachable = true
     source.timer = this.#clock.after(RETRY_MS, () => this.#open(node, source))
   }
 }

@@ -6,40 +6,40 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseJsonObject } from '#base/text/json'
-import { NODE_PARTS, type NodePart } from '#contract/client/cluster/every-node'
+import { QUERY_SERVICES, type QueryServiceName } from '#contract/client/cluster/every-node'
 
 export const NODES_SERVICE = 'Nodes'
-export const ASK = 'ask'
-export const FOLLOW = 'follow'
+export const QUERY_METHOD = 'ask'
+export const WATCH_METHOD = 'follow'
 const VERSION = 1
 
-export interface Question {
-  readonly part: NodePart
+export interface NodeQuery {
+  readonly part: QueryServiceName
   readonly question: string
   readonly parameters: readonly unknown[]
 }
 
-export interface Answer {
+export interface NodeReply {
   readonly value?: unknown
   readonly isAbsent?: boolean
 }
 
-export const encodeQuestion = (question: Question): Buffer => Buffer.from(JSON.stringify({ version: VERSION, ...question }))
+export const encodeQuery = (question: NodeQuery): Buffer => Buffer.from(JSON.stringify({ version: VERSION, ...question }))
 
 /** Throws notReady for a query that this version does not understand. */
-export function decodeQuestion(bytes: Buffer): Question {
+export function decodeQuery(bytes: Buffer): NodeQuery {
   const { version, part, question, parameters } = parseJsonObject(bytes) ?? {}
-  const known = NODE_PARTS.find((name) => name === part)
+  const known = QUERY_SERVICES.find((name) => name === part)
   if (version !== VERSION || known === undefined || typeof question !== 'string' || !Array.isArray(parameters))
     throw new PlatformError(ERROR_CODES.notReady, 'the version of this node does not support the query')
   return { part: known, question, parameters: parameters.map((parameter: unknown) => parameter ?? undefined) }
 }
 
-export const encodeAnswer = (answer: Answer): Buffer => Buffer.from(JSON.stringify(answer))
+export const encodeReply = (reply: NodeReply): Buffer => Buffer.from(JSON.stringify(reply))
 
 /** Throws outcomeUnknown, so that the node counts as missing. */
-export function decodeAnswer(bytes: Buffer): Answer {
-  const answer = parseJsonObject(bytes)
-  if (answer === undefined) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'its reply is not a JSON object')
-  return answer
+export function decodeReply(bytes: Buffer): NodeReply {
+  const reply = parseJsonObject(bytes)
+  if (reply === undefined) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'its reply is not a JSON object')
+  return reply
 }

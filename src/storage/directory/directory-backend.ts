@@ -2,11 +2,11 @@
 // An archive in a directory, with one file per object. Each is written to a temporary file, synced and renamed.
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { OutsideDirectory } from '#base/port/backends'
+import type { ExternalDirectory } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
-import { type Backend, type BackendGround, misconfigured, type Place } from '../backend.ts'
+import { type ArchiveLocation, type Backend, type BackendDeps, misconfigured } from '../backend.ts'
 import { Listing } from './listing.ts'
-import { Root } from './root.ts'
+import { MountGuard } from './root.ts'
 
 /** Holds the files that are being written, by any node. */
 const INCOMING = '+incoming'
@@ -14,57 +14,57 @@ const INCOMING = '+incoming'
 const LEFTOVER_AGE_MS = 86_400_000
 const CLEANING_INTERVAL_MS = 3_600_000
 /** System errors that retrying cannot fix. */
-const LASTING: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EISDIR', 'EXDEV']
+const PERMANENT_CODES: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EISDIR', 'EXDEV']
 
 export class DirectoryBackend implements Backend {
-  readonly #ground: BackendGround
-  readonly #directory: OutsideDirectory
-  readonly #root: Root
+  readonly #deps: BackendDeps
+  readonly #directory: ExternalDirectory
+  readonly #root: MountGuard
   readonly #listing: Listing
   #cleansAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(ground: BackendGround, { path = '' }: Place) {
-    this.#ground = ground
-    this.#directory = ground.backends.directory(path)
-    this.#root = new Root(ground, this.#directory, path)
+  constructor(deps: BackendDeps, { path = '' }: ArchiveLocation) {
+    this.#deps = deps
+    this.#directory = deps.backends.directory(path)
+    this.#root = new MountGuard(deps, this.#directory, path)
     this.#listing = new Listing(this.#directory)
   }
 
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    return this.#put(name, parts, signal).catch(judge)
+    return this.#put(name, parts, signal).catch(rethrowClassified)
   }
 
   async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
     try {
       const buffers = await this.#directory.read(name, ranges, signal)
-      await this.#root.noteSeen()
+      await this.#root.recordSeen()
       return buffers
     } catch (error) {
-      if (!isPlatformError(error, ERROR_CODES.notFound)) return judge(error)
-      await this.#root.demand(signal).catch(judge)
+      if (!isPlatformError(error, ERROR_CODES.notFound)) return rethrowClassified(error)
+      await this.#root.requireMounted(signal).catch(rethrowClassified)
       return undefined
     }
   }
 
   async list(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
-    const objects = await this.#listing.page(prefix, after, signal).catch(judge)
+    const objects = await this.#listing.page(prefix, after, signal).catch(rethrowClassified)
     // Check afterwards, because the share may have been unmounted during the listing.
-    await this.#root.demand(signal).catch(judge)
+    await this.#root.requireMounted(signal).catch(rethrowClassified)
     return objects
   }
 
   remove(names: readonly string[], signal: AbortSignal): Promise<void> {
-    return this.#remove(names, signal).catch(judge)
+    return this.#remove(names, signal).catch(rethrowClassified)
   }
 
   close(): void {}
 
   async #put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     const directory = this.#directory
-    await this.#root.claim(signal)
+    await this.#root.prepareWrite(signal)
     await directory.makeDirectory(INCOMING, signal)
     await this.#removeLeftovers(signal).catch(ignoreFailure)
-    const temporary = `${INCOMING}/${this.#ground.random.bytes(12).toString('hex')}`
+    const temporary = `${INCOMING}/${this.#deps.random.bytes(12).toString('hex')}`
     const parents = parentsOf(name)
     try {
       await directory.write(temporary, parts, signal)
@@ -81,18 +81,18 @@ export class DirectoryBackend implements Backend {
 
   /** Not synced: an object that is back after a power loss is an orphan like any other. */
   async #remove(names: readonly string[], signal: AbortSignal): Promise<void> {
-    await this.#root.demand(signal)
+    await this.#root.requireMounted(signal)
     for (const name of names) await this.#directory.remove(name, signal)
     for (const parents of new Map(names.map(parentsOf).map((all) => [all.at(-1), all])).values())
       for (const parent of parents.toReversed()) if (!(await this.#directory.removeDirectory(parent, signal))) break
   }
 
   async #removeLeftovers(signal: AbortSignal): Promise<void> {
-    const { clock } = this.#ground
+    const { clock } = this.#deps
     if (clock.monotonic() < this.#cleansAtMs) return
     this.#cleansAtMs = clock.monotonic() + CLEANING_INTERVAL_MS
     for (const { name } of await this.#directory.entries(INCOMING, signal)) {
-      const facts = await this.#directory.facts(`${INCOMING}/${name}`, signal)
+      const facts = await this.#directory.stat(`${INCOMING}/${name}`, signal)
       if (facts !== undefined && facts.modifiedMs < clock.realtime() - LEFTOVER_AGE_MS)
         await this.#directory.remove(`${INCOMING}/${name}`, signal)
     }
@@ -102,6 +102,6 @@ export class DirectoryBackend implements Backend {
 /** Returns 'a' and 'a/b' for 'a/b/c'. */
 const parentsOf = (name: string): readonly string[] => [...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index))
 
-function judge(error: unknown): never {
-  throw isPlatformError(error) && LASTING.includes(error.detail['errno']) ? misconfigured(error.message) : error
+function rethrowClassified(error: unknown): never {
+  throw isPlatformError(error) && PERMANENT_CODES.includes(error.detail['errno']) ? misconfigured(error.message) : error
 }

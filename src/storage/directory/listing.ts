@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a directory tree in pages, sorted by name. A page reads only the directories of its objects and their ancestors.
-import type { OutsideDirectory } from '#base/port/backends'
+import type { ExternalDirectory } from '#base/port/backends'
 import type { StoredObject } from '#contract/client/pack-store'
 import { isObjectName, PAGE_OBJECTS } from '../backend.ts'
 
@@ -17,21 +17,21 @@ interface Page {
 }
 
 export class Listing {
-  readonly #directory: OutsideDirectory
+  readonly #directory: ExternalDirectory
   /** Saved after a full page, so that the next page does not reread a large directory. */
-  #rest: Pick<Page, 'prefix' | 'after' | 'contents'> | undefined
+  #continuation: Pick<Page, 'prefix' | 'after' | 'contents'> | undefined
 
-  constructor(directory: OutsideDirectory) {
+  constructor(directory: ExternalDirectory) {
     this.#directory = directory
   }
 
   async page(prefix: string, after: string, signal: AbortSignal): Promise<readonly StoredObject[]> {
-    const contents = this.#rest?.prefix === prefix && this.#rest.after === after ? this.#rest.contents : new Map()
-    this.#rest = undefined
+    const contents = this.#continuation?.prefix === prefix && this.#continuation.after === after ? this.#continuation.contents : new Map()
+    this.#continuation = undefined
     const page: Page = { prefix, after, signal, contents, objects: [] }
     await this.#walk('', page)
     const last = page.objects[PAGE_OBJECTS - 1]
-    if (last !== undefined) this.#rest = { prefix, after: last.name, contents }
+    if (last !== undefined) this.#continuation = { prefix, after: last.name, contents }
     return page.objects
   }
 
@@ -44,7 +44,7 @@ export class Listing {
         const mayHold = (path.startsWith(prefix) || prefix.startsWith(path)) && (path > after || after.startsWith(path))
         if (mayHold && isObjectName(path.slice(0, -1))) await this.#walk(path, page)
       } else if (path > after && path.startsWith(prefix) && isObjectName(path)) {
-        const facts = await this.#directory.facts(path, signal)
+        const facts = await this.#directory.stat(path, signal)
         if (facts !== undefined) objects.push({ name: path, bytes: facts.bytes })
       }
       if (objects.length === PAGE_OBJECTS) return

@@ -21,7 +21,7 @@ export async function readInfo(redis: RedisConnection): Promise<ReadonlyMap<stri
 }
 
 /** Rejects if the server may evict keys or lose them on restart. */
-export async function demandLasting(redis: RedisConnection): Promise<void> {
+export async function requireDurable(redis: RedisConnection): Promise<void> {
   const info = await readInfo(redis)
   const [policy, hasLog] = [info.get('maxmemory_policy'), info.get('aof_enabled')]
   if (policy === undefined || hasLog === undefined)

@@ -9,18 +9,18 @@ import { ConnectionPool } from '#base/pace/connection-pool'
 import type { RedisConnection } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import {
+  type ArchiveLocation,
   type Backend,
-  type BackendGround,
+  type BackendDeps,
   BEYOND_NAMES,
   bytesOf,
   misconfigured,
   PAGE_OBJECTS,
-  type Place,
   unreachable,
 } from '../backend.ts'
 import { chunkCount, chunksOf, readInPieces } from '../chunks.ts'
 import { databaseAddress } from '../database-address.ts'
-import { awaitDisk, demandLasting, readInfo } from './durability.ts'
+import { awaitDisk, readInfo, requireDurable } from './durability.ts'
 
 /** A script, because a server that is out of memory refuses MULTI just when deletion matters most. */
 const REMOVE = "redis.call('UNLINK', unpack(KEYS, 3)) redis.call('ZREM', KEYS[1], ARGV[1]) redis.call('HDEL', KEYS[2], ARGV[1])"
@@ -36,31 +36,31 @@ const ADVICE: readonly (readonly [answer: RegExp, failure: typeof unreachable, a
 ]
 
 export class RedisBackend implements Backend {
-  readonly #ground: BackendGround
+  readonly #deps: BackendDeps
   readonly #prefix: string
   readonly #names: string
   readonly #sizes: string
   readonly #connections: ConnectionPool<RedisConnection>
 
-  constructor(ground: BackendGround, place: Place) {
-    this.#ground = ground
-    this.#prefix = (place.prefix ?? 'robustmq').replace(/:$/, '')
+  constructor(deps: BackendDeps, location: ArchiveLocation) {
+    this.#deps = deps
+    this.#prefix = (location.prefix ?? 'robustmq').replace(/:$/, '')
     this.#names = `${this.#prefix}:names`
     this.#sizes = `${this.#prefix}:sizes`
-    this.#connections = new ConnectionPool(ground.clock, (life) => ground.backends.redis(databaseAddress(place), life))
+    this.#connections = new ConnectionPool(deps.clock, (lifetime) => deps.backends.redis(databaseAddress(location), lifetime))
   }
 
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     return this.#use(signal, async (redis) => {
-      await demandLasting(redis)
+      await requireDurable(redis)
       await redis.send(['MULTI'])
       let chunk = 0
       for (const content of chunksOf(parts)) await redis.send(['SET', this.#keyOf(name, chunk++), content])
       await redis.send(['HSET', this.#sizes, name, String(bytesOf(parts))])
       await redis.send(['ZADD', this.#names, '0', name])
-      const refusal = ((await redis.send(['EXEC'])) as readonly unknown[]).find((answer) => answer instanceof Error)
+      const refusal = ((await redis.send(['EXEC'])) as readonly unknown[]).find((response) => response instanceof Error)
       if (refusal !== undefined) throw refusal
-      this.#ground.warn(await awaitDisk(redis))
+      this.#deps.warn(await awaitDisk(redis))
     })
   }
 
@@ -124,9 +124,9 @@ export class RedisBackend implements Backend {
 
   #use<T>(signal: AbortSignal, work: (redis: RedisConnection) => Promise<T>): Promise<T> {
     return this.#connections.use(signal, work).catch((error: unknown) => {
-      const answer = messageOf(error)
-      const [, failure, advice] = ADVICE.find(([pattern]) => pattern.test(answer)) ?? []
-      throw failure?.(`${advice}: ${answer}`) ?? error
+      const response = messageOf(error)
+      const [, failure, advice] = ADVICE.find(([pattern]) => pattern.test(response)) ?? []
+      throw failure?.(`${advice}: ${response}`) ?? error
     })
   }
 }

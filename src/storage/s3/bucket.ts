@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Signed requests to one bucket, for archives and the S3 sink.
 import type { PlatformError } from '#base/error'
-import { Slots } from '#base/pace/slots'
-import type { WebAnswer, WebClient } from '#base/port/backends'
+import { Semaphore } from '#base/pace/slots'
+import type { WebClient, WebResponse } from '#base/port/backends'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
-import type { BackendGround, Place } from '../backend.ts'
-import { refusalOf } from './refusal.ts'
+import type { ArchiveLocation, BackendDeps } from '../backend.ts'
+import { s3ErrorOf } from './refusal.ts'
 
 export interface BucketRequest {
   readonly method: 'GET' | 'PUT' | 'DELETE'
@@ -19,7 +19,7 @@ export interface BucketRequest {
 
 const REQUESTS_MAX = 16
 /** Minimum response size limit, enough for a listing page or an error. */
-const ANSWER_BYTES = 4 * 1024 * 1024
+const RESPONSE_BYTES = 4 * 1024 * 1024
 
 export interface BucketAddress {
   /** For error messages. */
@@ -31,18 +31,20 @@ export interface BucketAddress {
   readonly authority: string | undefined
 }
 
-type BucketPorts = Pick<BackendGround, 'backends' | 'hashing' | 'clock'>
+type BucketPorts = Pick<BackendDeps, 'backends' | 'hashing' | 'clock'>
 
-export function archiveAddress(place: Place): BucketAddress {
-  const { bucket = '', accessKey = '', secretKey = '', sessionToken, region, authority } = place
-  const { protocol, host, hostname } = new URL(place.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`)
+export function archiveAddress(location: ArchiveLocation): BucketAddress {
+  const { bucket = '', accessKey = '', secretKey = '', sessionToken, region, authority } = location
+  const { protocol, host, hostname } = new URL(
+    location.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`,
+  )
   // Amazon's wildcard certificate does not cover bucket names with dots.
   const isVirtual =
-    place.addressing === undefined
+    location.addressing === undefined
       ? /\.amazonaws\.com(\.cn)?$/.test(hostname) && /^[a-z0-9-]+$/.test(bucket)
-      : place.addressing === 'virtual'
+      : location.addressing === 'virtual'
   // Provider consoles show URLs that already include the bucket.
-  const namesBucket = hostname.startsWith(`${bucket}.s3`) && place.addressing !== 'path'
+  const namesBucket = hostname.startsWith(`${bucket}.s3`) && location.addressing !== 'path'
   const url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
   return { name: bucket, url, key: { accessKey, secretKey, sessionToken, region: region ?? regionOfHost(hostname) }, authority }
 }
@@ -51,7 +53,7 @@ export class Bucket {
   readonly #ports: BucketPorts
   readonly #address: BucketAddress
   readonly #client: WebClient
-  readonly #slots = new Slots(REQUESTS_MAX)
+  readonly #slots = new Semaphore(REQUESTS_MAX)
 
   constructor(ports: BucketPorts, address: BucketAddress) {
     this.#ports = ports
@@ -61,16 +63,17 @@ export class Bucket {
 
   /** Rejects with configInvalid when an operator has to act. */
   async put(key: string, contentType: string, body: readonly Buffer[], signal: AbortSignal): Promise<void> {
-    const answer = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType }, body }, signal)
+    const response = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType }, body }, signal)
     // S3 acknowledges with an ETag and no body. A web page may have an ETag too.
-    if (answer.status !== 200 || answer.headers['etag'] === undefined || answer.body.toString().trim() !== '') throw this.refusal(answer)
+    if (response.status !== 200 || response.headers['etag'] === undefined || response.body.toString().trim() !== '')
+      throw this.errorOf(response)
   }
 
   /** Resolves for any HTTP status. Uploads carry two digests, because some servers ignore the SHA-256 and Object Lock requires the MD5. */
   async send(
     { method, key, query = {}, headers = {}, body = [], answerBytesMax = 0 }: BucketRequest,
     signal: AbortSignal,
-  ): Promise<WebAnswer> {
+  ): Promise<WebResponse> {
     const { backends, hashing, clock } = this.#ports
     const path = key === '' ? '' : `/${key.split('/').map(escapeForS3).join('/')}`
     const url = new URL(this.#address.url + path)
@@ -79,15 +82,15 @@ export class Bucket {
       .join('&')
     const sha256 = await backends.digest('sha256', body)
     const md5 = method === 'PUT' ? { 'content-md5': (await backends.digest('md5', body)).toString('base64') } : {}
-    const send = (): Promise<WebAnswer> => {
+    const send = (): Promise<WebResponse> => {
       const signed = signS3(hashing, clock.realtime(), this.#address.key, { method, url, headers: { ...headers, ...md5 }, sha256 })
-      return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, ANSWER_BYTES) }, signal)
+      return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, RESPONSE_BYTES) }, signal)
     }
     return await this.#slots.run(send, { signal })
   }
 
-  refusal(answer: WebAnswer): PlatformError {
-    return refusalOf(answer, { bucket: this.#address.name, region: this.#address.key.region, nowMs: this.#ports.clock.realtime() })
+  errorOf(response: WebResponse): PlatformError {
+    return s3ErrorOf(response, { bucket: this.#address.name, region: this.#address.key.region, nowMs: this.#ports.clock.realtime() })
   }
 
   close(): void {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Classifies S3 error responses as transient or permanent, and adds advice for the operator.
 import type { PlatformError } from '#base/error'
-import type { WebAnswer } from '#base/port/backends'
+import type { WebResponse } from '#base/port/backends'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { misconfigured, unreachable } from '../backend.ts'
 
 /** Request details used in the advice. */
-export interface Asked {
+export interface RequestContext {
   readonly bucket: string
   readonly region: string
   readonly nowMs: number
@@ -17,9 +17,9 @@ const MESSAGE_CHARACTERS_MAX = 200
 /** The text of the first element of that name, with its escapes. S3 nests no element in one of the same name. */
 export const elementOf = (xml: string, name: string): string | undefined => new RegExp(`<${name}>([^<]*)</${name}>`).exec(xml)?.[1]
 
-export const codeOf = ({ body }: WebAnswer): string => elementOf(body.toString(), 'Code') ?? ''
+export const codeOf = ({ body }: WebResponse): string => elementOf(body.toString(), 'Code') ?? ''
 
-const OF_OPERATOR: ReadonlyMap<string, string> = new Map([
+const ADVICE: ReadonlyMap<string, string> = new Map([
   ['InvalidAccessKeyId', 'the server does not know access_key'],
   ['SignatureDoesNotMatch', 'secret_key does not match access_key, or a proxy changes the request'],
   ['ExpiredToken', 'session_token has expired'],
@@ -29,34 +29,35 @@ const OF_OPERATOR: ReadonlyMap<string, string> = new Map([
 ])
 
 /** Corruption or a timeout in transit, a conflicting request, or a full bucket. */
-const PASSING = /^(BadDigest|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|OperationAborted|.*QuotaExceeded)$/
+const TRANSIENT_CODES = /^(BadDigest|XAmzContentSHA256Mismatch|IncompleteBody|RequestTimeout|OperationAborted|.*QuotaExceeded)$/
 
-export function refusalOf(answer: WebAnswer, asked: Asked): PlatformError {
-  const { status, headers } = answer
-  const xml = answer.body.toString()
-  const code = codeOf(answer)
+export function s3ErrorOf(response: WebResponse, context: RequestContext): PlatformError {
+  const { status, headers } = response
+  const xml = response.body.toString()
+  const code = codeOf(response)
   const message = (elementOf(xml, 'Message') ?? '').replaceAll(/\s+/g, ' ').slice(0, MESSAGE_CHARACTERS_MAX)
-  const said = `(${[status, code, message].filter((part) => part !== '').join(' ')})`
-  if (status === 429 || code === 'SlowDown') return unreachable(`the server asks for fewer requests ${said}`)
-  if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${said}`)
+  const detail = `(${[status, code, message].filter((part) => part !== '').join(' ')})`
+  if (status === 429 || code === 'SlowDown') return unreachable(`the server asks for fewer requests ${detail}`)
+  if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${detail}`)
   const region = String(headers['x-amz-bucket-region'] ?? elementOf(xml, 'Region') ?? '')
-  if (region !== '' && region !== asked.region && (status < 400 || /^AuthorizationHeaderMalformed$|Region|Location/.test(code)))
+  if (region !== '' && region !== context.region && (status < 400 || /^AuthorizationHeaderMalformed$|Region|Location/.test(code)))
     return misconfigured(
-      `the bucket is in the region ${region}, not in ${asked.region}: set region = "${region}", and a url of that region or none ${said}`,
+      `the bucket is in the region ${region}, not in ${context.region}: set region = "${region}", and a url of that region or none ${detail}`,
     )
   if (status >= 300 && status < 400) {
     const target = elementOf(xml, 'Endpoint') ?? String(headers['location'] ?? 'another server').split('?', 1)[0]
     // Amazon sends 307 for some hours after a bucket is created.
     return (status === 307 ? unreachable : misconfigured)(
-      `the server redirects to ${target}: set url and region to those of the bucket ${said}`,
+      `the server redirects to ${target}: set url and region to those of the bucket ${detail}`,
     )
   }
   if (code === 'RequestTimeTooSkewed') {
-    const times = `it is ${formatRfc3339(asked.nowMs)} here, and ${elementOf(xml, 'ServerTime') ?? headers['date']} there`
-    return misconfigured(`the clocks of this node and of the server differ too much: ${times} ${said}`)
+    const times = `it is ${formatRfc3339(context.nowMs)} here, and ${elementOf(xml, 'ServerTime') ?? headers['date']} there`
+    return misconfigured(`the clocks of this node and of the server differ too much: ${times} ${detail}`)
   }
-  if (status === 408 || status === 409 || PASSING.test(code)) return unreachable(`the server did not take the request this time ${said}`)
-  if (code === 'NoSuchBucket') return misconfigured(`there is no bucket ${asked.bucket}: create it ${said}`)
-  if (code === '') return misconfigured(`this is not an S3 response: check url and addressing ${said}`)
-  return misconfigured(`${OF_OPERATOR.get(code) ?? 'the server refuses'} ${said}`)
+  if (status === 408 || status === 409 || TRANSIENT_CODES.test(code))
+    return unreachable(`the server did not take the request this time ${detail}`)
+  if (code === 'NoSuchBucket') return misconfigured(`there is no bucket ${context.bucket}: create it ${detail}`)
+  if (code === '') return misconfigured(`this is not an S3 response: check url and addressing ${detail}`)
+  return misconfigured(`${ADVICE.get(code) ?? 'the server refuses'} ${detail}`)
 }

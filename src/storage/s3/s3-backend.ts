@@ -2,9 +2,9 @@
 // An archive in a bucket. Uses only operations that every S3 server supports: PUT, ranged GET, single-object DELETE and ListObjectsV2.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { WebAnswer } from '#base/port/backends'
+import type { WebResponse } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
-import { type Backend, type BackendGround, isObjectName, PAGE_OBJECTS, type Place, unreachable } from '../backend.ts'
+import { type ArchiveLocation, type Backend, type BackendDeps, isObjectName, PAGE_OBJECTS, unreachable } from '../backend.ts'
 import { archiveAddress, Bucket } from './bucket.ts'
 import { codeOf, elementOf } from './refusal.ts'
 
@@ -16,27 +16,27 @@ export class S3Backend implements Backend {
   /** Empty, or with a '/' at its end. */
   readonly #prefix: string
 
-  constructor(ground: BackendGround, place: Place) {
-    this.#bucket = new Bucket(ground, archiveAddress(place))
-    this.#prefix = place.prefix?.replace(/\/?$/, '/') ?? ''
+  constructor(deps: BackendDeps, location: ArchiveLocation) {
+    this.#bucket = new Bucket(deps, archiveAddress(location))
+    this.#prefix = location.prefix?.replace(/\/?$/, '/') ?? ''
   }
 
   async put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     await this.#bucket
       .put(this.#prefix + name, 'application/octet-stream', parts, signal)
-      .catch((error: unknown) => this.#explainCut(error, name, signal))
+      .catch((error: unknown) => this.#diagnoseReset(error, name, signal))
   }
 
   async read(name: string, ranges: readonly ByteRange[], signal: AbortSignal): Promise<readonly Buffer[] | undefined> {
     const end = ranges.reduce((last, { offset, length }) => Math.max(last, offset + length), 0)
     /** Set if the server ignores the Range header. */
     let whole: Buffer | undefined
-    const buffers = await mapSome(ranges, async ({ offset, length }) => {
+    const buffers = await mapConcurrently(ranges, async ({ offset, length }) => {
       if (whole === undefined) {
         const headers = { range: `bytes=${offset}-${offset + length - 1}` }
-        const answer = await this.#bucket.send({ method: 'GET', key: this.#prefix + name, headers, answerBytesMax: end }, signal)
-        if (answer.status !== 200 || answer.headers['etag'] === undefined) return this.#rangeIn(answer, { offset, length })
-        whole = answer.body
+        const response = await this.#bucket.send({ method: 'GET', key: this.#prefix + name, headers, answerBytesMax: end }, signal)
+        if (response.status !== 200 || response.headers['etag'] === undefined) return this.#rangeIn(response, { offset, length })
+        whole = response.body
       }
       // Copy, so that the caller does not retain the whole object.
       return Buffer.from(whole.subarray(offset, offset + length))
@@ -49,22 +49,22 @@ export class S3Backend implements Backend {
     let from: Readonly<Record<string, string>> = after < prefix || after === '' ? {} : { 'start-after': this.#prefix + after }
     // A page may be empty or hold only foreign objects without being the last.
     for (;;) {
-      const answer = await this.#bucket.send({ method: 'GET', key: '', query: { ...query, ...from } }, signal)
-      const xml = answer.body.toString()
-      if (answer.status !== 200 || !xml.includes('</ListBucketResult>')) throw this.#bucket.refusal(answer)
+      const response = await this.#bucket.send({ method: 'GET', key: '', query: { ...query, ...from } }, signal)
+      const xml = response.body.toString()
+      if (response.status !== 200 || !xml.includes('</ListBucketResult>')) throw this.#bucket.errorOf(response)
       const objects = this.#objectsIn(xml).filter(({ name }) => name.startsWith(prefix) && name > after)
       if (objects.length > 0 || elementOf(xml, 'IsTruncated') !== 'true') return objects.sort((a, b) => (a.name < b.name ? -1 : 1))
       const token = elementOf(xml, 'NextContinuationToken')
-      if (token === undefined) throw this.#bucket.refusal(answer)
+      if (token === undefined) throw this.#bucket.errorOf(response)
       from = { 'continuation-token': token.replaceAll('&amp;', '&') }
     }
   }
 
   /** Deletes individually, because Google Cloud Storage has no bulk delete. */
   async remove(names: readonly string[], signal: AbortSignal): Promise<void> {
-    await mapSome(names, async (name) => {
-      const answer = await this.#bucket.send({ method: 'DELETE', key: this.#prefix + name }, signal)
-      if (answer.status >= 300 && codeOf(answer) !== 'NoSuchKey') throw this.#bucket.refusal(answer)
+    await mapConcurrently(names, async (name) => {
+      const response = await this.#bucket.send({ method: 'DELETE', key: this.#prefix + name }, signal)
+      if (response.status >= 300 && codeOf(response) !== 'NoSuchKey') throw this.#bucket.errorOf(response)
     })
   }
 
@@ -72,15 +72,15 @@ export class S3Backend implements Backend {
     this.#bucket.close()
   }
 
-  #rangeIn(answer: WebAnswer, { offset, length }: ByteRange): Buffer | undefined {
-    const { status, headers, body } = answer
+  #rangeIn(response: WebResponse, { offset, length }: ByteRange): Buffer | undefined {
+    const { status, headers, body } = response
     if (status === 416) return Buffer.alloc(0)
     // A 404 from a proxy or for a missing bucket says nothing about the object.
-    if (status === 404 && codeOf(answer) === 'NoSuchKey') return undefined
-    if (status !== 206) throw this.#bucket.refusal(answer)
+    if (status === 404 && codeOf(response) === 'NoSuchKey') return undefined
+    if (status !== 206) throw this.#bucket.errorOf(response)
     const [, first, size] = /^bytes (\d+)-\d+\/(\d+|\*)$/.exec(String(headers['content-range'])) ?? []
-    const isWhole = body.length >= length || offset + body.length === Number(size)
-    if (Number(first) !== offset || !isWhole)
+    const isComplete = body.length >= length || offset + body.length === Number(size)
+    if (Number(first) !== offset || !isComplete)
       throw unreachable(`the server sent another range than was asked for: ${headers['content-range']}`)
     return body.subarray(0, length)
   }
@@ -94,7 +94,7 @@ export class S3Backend implements Backend {
   }
 
   /** A server that refuses an upload may reset the connection before its response is read. A small request reveals the reason. */
-  async #explainCut(error: unknown, name: string, signal: AbortSignal): Promise<never> {
+  async #diagnoseReset(error: unknown, name: string, signal: AbortSignal): Promise<never> {
     if (!['EPIPE', 'ECONNRESET'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
     const refusal = await this.list(name, '', signal).catch((reason: unknown) => reason)
     throw isPlatformError(refusal, ERROR_CODES.configInvalid) ? refusal : error
@@ -102,17 +102,17 @@ export class S3Backend implements Backend {
 }
 
 /** Maps with bounded concurrency. Waits for work in flight before rejecting. */
-async function mapSome<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<readonly R[]> {
+async function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<readonly R[]> {
   const results: R[] = []
   const failures: unknown[] = []
   let next = 0
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     while (next < items.length && failures.length === 0) {
       const at = next++
       results[at] = await work(items[at] as T)
     }
   }
-  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, () => lane().catch((error: unknown) => failures.push(error))))
+  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, () => worker().catch((error: unknown) => failures.push(error))))
   if (failures.length > 0) throw failures[0]
   return results
 }

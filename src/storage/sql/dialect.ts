@@ -9,7 +9,7 @@ import type { Backends, DatabaseAddress, SqlConnection } from '#base/port/backen
 export type ErrorKind = 'no-table' | 'read-only' | 'permanent' | 'transient'
 
 export interface Dialect {
-  connect(backends: Backends, address: DatabaseAddress, life: AbortSignal): Promise<SqlConnection>
+  connect(backends: Backends, address: DatabaseAddress, lifetime: AbortSignal): Promise<SqlConnection>
   /** Identifier quote character. */
   readonly quote: string
   /** Statements that create the table unless it is there. */
@@ -21,9 +21,9 @@ export interface Dialect {
   /** Describes any setting that could lose a commit. Rejects if the server cannot hold an archive. */
   inspect(connection: SqlConnection): Promise<string | undefined>
   /** Returns one row, whose column `replica` is 1 or 0. */
-  readonly askReplica: string
+  readonly replicaQuery: string
   kindOf(error: unknown): ErrorKind
 }
 
 /** Longer than any pause between two chunks on a working connection. */
-export const SILENCE_SECONDS_MAX = 120
+export const IDLE_SECONDS_MAX = 120

@@ -2,7 +2,7 @@
 // The dialect of MySQL and MariaDB, which share error numbers.
 import { misconfigured } from '../backend.ts'
 import { CHUNK_BYTES } from '../chunks.ts'
-import { type Dialect, SILENCE_SECONDS_MAX } from './dialect.ts'
+import { type Dialect, IDLE_SECONDS_MAX } from './dialect.ts'
 
 const NO_TABLE = 1146
 const READ_ONLY = [1290, 1792, 1836]
@@ -10,17 +10,17 @@ const READ_ONLY = [1290, 1792, 1836]
  * Errors about the database, login, host, permissions, table schema, authentication plugin, password expiry, required TLS or a locked
  * account.
  */
-const LASTING = [1044, 1045, 1049, 1054, 1130, 1142, 1143, 1251, 1524, 1698, 1820, 1862, 3118, 3159, 4151]
+const PERMANENT_CODES = [1044, 1045, 1049, 1054, 1130, 1142, 1143, 1251, 1524, 1698, 1820, 1862, 3118, 3159, 4151]
 
 export const MYSQL: Dialect = {
-  async connect(backends, address, life) {
-    const connection = await backends.sql(address, life).catch((error: NodeJS.ErrnoException) => {
+  async connect(backends, address, lifetime) {
+    const connection = await backends.sql(address, lifetime).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED') throw error
       throw misconfigured(
         'the server takes this password over TLS only: set ca, or in a network that you trust add ?allowPublicKeyRetrieval=true to url',
       )
     })
-    await connection.query(`set session autocommit = 1, wait_timeout = ${SILENCE_SECONDS_MAX}`)
+    await connection.query(`set session autocommit = 1, wait_timeout = ${IDLE_SECONDS_MAX}`)
     return connection
   },
   quote: '`',
@@ -38,11 +38,13 @@ export const MYSQL: Dialect = {
     // 3 is MariaDB's, and syncs more often than 1.
     return [1, 3].includes(Number(flush)) ? undefined : `innodb_flush_log_at_trx_commit = ${flush}`
   },
-  askReplica: "select concat(@@read_only) not in ('0', 'OFF') as replica",
+  replicaQuery: "select concat(@@read_only) not in ('0', 'OFF') as replica",
   kindOf(error) {
     const { errno = 0, code = '' } = error as NodeJS.ErrnoException
     if (errno === NO_TABLE) return 'no-table'
     if (READ_ONLY.includes(errno)) return 'read-only'
-    return LASTING.includes(errno) || /^(AUTH_SWITCH_PLUGIN|HANDSHAKE_NO_SSL_SUPPORT)/.test(String(code)) ? 'permanent' : 'transient'
+    return PERMANENT_CODES.includes(errno) || /^(AUTH_SWITCH_PLUGIN|HANDSHAKE_NO_SSL_SUPPORT)/.test(String(code))
+      ? 'permanent'
+      : 'transient'
   },
 }

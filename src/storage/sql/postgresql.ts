@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // An archive in PostgreSQL.
 import { messageOf } from '#base/error'
-import { type Dialect, SILENCE_SECONDS_MAX } from './dialect.ts'
+import { type Dialect, IDLE_SECONDS_MAX } from './dialect.ts'
 
 /** SQLSTATE classes: unsupported feature, authorization, database, schema, and syntax or access rule. */
-const LASTING = /^(0A|28|3D|3F|42)...$/
+const PERMANENT_CODES = /^(0A|28|3D|3F|42)...$/
 /** Another node has created the table at the same moment. */
 const CREATED_TWICE = ['42P07', '42710']
 
 export const POSTGRESQL: Dialect = {
-  async connect(backends, address, life) {
-    const connection = await backends.sql(address, life)
+  async connect(backends, address, lifetime) {
+    const connection = await backends.sql(address, lifetime)
     return { ...connection, query: (statement, values) => connection.query(numberParameters(statement), values) }
   },
   quote: '"',
@@ -21,7 +21,7 @@ export const POSTGRESQL: Dialect = {
     `alter table ${table} alter column content set storage external`,
     'commit',
   ],
-  begin: ['begin', `set local idle_in_transaction_session_timeout = '${SILENCE_SECONDS_MAX}s'`],
+  begin: ['begin', `set local idle_in_transaction_session_timeout = '${IDLE_SECONDS_MAX}s'`],
   upsert: (table) =>
     `insert into ${table} (name, chunk, object_bytes, content) values (?, ?, ?, ?) on conflict (name, chunk) do update set object_bytes = excluded.object_bytes, content = excluded.content`,
   async inspect(connection) {
@@ -30,13 +30,13 @@ export const POSTGRESQL: Dialect = {
     )
     return off.length === 0 ? undefined : off.map(({ name }) => `${name} = off`).join(' and ')
   },
-  askReplica: 'select pg_is_in_recovery()::integer as replica',
+  replicaQuery: 'select pg_is_in_recovery()::integer as replica',
   kindOf(error) {
     const { code = '' } = error as NodeJS.ErrnoException
     if (code === '42P01') return 'no-table'
     if (code === '25006') return 'read-only'
-    const isOfClient = /password must be|does not support SSL/.test(messageOf(error))
-    return isOfClient || (LASTING.test(code) && !CREATED_TWICE.includes(code)) ? 'permanent' : 'transient'
+    const isClientError = /password must be|does not support SSL/.test(messageOf(error))
+    return isClientError || (PERMANENT_CODES.test(code) && !CREATED_TWICE.includes(code)) ? 'permanent' : 'transient'
   },
 }
 

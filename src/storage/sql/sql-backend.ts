@@ -6,13 +6,13 @@ import { ConnectionPool } from '#base/pace/connection-pool'
 import type { SqlConnection } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import {
+  type ArchiveLocation,
   type Backend,
-  type BackendGround,
+  type BackendDeps,
   BEYOND_NAMES,
   bytesOf,
   misconfigured,
   PAGE_OBJECTS,
-  type Place,
   unreachable,
 } from '../backend.ts'
 import { chunksOf, type Piece, readInPieces } from '../chunks.ts'
@@ -20,23 +20,23 @@ import { databaseAddress } from '../database-address.ts'
 import type { Dialect } from './dialect.ts'
 
 export class SqlBackend implements Backend {
-  readonly #ground: BackendGround
+  readonly #deps: BackendDeps
   readonly #dialect: Dialect
   /** The quoted table name. */
   readonly #table: string
   readonly #connections: ConnectionPool<SqlConnection>
 
-  constructor(ground: BackendGround, place: Place, dialect: Dialect) {
-    this.#ground = ground
+  constructor(deps: BackendDeps, location: ArchiveLocation, dialect: Dialect) {
+    this.#deps = deps
     this.#dialect = dialect
-    this.#table = (place.table ?? ARCHIVE_DEFAULTS.table).replaceAll(/\w+/g, (name) => dialect.quote + name + dialect.quote)
-    this.#connections = new ConnectionPool(ground.clock, (life) => dialect.connect(ground.backends, databaseAddress(place), life))
+    this.#table = (location.table ?? ARCHIVE_DEFAULTS.table).replaceAll(/\w+/g, (name) => dialect.quote + name + dialect.quote)
+    this.#connections = new ConnectionPool(deps.clock, (lifetime) => dialect.connect(deps.backends, databaseAddress(location), lifetime))
   }
 
   put(name: string, parts: readonly Buffer[], signal: AbortSignal): Promise<void> {
     return this.#use(signal, async (connection) => {
       const risk = await this.#dialect.inspect(connection)
-      this.#ground.warn(risk && `the server has ${risk}, so a power loss there can lose packs that the nodes no longer have`)
+      this.#deps.warn(risk && `the server has ${risk}, so a power loss there can lose packs that the nodes no longer have`)
       try {
         await this.#insert(connection, name, parts)
       } catch (error) {
@@ -54,7 +54,7 @@ export class SqlBackend implements Backend {
       const rows = await this.#query(connection, `select chunk from ${this.#table} where name = ? limit 1`, [name])
       // The object may have been written after the first read.
       if (rows.length > 0) return await readInPieces(ranges, (pieces) => this.#select(connection, name, pieces))
-      const [{ replica } = {}] = await connection.query(this.#dialect.askReplica)
+      const [{ replica } = {}] = await connection.query(this.#dialect.replicaQuery)
       if (Number(replica) === 1) throw unreachable('the server is a read-only replica, which may not have it yet')
       return undefined
     })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { test } from 'node:test'
-import type { GroupPicture } from '../../../src/cli/cluster-look.ts'
+import type { GroupSummary } from '../../../src/cli/cluster-look.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture } from '../operator-command.ts'
@@ -33,7 +33,7 @@ test('a fourth engine joins under load and takes its part of the messages; anoth
     timeoutMs: 180_000,
   })
   for (const publisher of publishers) publisher.stopping = true
-  const isShared = (logs: readonly GroupPicture[]): boolean =>
+  const isShared = (logs: readonly GroupSummary[]): boolean =>
     logs.length >= TOPICS && logs.every(({ partial, voters }) => partial.length === 1 && voters.length === 3)
   await until(async () => isShared(await logsOf(cluster)), { what: 'each log is whole on three of four nodes', timeoutMs: 180_000 })
   for (const { group, voters, partial } of await logsOf(cluster))
@@ -58,10 +58,10 @@ test('a fourth engine joins under load and takes its part of the messages; anoth
 })
 
 /** Those of the topics. */
-const logsOf = async (cluster: MetaCluster): Promise<readonly GroupPicture[]> =>
+const logsOf = async (cluster: MetaCluster): Promise<readonly GroupSummary[]> =>
   (await picture(cluster)).groups.filter(({ votesMax, commit }) => votesMax > 0 && commit > STEP / 10)
 
-const votesOf = (node: number, logs: readonly GroupPicture[]): number => logs.filter(({ voters }) => voters.includes(node)).length
+const votesOf = (node: number, logs: readonly GroupSummary[]): number => logs.filter(({ voters }) => voters.includes(node)).length
 
 function sizeOf(directory: string): number {
   let bytes = 0

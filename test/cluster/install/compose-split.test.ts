@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
-import type { ClusterPicture } from '../../../src/cli/cluster-look.ts'
+import type { ClusterStatus } from '../../../src/cli/cluster-look.ts'
 import { eventually } from '../eventually.ts'
 import { Containers, IMAGE_CONFIG, servicesOf } from './compose-containers.ts'
 import { NamedHosts } from './named-hosts.ts'
@@ -27,7 +27,7 @@ test('the split layout keeps every message while engines are added, moved, empti
   const broker = (name: string): Broker => ({ prefix: hosts.commandOn(name), port: containers.process(name).port })
   const ctl = (...words: readonly (string | number)[]): Promise<string> =>
     containers.exec('meta1', ['ctl', 'cluster', '--timeout', '150s', ...words.map(String)])
-  const status = async (): Promise<ClusterPicture> => JSON.parse(await ctl('status', '--json')) as ClusterPicture
+  const status = async (): Promise<ClusterStatus> => JSON.parse(await ctl('status', '--json')) as ClusterStatus
   const idOf = (name: string): number => Number(/"node_id":([0-9]*)/.exec(readFileSync(`${containers.dataOf(name)}/identity`, 'utf8'))?.[1])
   const engineIds = (): ReadonlySet<number> => new Set(['engine-1', 'engine-2', 'engine-3'].map(idOf))
   const directoryOf = (name: string): string => readlinkSync(containers.dataOf(name))

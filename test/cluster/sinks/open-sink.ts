@@ -2,7 +2,7 @@
 // Sinks as the runtime opens them, with the real ports of a node.
 
 import type { TestContext } from 'node:test'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import type { SourceLimits } from '#base/port/source-client'
 import { NodeBackends, NodeClock, NodeDisk, NodeHashing, NodeHttp, NodeSources } from '#runtime'
 import type { Sink, SinkRecord, SinkServices, SinkType, WriteOutcome } from '../../../src/connector/sink/sink.ts'
@@ -18,7 +18,7 @@ export async function openSink(context: TestContext, type: SinkType, settings: R
     sql: new NodeSources().sqlWriter,
     clock: new NodeClock(),
     backends: new NodeBackends(),
-    fileAppends: new Slots(1),
+    fileAppends: new Semaphore(1),
     hashing: new NodeHashing(1),
     disk: await NodeDisk.open(temporaryDirectory(context)),
     http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits),

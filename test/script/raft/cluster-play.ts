@@ -172,7 +172,7 @@ export class ClusterPlayer {
         core.compact(Number(argument))
         return
       case 'forgetful':
-        this.#said.push(`has forgotten: ${core.takeForgetful().join(', ') || 'nobody'}`)
+        this.#said.push(`has forgotten: ${core.takeLostLogPeers().join(', ') || 'nobody'}`)
         return
       default:
         assert.fail(`no command is called ${name}`)

@@ -133,7 +133,7 @@ export class ArchiveCluster {
       get: (name) => all.find((archive) => archive.name === name),
       all: () => all,
       describe: () => undefined,
-      problemOf: () => undefined,
+      conflictOf: () => undefined,
     }
   }
 

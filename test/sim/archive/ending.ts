@@ -86,7 +86,7 @@ export class Ending {
 }
 
 function unpackedOf({ archive, end }: StripeMachine): string | undefined {
-  return archive.awaitedFrom >= end ? undefined : `it ends at ${end}, and archives are awaited from ${archive.awaitedFrom}`
+  return archive.unarchivedFrom >= end ? undefined : `it ends at ${end}, and archives are awaited from ${archive.unarchivedFrom}`
 }
 
 /** By the index in the store of the node. */

@@ -6,7 +6,7 @@ import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { EngineService } from '#engine'
-import { FileLogStore, MemoryLogStore, PatientDisk, RaftHost } from '#raft'
+import { FileLogStore, MemoryLogStore, RaftHost, RetryingDisk } from '#raft'
 import { composeEngine } from '../../../roles/compose/engine.ts'
 import { SimFailure } from '../world/world.ts'
 import type { EngineSettings } from './engine-configuration.ts'
@@ -19,7 +19,7 @@ export interface EngineProgram {
 }
 
 export function composeEngineProgram(given: Ports, settings: EngineSettings, meta: FakeMeta): EngineProgram {
-  const ports = { ...given, disk: new PatientDisk(given.disk, given.clock, async () => {}) }
+  const ports = { ...given, disk: new RetryingDisk(given.disk, given.clock, async () => {}) }
   const { segmentBytes, walSegmentBytes, walBytes, uncommittedBytesMax } = settings
   const wal = new FileLogStore(ports.disk, ports.clock, { directory: 'wal', segmentBytes: walSegmentBytes })
   const segments = new FileLogStore(ports.disk, ports.clock, { directory: 'segments', segmentBytes })

@@ -13,7 +13,7 @@ export const NESTED_FORMAT: PackedFormat = {
     messages.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
     return { from: cursor.position, to: cursor.position + cursor.count, batches: [messages] }
   },
-  *thin() {
+  *compact() {
     yield
     return 'all'
   },

@@ -19,7 +19,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-is-not-awaited-by-retention',
     file: 'src/engine/log/care/retention.js',
-    from: ', this.#machine.archive.awaitedFrom)',
+    from: ', this.#machine.archive.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
     seedFirst: 55,
@@ -27,7 +27,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
     file: 'src/engine/log/care/clearing.js',
-    from: ', this.#machine.archive.awaitedFrom)',
+    from: ', this.#machine.archive.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
     seedFirst: 20,
@@ -35,7 +35,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-copies-go-without-a-mark',
     file: 'src/engine/log/care/run-removal.js',
-    from: 'operations.unshift(this.#machine.archive.thin(end))',
+    from: 'operations.unshift(this.#machine.archive.markEvicted(end))',
     to: 'void 0',
     expected: ['lost'],
     seedFirst: 6,
@@ -51,7 +51,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   {
     name: 'archive-mark-is-not-set-by-filling',
     file: 'src/engine/log/replica/filling.js',
-    from: 'this.#store.writer.add([this.#machine.archive.thin(own.from)], 0);',
+    from: 'this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0);',
     to: '',
     expected: ['lost'],
     seedFirst: 52,

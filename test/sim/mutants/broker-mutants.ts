@@ -23,7 +23,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     seedFirst: 9,
     rule: 'L12',
     file: 'src/raft/member/member-match.js',
-    from: "(group.follows(node, index) && holdingOf(node) === 'whole')",
+    from: "(group.follows(node, index) && modeOf(node) === 'whole')",
     to: 'group.follows(node, index)',
   },
   {
@@ -86,8 +86,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'live-records-before-the-place-of-a-session-are-not-dropped',
     rule: 'Q15',
     file: 'src/messaging/consumer/consumer.js',
-    from: 'if (!follower.live || cursor.position < follower.next || this.#closed)',
-    to: 'if (!follower.live || this.#closed)',
+    from: 'if (!progress.live || cursor.position < progress.next || this.#closed)',
+    to: 'if (!progress.live || this.#closed)',
   },
   {
     ...told,
@@ -95,7 +95,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'a-broker-that-does-not-answer-is-asked-once',
     rule: 'Q9',
     file: 'src/messaging/nodes/session-yield.js',
-    from: 'this.#repeat(owner, name, request);',
+    from: 'this.#scheduleRetry(owner, name, request);',
     to: '{}',
     // A node also learns from the metadata that a session of its own has a later epoch.
     also: { file: 'src/protocol/mqtt/compose.js', from: 'void sessions.displace(clientId, epoch)', to: 'undefined' },
@@ -151,7 +151,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'suback-leaves-before-other-nodes-know-the-filter',
     rule: 'Q15',
     file: 'src/engine/cluster/engine-cluster.js',
-    from: 'this.passing.known(), ',
+    from: 'this.forwarding.confirmed(), ',
     to: '',
   },
   {
@@ -179,8 +179,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'a-session-is-yielded-before-it-is-saved',
     rule: 'Q9',
     file: 'src/protocol/mqtt/presence/session-registry.js',
-    from: 'await slot.session.giveUp();',
-    to: 'void slot.session.giveUp();',
+    from: 'await slot.session.yieldToPeer();',
+    to: 'void slot.session.yieldToPeer();',
   },
   {
     ...common,
@@ -188,8 +188,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     seedFirst: 9,
     rule: 'L12',
     file: 'src/raft/member/holding-match.js',
-    from: "learners.includes(node) && holdingOf(node) !== 'newest' && isSpare(node)",
-    to: "holdingOf(node) !== 'newest' && isSpare(node)",
+    from: "learners.includes(node) && modeOf(node) !== 'newest' && isSpare(node)",
+    to: "modeOf(node) !== 'newest' && isSpare(node)",
   },
   {
     ...told,
@@ -206,7 +206,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'the-sequence-of-a-will-is-released-at-once',
     rule: 'Q13',
     file: 'src/messaging/nodes/late-sequences.js',
-    from: 'this.#later({ publisher, sequence, log });',
+    from: 'this.#defer({ publisher, sequence, log });',
     to: 'await this.#store.release(publisher, sequence, log);',
   },
   {
@@ -247,8 +247,8 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     name: 'a-shared-message-leaves-before-its-group-has-saved',
     rule: 'Q17',
     file: 'src/messaging/consumer/cursor-saver.js',
-    from: 'isOutdated = (await Promise.all(source.before.map((other) => this.#saveJointly(other)))).includes(true);',
-    to: 'for (const other of source.before) this.#saveJointly(other).catch(() => {});',
+    from: 'isOutdated = (await Promise.all(source.before.map((other) => this.#saveCoalesced(other)))).includes(true);',
+    to: 'for (const other of source.before) this.#saveCoalesced(other).catch(() => {});',
   },
   {
     ...told,

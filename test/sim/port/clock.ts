@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Clock port of one incarnation, on virtual time.
 import { must } from '#base/assert'
-import { LoneInput } from '#base/pace/lone-input'
+import { IdleFastPath } from '#base/pace/lone-input'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Life } from '../world/life.ts'
 import type { SimRandom } from '../world/random.ts'
@@ -19,7 +19,7 @@ export interface ClockOptions {
 
 export class SimClock implements Clock {
   /** The loop has slept whenever time has passed outside of a turn. */
-  readonly lone = new LoneInput(() => this.#sleptMs())
+  readonly fastPath = new IdleFastPath(() => this.#sleptMs())
   readonly #world: World
   readonly #life: Life
   readonly #random: SimRandom

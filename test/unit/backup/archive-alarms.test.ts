@@ -15,7 +15,7 @@ it('an archive lags once a message has waited five minutes beyond pack_age', () 
       ],
     }
     reportArchiveAlarms(
-      { tell: (name, text) => void told.set(name, text) },
+      { report: (name, text) => void told.set(name, text) },
       { get: () => ({ packAgeMs: 3_600_000 }) },
       health,
       minutes * 60_000,

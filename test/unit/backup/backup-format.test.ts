@@ -12,7 +12,7 @@ const PAIRS = ['', 'value'].map((value, at) => ({ key: Buffer.from(`key ${at}`),
 function backup(): Buffer {
   const writer = new BackupWriter()
   return Buffer.concat([
-    writer.begin(HEAD),
+    writer.start(HEAD),
     ...writer.record('pairs', encodePairs(PAIRS)),
     ...writer.record('part', Buffer.alloc(0)),
     writer.json('contents', { a: 1 }),
@@ -52,6 +52,6 @@ test('each byte counts, and so does each that is missing or too many', async () 
 
 test('a node that could not go on says why', async () => {
   const writer = new BackupWriter()
-  const bytes = Buffer.concat([writer.begin(HEAD), ...writer.record('failure', Buffer.from('no disk'))])
+  const bytes = Buffer.concat([writer.start(HEAD), ...writer.record('failure', Buffer.from('no disk'))])
   await assert.rejects(read(bytes), /could not finish the backup: no disk/)
 })

@@ -37,7 +37,7 @@ function shellOf(answers: readonly (object | number)[], parts: Partial<Shell> = 
     writeLogins: async (text) => {
       logins = text
     },
-    askSecret: async () => 'secret-1',
+    promptSecret: async () => 'secret-1',
     configured: async () => ({ url: 'http://configured:1', password: 'drawn', problem: '' }),
     ...parts,
   }

@@ -166,19 +166,19 @@ test('D-407: a batch for a log in memory equals any other once it is sealed, als
     return builder
   }
   for (const qos of [0, 1]) {
-    const fleeting = filled(qos).buildFleeting()
+    const fleeting = filled(qos).buildUnsealed()
     assert.throws(() => RecordBatch.parse(fleeting.bytes), /CRC/)
     assert.deepEqual(fleeting.copy().seal().bytes, filled(qos).build().bytes)
     assert.deepEqual(RecordBatch.parse(fleeting.seal().bytes).topics, ['a', 'größe', '温度', 'b'])
-    fleeting.markPassed()
-    assert.equal(RecordBatch.parse(fleeting.seal().bytes).isPassed, true)
+    fleeting.markForwarded()
+    assert.equal(RecordBatch.parse(fleeting.seal().bytes).isForwarded, true)
   }
 })
 
 test('each topic is found in the bytes of its batch, behind its length', () => {
   for (const batch of [sample(), RecordBatch.parse(sample().bytes)]) {
     const textAt = (at: number): string => batch.bytes.toString('utf8', at + 2, at + 2 + batch.bytes.readUInt16BE(at))
-    assert.deepEqual([textAt(batch.placeOfTopic(1)), textAt(batch.placeOfTopic(0))], ['ü/b', 'a/b'])
+    assert.deepEqual([textAt(batch.topicOffset(1)), textAt(batch.topicOffset(0))], ['ü/b', 'a/b'])
   }
 })
 

@@ -161,7 +161,7 @@ export class EngineNode {
         retention: options.retention ?? { maxAgeMs: 0, maxBytes: 0, intervalMs: 60_000 },
         scrubRate: options.scrubRate ?? 0,
         ...(options.scrubbed && { scrubbed: options.scrubbed }),
-        ...(options.room && { room: options.room }),
+        ...(options.diskSpace && { diskSpace: options.diskSpace }),
         ...(options.archives && { archives: options.archives }),
         independentLogsMax: options.independentLogsMax ?? 100,
       },

@@ -47,7 +47,7 @@ export class JsonFormat implements PackedFormat {
     return { ...range, batches: [messages] }
   }
 
-  *thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
+  *compact(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
     yield
     const all = parse(payload)
     const left = all.filter(([delta, key, value]) => {

@@ -11,7 +11,7 @@ export class FakeGroup implements Proposer {
   refusal: PlatformError | undefined
   /** What is proposed next is committed, and its proposer is told this instead. */
   answer: PlatformError | undefined
-  leads = true
+  isLeader = true
   /** While true, nothing is applied. */
   held = false
   readonly #machine: StateMachine

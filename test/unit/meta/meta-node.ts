@@ -62,7 +62,7 @@ export interface MetaNode {
   readonly signal: AppliedSignal
   /** Of the data groups. */
   readonly dataSignals: readonly AppliedSignal[]
-  /** The service of another node that shares the groups and follows what is done in them; `leads` says whether it leads the data groups, `clock` is its own. */
+  /** The service of another node that shares the groups and follows what is done in them; `isLeader` says whether it leads the data groups, `clock` is its own. */
   another(leads: () => boolean, clock?: Clock): MetaService
   /** Resolves when nothing is under way in any group. */
   idle(): Promise<void>
@@ -113,7 +113,7 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
   const another = (leads: () => boolean, ownClock: Clock = clock): MetaService => {
     const views = data.map((group) => ({
       id: group.id,
-      get leads() {
+      get isLeader() {
         return leads()
       },
       propose: group.propose.bind(group),

@@ -34,5 +34,5 @@ test('ids of Kafka producers go on far behind those of the snapshot, also when i
   const [some, none] = [new RestoredMeta(1, FIRST), new RestoredMeta(1, FIRST)]
   for (const meta of [some, none]) meta.take(APPLIED)
   assert.equal(numberIn(some.take(pairOf('kafka-producer-ids', uint64Bytes(2000)))), 2 ** 32 + 2000)
-  assert.deepEqual([some.rest(), none.rest().map(numberIn)], [[], [2 ** 32]])
+  assert.deepEqual([some.extraPairs(), none.extraPairs().map(numberIn)], [[], [2 ** 32]])
 })

@@ -19,7 +19,7 @@ interface Node extends FakePorts {
 /** A host that runs, with the durable group 1. */
 async function startNode(store = new FakeLogStore()): Promise<Node> {
   const fake = fakePorts()
-  const host = new RaftHost(fake.ports, { durable: store, ephemeral: new FakeLogStore() }, { nodeId: 1, lateGroupsFrom: LATE })
+  const host = new RaftHost(fake.ports, { durable: store, ephemeral: new FakeLogStore() }, { nodeId: 1, dynamicGroupsFrom: LATE })
   host.createGroup({ id: 1, machine: new RecordingMachine(), store: 'durable' })
   await host.start()
   return { ...fake, host, store, outcomes: new Outcomes() }
@@ -62,7 +62,7 @@ test('what is proposed to a group before it serves is refused', async () => {
   assert.deepEqual(node.outcomes.told, ['a failed: not-ready'])
   node.store.complete()
   await settled()
-  assert.equal(group.leads, false)
+  assert.equal(group.isLeader, false)
   assert.equal(node.host.unready(), undefined, 'a group that is coming up does not make the node unready')
   node.store.manual = false
   node.store.complete()
@@ -101,7 +101,7 @@ test('a store of its own that can not be opened is let go of, and the group may 
   await fails(node.host.addGroup({ id: LATE, machine: new RecordingMachine(), store: broken }).serving, ERROR_CODES.diskFull)
   assert.deepEqual(node.crashes, [])
   const group = await add(node, new RecordingMachine(), new FakeLogStore())
-  assert.equal(group.leads, true)
+  assert.equal(group.isLeader, true)
 })
 
 test('a group with a store of its own waits for no other write, and others not for it (D7)', async () => {

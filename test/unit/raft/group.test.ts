@@ -44,7 +44,7 @@ function newBench(limits: Partial<GroupOptions['limits']> = {}, applyBytesMax = 
     onRefused: () => {},
     onLoaded: () => {},
     onLeader: () => {},
-    onForgetful: () => {},
+    onPeerLogLost: () => {},
     onRejected: () => {},
     crash: (reason) => {
       crashes.push(reason)
@@ -130,7 +130,7 @@ test('proposals over the limit wait, and go in in their order; what is too much 
 test('a group that stops finishes the proposals that wait', async () => {
   const bench = leadingBench({ uncommittedBytesMax: 100 }, undefined, 1_000)
   for (const name of ['a'.repeat(90), 'b'.repeat(90), 'c']) propose(bench, name)
-  bench.group.refuse()
+  bench.group.close()
   const settling = bench.group.settled(0)
   bench.write()
   await settling
@@ -208,9 +208,9 @@ test('a state machine is told of its leadership when it has applied all earlier 
   const bench = newBench()
   bench.group.restore(newGroup(1, 1), 0)
   bench.group.tick()
-  assert.equal(bench.group.leads, false)
+  assert.equal(bench.group.isLeader, false)
   bench.write()
-  assert.deepEqual([bench.machine.events, bench.group.leads], [['leads term 1 at 1'], true])
+  assert.deepEqual([bench.machine.events, bench.group.isLeader], [['leads term 1 at 1'], true])
 })
 
 test('the log is dropped no further than the state is durable, and no further than is known to be applied', async () => {

@@ -53,7 +53,7 @@ test('a new group begins durably with this node as its only voter, and leads whe
     ],
     sync: true,
   })
-  assert.equal(group.leads, true)
+  assert.equal(group.isLeader, true)
   assert.deepEqual(machine.events, ['leads term 1 at 1'])
   assert.equal(host.unready(), undefined)
 })

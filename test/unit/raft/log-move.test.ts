@@ -33,7 +33,7 @@ const placesOf = ({ durable, retained }: Node): readonly boolean[] => [durable.c
 test('a group goes on in the other store, and what its state has stays behind', async () => {
   const node = await start()
   await propose(node, 'a', 'b')
-  await node.host.homes.move(1, 'durable')
+  await node.host.locations.move(1, 'durable')
   assert.deepEqual(placesOf(node), [true, false])
   await propose(node, 'c')
   assert.deepEqual(node.machine.commands, ['a', 'b', 'c'])
@@ -41,7 +41,7 @@ test('a group goes on in the other store, and what its state has stays behind', 
     node.durable.content.get(1)?.entries.map(({ data }) => data.toString()),
     ['c'],
   )
-  await node.host.homes.move(1, 'retained')
+  await node.host.locations.move(1, 'retained')
   await propose(node, 'd')
   assert.deepEqual(placesOf(node), [false, true])
   assert.deepEqual(node.outcomes.told.length, 4)
@@ -51,7 +51,7 @@ test('what is proposed while the log moves waits for that, and is in the new sto
   const node = await start()
   await propose(node, 'a')
   node.durable.manual = true
-  const moving = node.host.homes.move(1, 'durable')
+  const moving = node.host.locations.move(1, 'durable')
   await settled()
   assert.ok(node.durable.isWriting, 'the copy is being written')
   await propose(node, 'b')
@@ -67,7 +67,7 @@ test('what is proposed while the log moves waits for that, and is in the new sto
 test('a start finds the log where it is, and one of two copies that a crash has left', async () => {
   const first = await start()
   await propose(first, 'a')
-  await first.host.homes.move(1, 'durable')
+  await first.host.locations.move(1, 'durable')
   await propose(first, 'b')
   const { applied } = first.machine
   const second = await start(first.durable.next(), first.retained.next(), new RecordingMachine(applied))

@@ -55,10 +55,10 @@ test('a leader that is cut off acknowledges nothing; the others go on, and it fo
   const { trio, leader, followers } = await startTrio()
   trio.wire.isolate(leader.id)
   propose(leader, 'lost')
-  await trio.until(() => followers.some(({ group }) => group.leads))
-  const successor = followers.find(({ group }) => group.leads) as Member
+  await trio.until(() => followers.some(({ group }) => group.isLeader))
+  const successor = followers.find(({ group }) => group.isLeader) as Member
   propose(successor, 'kept')
-  await trio.until(() => successor.outcomes.told.length === 1 && !leader.group.leads)
+  await trio.until(() => successor.outcomes.told.length === 1 && !leader.group.isLeader)
   assert.deepEqual(leader.machine.commands, [])
   trio.wire.heal()
   await allApplied(trio, 'kept')
@@ -70,11 +70,11 @@ test('followers of a leader whose process is gone wait for no timeout; a rumour 
   const { trio, leader, followers } = await startTrio()
   trio.wire.tellGone(leader.id)
   await trio.until(() => followers.every(({ group }) => group.leader === leader.id))
-  assert.equal(leader.group.leads, true)
+  assert.equal(leader.group.isLeader, true)
   trio.kill(leader.id)
   trio.wire.tellGone(leader.id)
   // The shortest timeout has ten.
-  await trio.until(() => followers.some(({ group }) => group.leads), 8)
+  await trio.until(() => followers.some(({ group }) => group.isLeader), 8)
 })
 
 test('a voter that was down catches up from the log', async () => {
@@ -185,13 +185,13 @@ test('leadership can be handed to another voter, and a stopping leader hands it 
   void leader.group.transferLeadership(followers[0].id).then(() => {
     done = true
   })
-  await trio.until(() => done && followers[0].group.leads)
+  await trio.until(() => done && followers[0].group.isLeader)
   let stopped = false
   void followers[0].host.stop().then(() => {
     stopped = true
   })
   await trio.until(() => stopped)
-  await trio.until(() => leader.group.leads || followers[1].group.leads, 5)
+  await trio.until(() => leader.group.isLeader || followers[1].group.isLeader, 5)
 })
 
 test('a node that reaches no others waits, says so, and can be stopped', async () => {

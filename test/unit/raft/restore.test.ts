@@ -5,7 +5,7 @@ import { isPlatformError } from '../../../src/base/error.ts'
 import { ERROR_CODES } from '../../../src/base/error-code.ts'
 import { CONF_NONE } from '../../../src/raft/core/message.ts'
 import type { RecoveredGroup } from '../../../src/raft/log-store.ts'
-import { bootstrapWrite, checkFits, newGroup } from '../../../src/raft/restore.ts'
+import { bootstrapWrite, checkLogMatchesState, newGroup } from '../../../src/raft/restore.ts'
 
 /** Group 7 with entries 11 to 20, of which 15 are known to be committed. */
 const RECOVERED: RecoveredGroup = {
@@ -18,7 +18,7 @@ const RECOVERED: RecoveredGroup = {
 
 const damageOf = (recovered: RecoveredGroup, applied: number): string => {
   try {
-    checkFits(recovered, applied)
+    checkLogMatchesState(recovered, applied)
   } catch (error) {
     assert.ok(isPlatformError(error, ERROR_CODES.dataDamaged))
     return error.message

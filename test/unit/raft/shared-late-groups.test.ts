@@ -59,8 +59,8 @@ for (const order of [
   test(`the first voter leads a new group without a tick, whoever has it first (${order.join(', ')})`, async () => {
     const trio = await LateTrio.running()
     for (const node of order) await trio.bring(node, [2, 3, 1])
-    for (let turn = 0; turn < 40 && !trio.replica(2).group.leads; turn++) await settled()
-    assert.equal(trio.replica(2).group.leads, true)
+    for (let turn = 0; turn < 40 && !trio.replica(2).group.isLeader; turn++) await settled()
+    assert.equal(trio.replica(2).group.isLeader, true)
     await trio.write(1, 'a')
     await trio.until(() => trio.commands().every((commands) => commands.length === 1))
   })

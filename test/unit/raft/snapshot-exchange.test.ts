@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BROKER_NODES_FROM } from '#base/broker-node'
 import type { SnapshotOffer } from '../../../src/raft/core/message.ts'
-import { CatchUpPace } from '../../../src/raft/peer/catch-up-pace.ts'
+import { CatchUpThrottle } from '../../../src/raft/peer/catch-up-pace.ts'
 import { SnapshotExchange, type SnapshotGroup } from '../../../src/raft/peer/snapshot-exchange.ts'
 import { encodeSnapshotHeader } from '../../../src/raft/wire/message-codec.ts'
 import { SimDisk } from '../../sim/port/disk.ts'
@@ -31,8 +31,11 @@ test('R40 who has what a snapshot holds says so to the leader, which would offer
     offered: async (offer) => void answered.push(offer),
   }
   const { logger } = fakePorts().ports
-  const pace = new CatchUpPace(new HandClock())
-  const exchange = new SnapshotExchange({ nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger, pace }, () => group)
+  const throttle = new CatchUpThrottle(new HandClock())
+  const exchange = new SnapshotExchange(
+    { nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger, throttle },
+    () => group,
+  )
   const chunks = (async function* () {
     yield assert.fail('nothing of it is read')
   })()
@@ -47,14 +50,14 @@ const LEARNER = 4
 /** Node 1, whose clock stands still unless it is moved. Each send is of a group with that id. */
 function openSender() {
   const clock = new HandClock()
-  const pace = new CatchUpPace(clock)
+  const throttle = new CatchUpThrottle(clock)
   const done: string[] = []
   const sendSnapshot = async (_to: number, _header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> => {
     for await (const chunk of chunks) assert.equal(chunk, CHUNK)
   }
   const transport = { ...new Wire().transport(1), sendSnapshot }
   const exchange = new SnapshotExchange(
-    { nodeId: 1, transport, disk: new SimDisk(), logger: fakePorts().ports.logger, pace },
+    { nodeId: 1, transport, disk: new SimDisk(), logger: fakePorts().ports.logger, throttle },
     () => undefined,
   )
   async function* chunks(): AsyncGenerator<Buffer> {
@@ -80,7 +83,7 @@ function openSender() {
       await new Promise(setImmediate)
     }
   }
-  return { pace, done, send, pass }
+  return { pace: throttle, done, send, pass }
 }
 
 test('a learner gets its first snapshot at a pace; a second one, and those of voters and broker nodes, go at once', async () => {

@@ -128,7 +128,7 @@ export class Trio {
   }
 
   async leader(): Promise<Member> {
-    const leading = (): Member | undefined => [...this.members.values()].find(({ group }) => group.leads)
+    const leading = (): Member | undefined => [...this.members.values()].find(({ group }) => group.isLeader)
     await this.until(() => leading() !== undefined)
     return leading() as Member
   }

@@ -338,7 +338,7 @@ describe('R48 the deadline of calls', () => {
 
   it('a call that has no answer ends the process, once, after the deadline and before a quarter more', () => {
     const crashes = new Crashes()
-    const guard = new StoreGuard('/d/kv', { ...crashes.options, answerMs: 2_000 })
+    const guard = new StoreGuard('/d/kv', { ...crashes.options, timeoutMs: 2_000 })
     guard.begin()
     for (let part = 0; part < PARTS; part++) crashes.options.clock.pass()
     assert.deepEqual(crashes.reasons, [])

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { WatchedSocket } from '../../../src/runtime/source/watched-socket.ts'
+import { InputLimitedSocket } from '../../../src/runtime/source/watched-socket.ts'
 
 test('a database that sends without end is cut off before a client has to keep more than a mebibyte', async (context) => {
   const page = Buffer.alloc(256 * 1024)
@@ -16,7 +16,7 @@ test('a database that sends without end is cut off before a client has to keep m
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   context.after(() => server.close())
-  const client = new WatchedSocket().connect({ port: (server.address() as AddressInfo).port, host: '127.0.0.1' })
+  const client = new InputLimitedSocket().connect({ port: (server.address() as AddressInfo).port, host: '127.0.0.1' })
   let bytes = 0
   client.on('data', (chunk) => {
     bytes += chunk.length

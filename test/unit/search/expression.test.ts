@@ -56,11 +56,11 @@ it('a frugal expression makes no value that is many times as large as the messag
   }
   for (const [text, reason] of Object.entries(refused)) {
     await compileExpression(text)
-    await assert.rejects(compileExpression(text, { isFrugal: true }), reason, text)
+    await assert.rejects(compileExpression(text, { isMemoryBounded: true }), reason, text)
   }
   const many = `payload.count in [${Array.from({ length: 200 }, (_, at) => `${at}.0`)}] && payload.list.exists(x, x + payload.count > 5)`
-  await compileExpression(Array.from({ length: 25 }, (_, at) => `payload.count == ${at}`).join(' || '), { isFrugal: true })
-  assert.equal((await compileExpression(many, { isFrugal: true }))(RECORD), true)
+  await compileExpression(Array.from({ length: 25 }, (_, at) => `payload.count == ${at}`).join(' || '), { isMemoryBounded: true })
+  assert.equal((await compileExpression(many, { isMemoryBounded: true }))(RECORD), true)
 })
 
 const evaluate = async (text: string, json: string): Promise<unknown> =>

@@ -5,7 +5,7 @@ import { matches } from '#base/topic-filter'
 import type { LogDescription, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { Sieve, type SieveJob } from '#search'
+import { SearchEvaluator, type SearchJob } from '#search'
 
 export interface Stored {
   readonly log: number
@@ -69,15 +69,15 @@ export class LocalThreads implements Threads {
   started = 0
   ended = 0
   /** Awaited before each job. */
-  beforeJob: (job: SieveJob) => Promise<void> | void = () => {}
+  beforeJob: (job: SearchJob) => Promise<void> | void = () => {}
 
   start(): ReturnType<Threads['start']> {
-    const sieve = new Sieve(async () => () => ({}))
+    const sieve = new SearchEvaluator(async () => () => ({}))
     this.started++
     return {
-      ask: async (job) => {
-        await this.beforeJob(job as SieveJob)
-        return await sieve.run(job as SieveJob)
+      run: async (job) => {
+        await this.beforeJob(job as SearchJob)
+        return await sieve.run(job as SearchJob)
       },
       end: async () => void this.ended++,
     }

@@ -5,9 +5,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { stringifyValue } from '#base/value/json'
-import type { Coverage, FoundMessage, MessageQuestion, Mistake, SeriesQuestion } from '#contract/client/search-client'
+import type { Coverage, FoundMessage, InvalidQuery, MessageQuery, SeriesQuery } from '#contract/client/search-client'
 import { Searches } from '#search'
-import { SeriesParts } from '../../../src/cli/admin/series-parts.ts'
+import { SeriesMerger } from '../../../src/cli/admin/series-parts.ts'
 import { READ_GRACE_MS } from '../../../src/search/scan.ts'
 import { REQUESTS_MAX } from '../../../src/search/searches.ts'
 import { TOPICS_MAX } from '../../../src/search/series.ts'
@@ -31,7 +31,7 @@ class YieldingClock extends HandClock {
   }
 }
 
-function accepted<T extends Coverage>(outcome: T | Mistake): T {
+function accepted<T extends Coverage>(outcome: T | InvalidQuery): T {
   assert.ok(!('mistakeIn' in outcome), stringifyValue(outcome))
   return outcome
 }
@@ -40,14 +40,14 @@ function open(bytes = Number.POSITIVE_INFINITY) {
   const [clock, logs, threads] = [new YieldingClock(), new MemoryLogs(), new LocalThreads()]
   const budget = { timeMs: BUDGET_MS, bytes }
   const searches = new Searches({ clock, threads }, logs, () => ({}), {
-    part: { ...budget, isOfPart: true },
-    whole: { ...budget, isOfPart: false },
+    part: { ...budget, allowsPartial: true },
+    whole: { ...budget, allowsPartial: false },
   })
-  const tryFind = (asked: Partial<MessageQuestion> = {}) => searches.find({ ...COMMON, limit: 1000, payloadBytesMax: 65_536, ...asked })
-  const trySeries = (asked: Partial<SeriesQuestion> = {}) =>
+  const tryFind = (asked: Partial<MessageQuery> = {}) => searches.find({ ...COMMON, limit: 1000, payloadBytesMax: 65_536, ...asked })
+  const trySeries = (asked: Partial<SeriesQuery> = {}) =>
     searches.series({ ...COMMON, value: undefined, aggregate: 'count', everyMs: 100_000, isByTopic: false, takesParts: false, ...asked })
-  const find = async (asked?: Partial<MessageQuestion>) => accepted(await tryFind(asked))
-  const series = async (asked?: Partial<SeriesQuestion>) => accepted(await trySeries(asked))
+  const find = async (asked?: Partial<MessageQuery>) => accepted(await tryFind(asked))
+  const series = async (asked?: Partial<SeriesQuery>) => accepted(await trySeries(asked))
   const fill = (count: number, payload = '{"n":1}'): void => {
     for (let at = 0; at < count; at++) logs.add(0, 't', at, payload)
   }
@@ -167,7 +167,7 @@ describe('a series', () => {
       })
 
       for (const { series } of [whole, cut]) {
-        const parts = new SeriesParts()
+        const parts = new SeriesMerger()
         let after: string | undefined
         do {
           const { points, next } = await series({ ...asked, takesParts: true, after })

@@ -7,7 +7,7 @@ import { describe, it, type TestContext } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
-import { NodeClock, nobodyListens } from '#runtime'
+import { NodeClock, refusesConnections } from '#runtime'
 import { createAdminApp, HttpServer, type MetricsSource } from '#server'
 
 const METRICS: MetricsSource = { contentType: 'text/plain; version=0.0.4; charset=utf-8', exposition: async () => 'up 1\n' }
@@ -152,7 +152,7 @@ describe('HttpServer', () => {
     const logger = new LogRecorder()
     const server = new HttpServer(
       new NodeClock(),
-      { host: '127.0.0.1', port: outgoing.localPort ?? 0, whenHeld: { logger, nobodyListens } },
+      { host: '127.0.0.1', port: outgoing.localPort ?? 0, whenHeld: { logger, nobodyListens: refusesConnections } },
       () => new Response('here'),
     )
     context.after(() => server.stop())

@@ -33,10 +33,10 @@ test('a reload adds, changes and removes archives', async (context) => {
   assert.ok(existsSync(join(second, 'b')))
   assert.equal(archives.get('cold')?.packAgeMs, 1000)
   assert.deepEqual(archives.describe('far'), { type: 's3', place: 's3://plant/ at http://s3.example' })
-  assert.equal(archives.problemOf({ filter: '#', archive: 'cold' }), undefined)
+  assert.equal(archives.conflictOf({ filter: '#', archive: 'cold' }), undefined)
   archives.reload(configOf([{ ...S3, name: 'far' }]))
   assert.equal(archives.get('cold'), undefined)
-  assert.match(archives.problemOf({ filter: '#', archive: 'cold' }) ?? '', /this node has "far"/)
+  assert.match(archives.conflictOf({ filter: '#', archive: 'cold' }) ?? '', /this node has "far"/)
   await failure(store.list(''), 'unreachable', /closed/)
 })
 

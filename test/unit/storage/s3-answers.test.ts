@@ -8,7 +8,7 @@ import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { AwsV4Signer } from 'aws4fetch'
-import type { WebAnswer, WebRequest } from '#base/port/backends'
+import type { WebRequest, WebResponse } from '#base/port/backends'
 import { regionOfHost, signS3 } from '#base/s3-signature'
 import { NodeBackends, NodeHashing } from '#runtime'
 import { Authority, withoutOpenssl } from '../../cluster/certificates.ts'
@@ -19,7 +19,7 @@ import { failure, openStore, type Table } from './open-archives.ts'
 const TABLE = { type: 's3', region: 'eu-west-1', bucket: 'plant', access_key: 'AKIA1', secret_key: 'hunter2' }
 const FIRST = [{ offset: 0, length: 1 }]
 
-const answer = (status: number, body = '', headers = {}): WebAnswer => ({ status, headers, body: Buffer.from(body) })
+const answer = (status: number, body = '', headers = {}): WebResponse => ({ status, headers, body: Buffer.from(body) })
 const error = (status: number, code: string, more = '', headers = {}) =>
   answer(status, `<Error><Code>${code}</Code>${more}</Error>`, headers)
 const page = (keys: readonly string[], more = '') =>
@@ -29,10 +29,11 @@ const page = (keys: readonly string[], more = '') =>
   )
 
 /** No request leaves the process. The last answer is repeated. */
-function scripted(context: TestContext, answers: readonly WebAnswer[], table: Table = {}) {
+function scripted(context: TestContext, answers: readonly WebResponse[], table: Table = {}) {
   const requests: WebRequest[] = []
   const backends = new NodeBackends()
-  const send = async (request: WebRequest): Promise<WebAnswer> => answers[Math.min(requests.push(request), answers.length) - 1] as WebAnswer
+  const send = async (request: WebRequest): Promise<WebResponse> =>
+    answers[Math.min(requests.push(request), answers.length) - 1] as WebResponse
   backends.web = () => ({ send, close: () => {} })
   return { requests, store: openStore(context, { ...TABLE, ...table }, { backends }) }
 }

@@ -7,7 +7,7 @@ import type { Conflict } from '../problem.ts'
 import { type Config, rowPath, snakeCase } from '../schema.ts'
 import type { ArchiveType } from '../section/archive-schema.ts'
 import { nearest } from '../text/nearest.ts'
-import { repetitionsOf } from './repetition.ts'
+import { findDuplicates } from './repetition.ts'
 
 /** One table of [[archive]]: durations in milliseconds, sizes in bytes. */
 export type ArchiveRow = Config['archive'][number]
@@ -35,17 +35,17 @@ const TYPES: Readonly<Record<ArchiveType, TypeRules>> = {
 const keysOfType = ({ required, optional }: TypeRules): readonly (keyof ArchiveRow)[] => [...required, ...optional]
 
 /** The keys that hold an archive's location and credentials. */
-export const PLACE_KEYS: readonly (keyof ArchiveRow)[] = [...new Set(Object.values(TYPES).flatMap(keysOfType))]
+export const CONNECTION_KEYS: readonly (keyof ArchiveRow)[] = [...new Set(Object.values(TYPES).flatMap(keysOfType))]
 
 export function checkArchives(config: Config): readonly Conflict[] {
   const within = (list: string, index: number, conflicts: readonly Conflict[]): readonly Conflict[] =>
     conflicts.map(({ path, expected }) => ({ path: `${rowPath(list, index)}.${path}`, expected }))
   return [
-    ...repetitionsOf(config.archive.map(({ name }) => name)).map(({ index, first }) => ({
+    ...findDuplicates(config.archive.map(({ name }) => name)).map(({ index, first }) => ({
       path: `${rowPath('archive', index)}.name`,
       expected: `a name that ${rowPath('archive', first)} does not have already`,
     })),
-    ...config.archive.flatMap((row, index) => within('archive', index, [...checkKeys(row), ...checkPlace(row, config.dataPath)])),
+    ...config.archive.flatMap((row, index) => within('archive', index, [...checkKeys(row), ...checkLocation(row, config.dataPath)])),
     ...config.topic.flatMap((row, index) => within('topic', index, [...conflictsInTopic(row), ...conflictsWithNode(row, config)])),
   ]
 }
@@ -86,16 +86,16 @@ function checkKeys(row: ArchiveRow): readonly Conflict[] {
   const own = keysOfType(rules)
   const takes = `type = "${row.type}" takes ${own.map(snakeCase).join(', ')}`
   const missing = rules.required.filter((key) => row[key] === undefined)
-  const foreign = PLACE_KEYS.filter((key) => row[key] !== undefined && !own.includes(key))
-  const isNowhere = row.type === 's3' && row.url === undefined && row.region === undefined
+  const foreign = CONNECTION_KEYS.filter((key) => row[key] !== undefined && !own.includes(key))
+  const lacksEndpoint = row.type === 's3' && row.url === undefined && row.region === undefined
   return [
     ...missing.map((key) => ({ path: snakeCase(key), expected: `a value, which type = "${row.type}" needs` })),
     ...foreign.map((key) => ({ path: snakeCase(key), expected: `no such key here: ${takes}` })),
-    ...(isNowhere ? [{ path: 'url', expected: 'the address of the server, or for Amazon a region' }] : []),
+    ...(lacksEndpoint ? [{ path: 'url', expected: 'the address of the server, or for Amazon a region' }] : []),
   ]
 }
 
-function checkPlace(row: ArchiveRow, dataPath: string): readonly Conflict[] {
+function checkLocation(row: ArchiveRow, dataPath: string): readonly Conflict[] {
   const { type, path, url } = row
   if (type === 'directory') return path !== undefined && isInside(path, dataPath) ? [{ path: 'path', expected: OUTSIDE_OF_DATA }] : []
   // Secrets are read when the archive is first used.

@@ -10,7 +10,7 @@ import { checkCluster } from './cluster-check.ts'
 import { checkListeners } from './listener-check.ts'
 import { checkMessages } from './message-check.ts'
 import { checkPorts } from './port-check.ts'
-import { repetitionsOf } from './repetition.ts'
+import { findDuplicates } from './repetition.ts'
 import { checkSecurity } from './security-check.ts'
 
 /** Checks constraints that span keys and lists. `isSet` tells an explicit value from a default. */
@@ -60,13 +60,13 @@ function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean):
 }
 
 const checkViews = ({ kafka }: Config): readonly Conflict[] =>
-  repetitionsOf(kafka.topic.map(({ name }) => name)).map(({ index, first }) => ({
+  findDuplicates(kafka.topic.map(({ name }) => name)).map(({ index, first }) => ({
     path: `${rowPath('kafka.topic', index)}.name`,
     expected: `a name that ${rowPath('kafka.topic', first)} does not have already`,
   }))
 
 const checkTopics = ({ topic }: Config): readonly Conflict[] =>
-  repetitionsOf(topic.map(({ filter }) => filter)).map(({ index, first }) => ({
+  findDuplicates(topic.map(({ filter }) => filter)).map(({ index, first }) => ({
     path: `${rowPath('topic', index)}.filter`,
     expected: `a filter that ${rowPath('topic', first)} does not have already`,
   }))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the cluster keys.
 import { isLoopback } from '../../address.ts'
-import { onlyServesClients } from '../../broker-node.ts'
+import { isBrokerOnly } from '../../broker-node.ts'
 import type { Conflict } from '../problem.ts'
 import type { Config } from '../schema.ts'
 import { formatDuration } from '../text/duration.ts'
@@ -24,7 +24,7 @@ export const mayBeAssignedId = ({ roles, metaAddrs, join }: Config, isSet: (path
 
 function checkMembers({ nodeId, metaAddrs, join, roles }: Config): readonly Conflict[] {
   // A broker-only node is assigned its id.
-  if (onlyServesClients(roles)) return []
+  if (isBrokerOnly(roles)) return []
   if (join) return metaAddrs.length > 0 ? [] : [{ path: 'join', expected: 'false, or meta_addrs that names nodes of the cluster to join' }]
   if (metaAddrs.length === 0 || metaAddrs.some(({ node }) => node === nodeId)) return []
   return [{ path: 'node_id', expected: 'one of those in meta_addrs, or join = true for a node that is added to the cluster later' }]

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the listener keys.
 import { isLoopback } from '../../address.ts'
-import { hasOutsideSources } from '../authentication.ts'
+import { hasExternalSources } from '../authentication.ts'
 import { isTls, isWebSocket, kafkaListenersOf, type ListenerSettings, listenersOf } from '../listener.ts'
 import type { Conflict } from '../problem.ts'
 import { type Config, rowPath } from '../schema.ts'
@@ -24,7 +24,7 @@ function checkExposure(
   listeners: readonly ListenerSettings[],
   isSet: (path: string) => boolean,
 ): readonly Conflict[] {
-  if (isSet('security.allow_anonymous') || security.users.length > 0 || hasOutsideSources(authentication)) return []
+  if (isSet('security.allow_anonymous') || security.users.length > 0 || hasExternalSources(authentication)) return []
   const reason =
     'because clients need no credentials; give [[security.users]], or to let anyone who reaches this address connect, set security.allow_anonymous = true'
   const forwardedKeyOf = (name: string): string => {

@@ -5,7 +5,7 @@ import { kafkaListenersOf, listenersOf } from '../listener.ts'
 import type { Conflict } from '../problem.ts'
 import { type Config, rowPath } from '../schema.ts'
 
-interface Place {
+interface Binding {
   readonly host: string
   readonly port: number
   /** The key that holds the port. */
@@ -13,18 +13,18 @@ interface Place {
 }
 
 export function checkPorts(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {
-  const places = placesOf(config)
-  return places.flatMap((place, index): readonly Conflict[] => {
-    const other = places.slice(0, index).find(({ host, port }) => port === place.port && overlap(host, place.host))
+  const bindings = bindingsOf(config)
+  return bindings.flatMap((binding, index): readonly Conflict[] => {
+    const other = bindings.slice(0, index).find(({ host, port }) => port === binding.port && overlap(host, binding.host))
     if (other === undefined) return []
     // Blame the key that the operator set, not the one left at its default.
-    const [changed, kept] = isSet(place.path) || !isSet(other.path) ? [place, other] : [other, place]
+    const [changed, kept] = isSet(binding.path) || !isSet(other.path) ? [binding, other] : [other, binding]
     return [{ path: changed.path, expected: `a port of its own: ${kept.path} has ${joinAddress(kept.host, kept.port)} already` }]
   })
 }
 
 /** Every address that the node will bind. */
-function placesOf(config: Config): readonly Place[] {
+function bindingsOf(config: Config): readonly Binding[] {
   const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker } = config
   const listeners = roles.includes('broker') ? listenersOf(config) : []
   const kafka = roles.includes('broker') ? kafkaListenersOf(config) : []

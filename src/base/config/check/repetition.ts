@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds duplicates in one pass, since a file may hold 100,000 rules.
 
-export interface Repetition {
+export interface Duplicate {
   readonly index: number
   /** Index of the first occurrence. */
   readonly first: number
 }
 
-export function repetitionsOf(values: readonly unknown[]): readonly Repetition[] {
+export function findDuplicates(values: readonly unknown[]): readonly Duplicate[] {
   const firsts = new Map<unknown, number>()
-  const repetitions: Repetition[] = []
+  const duplicates: Duplicate[] = []
   for (const [index, value] of values.entries()) {
     const first = firsts.get(value)
     if (first === undefined) firsts.set(value, index)
-    else repetitions.push({ index, first })
+    else duplicates.push({ index, first })
   }
-  return repetitions
+  return duplicates
 }

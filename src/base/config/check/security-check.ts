@@ -3,7 +3,7 @@
 import { userNameOf } from '../../text/saslprep.ts'
 import type { Conflict } from '../problem.ts'
 import { type Config, rowPath } from '../schema.ts'
-import { repetitionsOf } from './repetition.ts'
+import { findDuplicates } from './repetition.ts'
 
 const USERS = 'security.users'
 const ACL = 'security.acl'
@@ -16,7 +16,7 @@ const checkUsers = ({ users }: Config['security']): readonly Conflict[] => [
       ? [{ path: rowPath(USERS, index), expected: 'either password_hash or password' }]
       : [],
   ),
-  ...repetitionsOf(users.map(({ userName }) => userNameOf(userName))).map(({ index, first }) => ({
+  ...findDuplicates(users.map(({ userName }) => userNameOf(userName))).map(({ index, first }) => ({
     path: `${rowPath(USERS, index)}.user_name`,
     expected: `a name that ${rowPath(USERS, first)} does not have already`,
   })),

@@ -4,8 +4,8 @@
 import { boolean, choice, duration, section } from '../key.ts'
 import { secret } from '../secret-key.ts'
 
-const REGISTRY_OPENINGS = ['none', 'read', 'register'] as const
-export type RegistryOpening = (typeof REGISTRY_OPENINGS)[number]
+const REGISTRY_ACCESS_LEVELS = ['none', 'read', 'register'] as const
+export type RegistryAccessLevel = (typeof REGISTRY_ACCESS_LEVELS)[number]
 
 export const ADMIN = section('The admin API. Operator accounts are separate from MQTT users.', {
   password: secret({
@@ -25,7 +25,7 @@ export const ADMIN = section('The admin API. Operator accounts are separate from
   }),
   registryOpen: choice({
     default: 'none',
-    values: REGISTRY_OPENINGS,
+    values: REGISTRY_ACCESS_LEVELS,
     text: 'Unauthenticated access to the schema registry at /registry. "register" also allows adding schemas and setting their compatibility. For trusted networks only.',
   }),
 })

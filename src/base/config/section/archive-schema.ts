@@ -4,7 +4,7 @@
 import { type Column, choice, duration, optional, size, tables, text } from '../key.ts'
 import { secret } from '../secret-key.ts'
 import { DIRECTORY, FILE } from '../text/place.ts'
-import { spelling } from '../text/plain.ts'
+import { canonicalName } from '../text/plain.ts'
 
 export const ARCHIVE_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/
 
@@ -40,7 +40,7 @@ const TYPE_ALIASES: Readonly<Record<string, ArchiveType>> = {
 
 /** Advice for storage types of the Rust RobustMQ ("S3", "MinIO", "Mysql") that are archive types here. */
 export function explainStorage(value: unknown): string | undefined {
-  const written = spelling(String(value))
+  const written = canonicalName(String(value))
   const type = ARCHIVE_TYPES.find((known) => known === written) ?? new Map(Object.entries(TYPE_ALIASES)).get(written)
   if (type === undefined) return undefined
   const way = `write an [[archive]] table with a name and type = "${type}", and archive = "NAME" in the [[topic]] tables of the topics`

@@ -47,7 +47,7 @@ const timeout = optional(
 )
 
 /** Keys common to the sources that are queried per login. */
-const ASKED = {
+const QUERY_KEYS = {
   timeout,
   connections: optional(
     integer({ example: 4, min: 1, max: 256, text: 'Connection pool size, which also limits concurrent requests. Default: 4.' }),
@@ -63,7 +63,7 @@ const ASKED = {
 }
 
 /** Keys common to the sources that store password hashes. */
-const HASHED = {
+const HASH_KEYS = {
   passwordFormat: optional(
     choice({
       example: 'sha256-salt',
@@ -146,7 +146,7 @@ const HTTP = tables(
         text: 'Authorization header sent with each request.',
       }),
     ),
-    ...ASKED,
+    ...QUERY_KEYS,
   },
   { reload: true },
 )
@@ -167,8 +167,8 @@ const SQL = tables(
       expected: 'one SELECT with %u, %c or %a, which must not be quoted',
       text: 'Query that returns user_name and password_hash, and optionally salt, superuser, publish and subscribe (filters, comma-separated or JSON). %u (user name), %c (client id) and %a (address) are bound as parameters.',
     }),
-    ...HASHED,
-    ...ASKED,
+    ...HASH_KEYS,
+    ...QUERY_KEYS,
   },
   { reload: true },
 )
@@ -189,8 +189,8 @@ const REDIS = tables(
       expected: 'a string that ends with %u',
       text: 'Key of the hash. %u is the user name.',
     }),
-    ...HASHED,
-    ...ASKED,
+    ...HASH_KEYS,
+    ...QUERY_KEYS,
   },
   { reload: true },
 )
@@ -225,7 +225,7 @@ const LDAP = tables(
         text: 'Search filter that selects user entries. Default: all entries.',
       }),
     ),
-    ...ASKED,
+    ...QUERY_KEYS,
   },
   { reload: true },
 )

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decodes a configuration file: UTF-8, or UTF-16 with a byte-order mark as PowerShell and Notepad write it.
 
-export type TextReading =
+export type DecodedText =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'refused'; readonly line: number | undefined; readonly problem: string }
 
 /** Returns text with LF or CRLF line endings and no byte-order mark. Refuses any encoding that would have to be guessed. */
-export function decodeText(bytes: Uint8Array): TextReading {
+export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = markedEncoding(bytes)
   if (encoding === 'utf-32') return refused(undefined, `this is UTF-32: ${SAVE_AS_UTF8}`)
   if (encoding === undefined && isUnmarkedUtf16(bytes))
@@ -22,7 +22,7 @@ export function decodeText(bytes: Uint8Array): TextReading {
 const BROKEN_COPY = 'NUL characters, typical of an interrupted copy or a full disk: content may be lost, so restore the file'
 const SAVE_AS_UTF8 = 'save the file as UTF-8 ("Save as" of an editor has a field for the encoding)'
 
-const refused = (line: number | undefined, problem: string): TextReading => ({ kind: 'refused', line, problem })
+const refused = (line: number | undefined, problem: string): DecodedText => ({ kind: 'refused', line, problem })
 
 function markedEncoding([a, b, c, d]: Uint8Array): 'utf-16le' | 'utf-16be' | 'utf-32' | undefined {
   if (a === 0xff && b === 0xfe) return c === 0 && d === 0 ? 'utf-32' : 'utf-16le'
@@ -45,7 +45,7 @@ function decoded(bytes: Uint8Array, encoding: string): string | undefined {
 const lineAt = (text: string, at: number): number => text.slice(0, at).split(/\r\n?|\n/).length
 
 /** Names the encoding that the file most likely has, and the first line that shows it. */
-function notUtf8(bytes: Uint8Array): TextReading {
+function notUtf8(bytes: Uint8Array): DecodedText {
   let line = 1
   let start = 0
   for (
@@ -57,8 +57,8 @@ function notUtf8(bytes: Uint8Array): TextReading {
     line++
   }
   const [name, label] = likelyEncoding(bytes)
-  const way = `save it as UTF-8 ("Save as" of an editor has a field for the encoding; or: iconv -f ${label} -t UTF-8 OLD > NEW)`
-  return refused(line, `this is not UTF-8, but most likely ${name}: ${way}`)
+  const advice = `save it as UTF-8 ("Save as" of an editor has a field for the encoding; or: iconv -f ${label} -t UTF-8 OLD > NEW)`
+  return refused(line, `this is not UTF-8, but most likely ${name}: ${advice}`)
 }
 
 const LF = 0x0a

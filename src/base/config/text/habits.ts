@@ -2,10 +2,10 @@
 // Maps key names of other brokers and servers to ours, for "did you mean" suggestions.
 
 /** `name` is a key name without its section. */
-export const habitOf = (name: string): string | undefined =>
-  HABITS.find(([, names]) => names.split(' ').includes(name.toLowerCase().replaceAll('-', '_')))?.[0]
+export const equivalentKey = (name: string): string | undefined =>
+  FOREIGN_NAMES.find(([, names]) => names.split(' ').includes(name.toLowerCase().replaceAll('-', '_')))?.[0]
 
-const HABITS: readonly (readonly [path: string, names: string])[] = [
+const FOREIGN_NAMES: readonly (readonly [path: string, names: string])[] = [
   ['mqtt.tcp_port', 'port listener listeners tcp listen_port mqtt_port server_port default_port'],
   ['mqtt.tls_port', 'ssl_port mqtts_port secure_port ssl listeners_ssl'],
   ['mqtt.ws_port', 'websocket_port websockets_port websocket'],

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // "Did you mean" suggestions for unknown names.
-import { habitOf } from './habits.ts'
+import { equivalentKey } from './habits.ts'
 
 /** Maximum suggestions per input, since each one scans all known names. */
 export const SUGGESTIONS_MAX = 20
@@ -18,17 +18,17 @@ export function nearest(path: string, known: readonly string[]): string | undefi
   let best: string | undefined
   let bestDistance = Number.POSITIVE_INFINITY
   // Some Kafka keys share names with MQTT keys. Suggest them only if the input mentions Kafka.
-  const candidates = mistakes(written.slice(0, KAFKA.length), KAFKA) <= 2 ? known : known.filter((other) => !isShadow(other))
+  const candidates = typoDistance(written.slice(0, KAFKA.length), KAFKA) <= 2 ? known : known.filter((other) => !isShadow(other))
   for (const candidate of candidates) {
-    const distance = mistakes(written, candidate)
+    const distance = typoDistance(written, candidate)
     if (distance < bestDistance) {
       best = candidate
       bestDistance = distance
     }
   }
   // A near-exact match takes precedence over another broker's name.
-  const habit = bestDistance <= 1 ? undefined : habitOf(lastName(written))
-  return habit !== undefined && known.includes(habit) ? habit : best
+  const equivalent = bestDistance <= 1 ? undefined : equivalentKey(lastName(written))
+  return equivalent !== undefined && known.includes(equivalent) ? equivalent : best
 }
 
 const KAFKA = 'kafka.'
@@ -36,11 +36,11 @@ const KAFKA = 'kafka.'
 const isShadow = (path: string): boolean => /^kafka\.(port|tls_port|bind|connections_max|topic)$/.test(path)
 
 /** Infinity if the paths are too different for a typo. */
-function mistakes(path: string, candidate: string): number {
+function typoDistance(path: string, candidate: string): number {
   const whole = distanceIfNear(path, candidate)
   if (whole <= Math.max(2, path.length / 4)) return whole
   const [name, candidateName] = [lastName(path), lastName(candidate)]
-  const inName = Math.min(distanceIfNear(name, candidateName), inOrder(name) === inOrder(candidateName) ? 1 : Number.POSITIVE_INFINITY)
+  const inName = Math.min(distanceIfNear(name, candidateName), sortWords(name) === sortWords(candidateName) ? 1 : Number.POSITIVE_INFINITY)
   const elsewhere = path.slice(0, -name.length) === candidate.slice(0, -candidateName.length) ? 0 : 1
   // A wrong section counts as one edit.
   return inName <= name.length / 4 ? inName + elsewhere : Number.POSITIVE_INFINITY
@@ -55,7 +55,7 @@ const distanceIfNear = (written: string, candidate: string): number =>
 const lastName = (path: string): string => path.slice(path.lastIndexOf('.') + 1)
 
 /** 'max_connections' and 'connections_max' are the same words. */
-const inOrder = (name: string): string => name.split('_').sort().join('_')
+const sortWords = (name: string): string => name.split('_').sort().join('_')
 
 /** Edit distance, counting an adjacent transposition as one edit. */
 export function editDistance(one: string, other: string): number {

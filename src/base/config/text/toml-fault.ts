@@ -1,21 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Explains TOML syntax errors. Messages never repeat a value, since the line may hold a password.
-import { habitOf } from './habits.ts'
+import { equivalentKey } from './habits.ts'
 import { findStray } from './stray-character.ts'
-import { tomlPlaces } from './toml-lines.ts'
+import { tomlLocations } from './toml-lines.ts'
 
-export interface TomlFault {
+export interface TomlSyntaxError {
   /** One-based. */
   readonly line: number
   readonly problem: string
 }
 
 /** `line` and `message` come from the parser. */
-export function explainFault(text: string, line: number, message: string): TomlFault {
+export function explainSyntaxError(text: string, line: number, message: string): TomlSyntaxError {
   const stray = findStray(text)
   if (stray !== undefined && stray.line <= line) return stray
   const written = text.split(/\r?\n/)[line - 1] ?? ''
-  const problem = foreignFormat(text, written) ?? mistake(text, line, written, message) ?? message.replace('Invalid TOML document: ', '')
+  const problem =
+    foreignFormat(text, written) ?? commonError(text, line, written, message) ?? message.replace('Invalid TOML document: ', '')
   return { line, problem }
 }
 
@@ -30,13 +31,13 @@ function foreignFormat(text: string, line: string): string | undefined {
   if (/^[^"'#]*\{\s*$/.test(line) && !line.includes('=')) return `this looks like the configuration of another program; ${SHAPE}`
   const [, word = ''] = /^\s*([A-Za-z]\w*)\s+[^\s=]/.exec(line) ?? []
   if (word === '' || /^\s*\w+\s[^"']*=/.test(line)) return undefined
-  const here = word === 'allow_anonymous' ? 'security.allow_anonymous' : habitOf(word)
+  const here = word === 'allow_anonymous' ? 'security.allow_anonymous' : equivalentKey(word)
   return here === undefined
     ? `an equals sign is missing; ${SHAPE}`
     : `"${word}" is written as in the configuration of Mosquitto; what it sets is ${here} here, and ${SHAPE}`
 }
 
-function mistake(text: string, line: number, written: string, message: string): string | undefined {
+function commonError(text: string, line: number, written: string, message: string): string | undefined {
   if (message.includes('redefine')) return redefinition(text, line)
   if (message.includes('escape'))
     return 'in double quotes a backslash begins an escape: write a path with / or in single quotes, and a backslash that is meant as \\\\'
@@ -53,7 +54,7 @@ function mistake(text: string, line: number, written: string, message: string): 
 
 /** Describes a duplicate section or key, with the line of the first definition. */
 function redefinition(text: string, line: number): string | undefined {
-  const places = tomlPlaces(text)
+  const places = tomlLocations(text)
   const second = places.find((place) => place.line === line)
   const first = places.find(({ path }) => path === second?.path)
   if (second === undefined || first === undefined || first === second) return undefined

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the line number of each key in a TOML document. Syntax checking is left to the parser.
 import { rowPath } from '../schema.ts'
-import { spelling } from './plain.ts'
+import { canonicalName } from './plain.ts'
 
 const NAME = String.raw`(?:[\w-]+|"[^"]*"|'[^']*')`
 const PATH = String.raw`${NAME}(?:\s*\.\s*${NAME})*`
@@ -18,7 +18,7 @@ interface TomlSection {
   readonly list: string | undefined
 }
 
-export interface TomlPlace {
+export interface TomlLocation {
   readonly path: string
   /** One-based. */
   readonly line: number
@@ -47,7 +47,7 @@ export interface TomlLines {
 export function tomlLines(text: string): TomlLines {
   const paths = new Map<string, number>()
   const lists = new Map<string, TableLinesWriter>()
-  visitPlaces(text, (section, name, line) => {
+  visitLocations(text, (section, name, line) => {
     if (section.list === undefined) {
       const path = name === undefined ? section.path : join(section.path, name)
       if (!paths.has(path)) paths.set(path, line)
@@ -96,23 +96,23 @@ export function lineInTable({ names, lines, keys, tables }: TableLines, index: n
     for (let at = header + 1; at < end; at++) if (isMeant(names[keys[at] ?? -1] ?? '')) return lines[at]
     return undefined
   }
-  return find((written) => written === name) ?? find((written) => spelling(written) === spelling(name)) ?? lines[header]
+  return find((written) => written === name) ?? find((written) => canonicalName(written) === canonicalName(name)) ?? lines[header]
 }
 
 /**
  * Headers and keys from top to bottom: 'mqtt.max_qos', and 'mqtt' for the header of a section. The n-th table of a list is 'topic[n]', from 0; 'topic'
  * is where the list begins. Keys inside inline tables have none.
  */
-export function tomlPlaces(text: string): readonly TomlPlace[] {
-  const places: TomlPlace[] = []
-  visitPlaces(text, ({ path }, name, line) => {
-    places.push({ path: name === undefined ? path : join(path, name), line, isHeader: name === undefined })
+export function tomlLocations(text: string): readonly TomlLocation[] {
+  const locations: TomlLocation[] = []
+  visitLocations(text, ({ path }, name, line) => {
+    locations.push({ path: name === undefined ? path : join(path, name), line, isHeader: name === undefined })
   })
-  return places
+  return locations
 }
 
 /** `visit` gets no name for a section header. */
-function visitPlaces(text: string, visit: (section: TomlSection, name: string | undefined, line: number) => void): void {
+function visitLocations(text: string, visit: (section: TomlSection, name: string | undefined, line: number) => void): void {
   /** Tables so far, by the path of their list. */
   const counts = new Map<string, number>()
   let section: TomlSection = { path: '', list: undefined }

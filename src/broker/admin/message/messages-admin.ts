@@ -8,8 +8,8 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import type { MessageClient, MessageExcerpt, MessageProperties, ReadStart } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
-import { decodePayload, GIVEN_PAYLOAD, isBase64 } from '#contract/http/given-payload'
-import { type ApiRoute, COUNT_GIVEN, RequestProblem, route, TIME, TIME_GIVEN, withField } from '#contract/http/route'
+import { decodePayload, isBase64, PAYLOAD_INPUT } from '#contract/http/given-payload'
+import { type ApiRoute, COUNT_PARAM, RequestProblem, route, TIME, TIME_PARAM, withField } from '#contract/http/route'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
 
@@ -69,7 +69,7 @@ const IGNORED = 'Ignored, so that a message can be published as it was read.'
 const NEW_MESSAGE = z
   .strictObject({
     topic: z.string().min(1),
-    ...GIVEN_PAYLOAD,
+    ...PAYLOAD_INPUT,
     payloadBytes: z
       .number()
       .int()
@@ -78,9 +78,9 @@ const NEW_MESSAGE = z
     qos: z.union([z.literal(0), z.literal(1), z.literal(2)]).default(0),
     retain: z.boolean().default(false).describe('With an empty payload, the retained message of the topic is removed.'),
     expiry: z.number().int().min(1).max(EXPIRY_SECONDS_MAX).optional().describe('Message Expiry Interval, in seconds.'),
-    expiresAt: TIME_GIVEN.optional().describe('Applies when `expiry` is left out.'),
+    expiresAt: TIME_PARAM.optional().describe('Applies when `expiry` is left out.'),
     properties: PROPERTIES.default({}),
-    storedAt: TIME_GIVEN.optional().describe(IGNORED),
+    storedAt: TIME_PARAM.optional().describe(IGNORED),
     partition: z.number().int().optional().describe(IGNORED),
     offset: z.number().int().optional().describe(IGNORED),
   })
@@ -175,7 +175,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
 
 function startOf({ from, to }: ReadQuery, nowMs: number): ReadStart {
   if (from === 'newest' || from === 'earliest') return { kind: from }
-  const offset = to === undefined ? COUNT_GIVEN.safeParse(from).data : undefined
+  const offset = to === undefined ? COUNT_PARAM.safeParse(from).data : undefined
   return offset === undefined ? { kind: 'time', timeMs: timeIn('from', from, nowMs) } : { kind: 'offset', offset }
 }
 

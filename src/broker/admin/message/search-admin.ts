@@ -6,8 +6,8 @@ import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { parseSpan, parseTime } from '#base/text/time-text'
 import { isValidFilter } from '#base/topic-filter'
-import { AGGREGATES, type Coverage, type Mistake, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
-import { type ApiRoute, FLAG_GIVEN, RequestProblem, route, TIME } from '#contract/http/route'
+import { AGGREGATES, type Coverage, type InvalidQuery, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
+import { type ApiRoute, FLAG_PARAM, RequestProblem, route, TIME } from '#contract/http/route'
 
 const HOUR_MS = 3_600_000
 
@@ -46,7 +46,7 @@ export const coverageOf = ({ next, cutShort, scanned, skipped }: Coverage): z.in
 })
 
 /** Throws RequestProblem for a rejected query. */
-export function accepted<T extends Coverage>(outcome: T | Mistake): T {
+export function accepted<T extends Coverage>(outcome: T | InvalidQuery): T {
   if ('mistakeIn' in outcome) throw problemIn(outcome.mistakeIn, outcome.message)
   return outcome
 }
@@ -77,7 +77,7 @@ const SERIES_QUERY = z.object({
   value: EXPRESSION.describe('An expression (CEL) that gives a number: `payload.temp`.'),
   fn: z.enum(AGGREGATES).optional().describe('"avg" by default, and "count" without `value`.'),
   by: z.enum(['topic']).optional().describe('A series for each topic.'),
-  partial: FLAG_GIVEN.optional().describe(
+  partial: FLAG_PARAM.optional().describe(
     'A series that is too much for one request comes in parts, which the caller adds up. Else it is refused.',
   ),
   after: AFTER.describe('`meta.next` of the part before.'),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates Avro payloads: a single binary-encoded value, without a container file.
-import type { Misfit, Payload } from '../payload.ts'
+import type { Payload, PayloadError } from '../payload.ts'
 import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema, WEIGHT } from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'
 import { AvroReader } from './avro-reader.ts'
@@ -14,7 +14,7 @@ class AvroSchema implements CompiledSchema {
     this.#type = type
   }
 
-  check(payload: Payload): Misfit | undefined {
+  check(payload: Payload): PayloadError | undefined {
     const { end } = payload
     const reader = new AvroReader(payload)
     if (reader.value(this.#type) && (reader.at === end || reader.fail(`${end - reader.at} bytes follow the value`))) return undefined

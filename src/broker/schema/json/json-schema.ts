@@ -2,12 +2,12 @@
 // Payloads in JSON, described by JSON Schema.
 import { stringifyValue } from '#base/value/json'
 import { isValueObject, type ValueObject } from '#base/value/value'
-import { type Misfit, misfit, type Payload } from '../payload.ts'
+import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { type Compilation, type CompiledSchema, parseSchemaJson, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
 import type { WorkBudget } from '../work-budget.ts'
 import { Compiler } from './compiler.ts'
 import { describeViolation, Evaluation, type Subschema } from './evaluation.ts'
-import { obstacleBetween } from './narrowing.ts'
+import { findIncompatibility } from './narrowing.ts'
 import { SchemaIndex } from './schema-index.ts'
 import { draftOf } from './vocabulary.ts'
 
@@ -27,20 +27,20 @@ class JsonSchema implements CompiledSchema {
     this.#compiled = compiled
   }
 
-  check(payload: Payload): Misfit | undefined {
+  check(payload: Payload): PayloadError | undefined {
     const parsed = payload.json()
     if ('problem' in parsed) return parsed
     const violation = new Evaluation(payload.budget).apply(this.#compiled, parsed.value)
-    return violation === undefined ? undefined : misfit('mismatch', describeViolation(violation))
+    return violation === undefined ? undefined : payloadError('mismatch', describeViolation(violation))
   }
 
   obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {
     for (const [address, now] of (later as JsonSchema).#used) {
       const before = this.#used.get(address)
-      const obstacle = before === undefined || before.text === now.text ? undefined : obstacleBetween(before.root, now.root, budget)
+      const obstacle = before === undefined || before.text === now.text ? undefined : findIncompatibility(before.root, now.root, budget)
       if (obstacle !== undefined) return `${address}: ${obstacle}`
     }
-    return obstacleBetween(this.#schema, (later as JsonSchema).#schema, budget)
+    return findIncompatibility(this.#schema, (later as JsonSchema).#schema, budget)
   }
 }
 

@@ -16,13 +16,13 @@ const LOWER: readonly string[] = ['minimum', 'exclusiveMinimum', 'minLength', 'm
 /** Bounds that may only rise. */
 const UPPER: readonly string[] = ['maximum', 'exclusiveMaximum', 'maxLength', 'maxItems', 'maxProperties', 'maxContains']
 /** Annotations and structural keywords, which do not constrain payloads themselves. */
-const SILENT: readonly string[] = [
+const IGNORED_KEYWORDS: readonly string[] = [
   ...['id', '$id', '$schema', '$comment', '$anchor', '$defs', 'definitions', 'title', 'description', 'default', 'examples', 'deprecated'],
   ...['readOnly', 'writeOnly', 'contentEncoding', 'contentMediaType', 'contentSchema'],
 ]
 
 /** Returns the first incompatibility, if any. Throws LimitExceeded. */
-export const obstacleBetween = (earlier: JsonObject, later: JsonObject, budget: WorkBudget): string | undefined =>
+export const findIncompatibility = (earlier: JsonObject, later: JsonObject, budget: WorkBudget): string | undefined =>
   new Comparison(earlier, later, budget).compare(earlier, later, '')
 
 class Comparison {
@@ -64,7 +64,7 @@ class Comparison {
 
   #compareKeyword(keyword: string, earlier: JsonObject, later: JsonObject, value: unknown, place: string): string | undefined {
     const before = earlier[keyword]
-    if (SILENT.includes(keyword) || this.#isUnchanged(before, value)) return undefined
+    if (IGNORED_KEYWORDS.includes(keyword) || this.#isUnchanged(before, value)) return undefined
     const where = nameOf(place)
     if (LOWER.includes(keyword)) return this.#isWider(before, value, -1) ? undefined : `${where}: ${keyword} has grown`
     if (UPPER.includes(keyword)) return this.#isWider(before, value, 1) ? undefined : `${where}: ${keyword} has shrunk`

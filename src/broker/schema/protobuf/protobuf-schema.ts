@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates Protobuf payloads, by default against the first message of a .proto file.
-import { type Misfit, misfit, type Payload } from '../payload.ts'
+import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { PayloadReader } from '../payload-reader.ts'
 import { type Compilation, type CompiledSchema, DEPTH_MAX, type SchemaLanguage, type UsedSchema } from '../schema-language.ts'
 import { demandComparableDepth, type WorkBudget } from '../work-budget.ts'
@@ -11,7 +11,7 @@ import { ProtoFiles } from './proto-files.ts'
 
 class ProtobufSchema implements CompiledSchema {
   readonly #messages: readonly MessageShape[]
-  readonly framed = { check: (payload: Payload): Misfit | undefined => this.#checkChosen(payload) }
+  readonly framed = { check: (payload: Payload): PayloadError | undefined => this.#checkChosen(payload) }
   readonly serialize: () => string
 
   constructor(messages: readonly MessageShape[], serialize: () => string) {
@@ -19,18 +19,18 @@ class ProtobufSchema implements CompiledSchema {
     this.serialize = serialize
   }
 
-  check(payload: Payload): Misfit | undefined {
+  check(payload: Payload): PayloadError | undefined {
     return checkMessage(this.#messages[0], payload)
   }
 
   obstacleFor(later: CompiledSchema, budget: WorkBudget): string | undefined {
     const [[before], [now]] = [this.#messages, (later as ProtobufSchema).#messages]
     if (before === undefined) return undefined
-    return now === undefined ? 'it has no message' : obstacleBetween(before, now, new Set(), budget, 0)
+    return now === undefined ? 'it has no message' : findIncompatibility(before, now, new Set(), budget, 0)
   }
 
   /** payload := count, index*, message. The numbers are zigzag varints, and lead to a message of the file; none stand for the first. */
-  #checkChosen(payload: Payload): Misfit | undefined {
+  #checkChosen(payload: Payload): PayloadError | undefined {
     const reader = new PayloadReader(payload)
     const count = reader.varint(payload.end) / 2
     // One JavaScript client writes no numbers at all.
@@ -42,16 +42,16 @@ class ProtobufSchema implements CompiledSchema {
   }
 }
 
-function checkMessage(shape: MessageShape | undefined, payload: Payload): Misfit | undefined {
-  if (shape === undefined) return misfit('mismatch', 'the schema has no such message')
+function checkMessage(shape: MessageShape | undefined, payload: Payload): PayloadError | undefined {
+  if (shape === undefined) return payloadError('mismatch', 'the schema has no such message')
   const reader = new MessageReader(payload)
   if (!reader.message(shape, payload.end)) return reader.misfit
   // Unknown fields are legal, so almost any message would pass unless one known field is required.
-  return payload.start === payload.end || reader.isRecognized ? undefined : misfit('mismatch', `${shape.name} has none of its fields`)
+  return payload.start === payload.end || reader.isRecognized ? undefined : payloadError('mismatch', `${shape.name} has none of its fields`)
 }
 
 /** Field numbers must keep their types, and no required field may be added. `seen` ends recursion. */
-function obstacleBetween(
+function findIncompatibility(
   earlier: MessageShape,
   later: MessageShape,
   seen: Set<MessageShape>,
@@ -70,7 +70,7 @@ function obstacleBetween(
     if (field.type !== before.type || field.wire !== before.wire)
       return `${where} is ${article(field.type)}, and its number ${field.id} was ${article(before.type)}`
     if (field.isRepeated !== before.isRepeated) return `${where} ${field.isRepeated ? 'has become' : 'is no longer'} repeated`
-    const inner = field.message && before.message && obstacleBetween(before.message, field.message, seen, budget, depth + 1)
+    const inner = field.message && before.message && findIncompatibility(before.message, field.message, seen, budget, depth + 1)
     if (inner !== undefined) return inner
   }
   return undefined

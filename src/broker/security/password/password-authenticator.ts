@@ -24,10 +24,10 @@ export class PasswordAuthenticator implements Authenticator {
       await this.#checkDecoy(users, password)
       return { kind: 'unknown' }
     }
-    return (await this.#isRight(users, account, password)) ? { kind: 'accepted', account } : { kind: 'refused' }
+    return (await this.#verify(users, account, password)) ? { kind: 'accepted', account } : { kind: 'refused' }
   }
 
-  async #isRight(users: UserTable, account: Account, password: Buffer): Promise<boolean> {
+  async #verify(users: UserTable, account: Account, password: Buffer): Promise<boolean> {
     if (account.stored !== undefined) return verifyPassword(this.#hashing, password, account.stored)
     await this.#checkDecoy(users, password)
     // Digests have equal length, which a constant-time comparison needs.

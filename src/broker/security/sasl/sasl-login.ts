@@ -2,12 +2,12 @@
 // The authentication state of one connection, for protocols that use SASL. A client authenticates with PLAIN, SCRAM or OAUTHBEARER, with
 // its certificate, or not at all; one port serves all of these (D-852). The protocol only frames the messages.
 import { isLoopback } from '#base/address'
-import { ADMISSION_OF_NODE } from '#base/config/listener'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import { userNameOf } from '#base/text/saslprep'
 import type { Access } from '../access.ts'
 import type { Exchange } from '../authenticator.ts'
-import type { LoginStep, LoginVerdict, Security, Standing } from '../security.ts'
+import type { AccountStatus, LoginStep, LoginVerdict, Security } from '../security.ts'
 import type { Account } from '../user-table.ts'
 import { readBearer, readPlain, type Secret } from './sasl-message.ts'
 
@@ -72,7 +72,7 @@ export class SaslLogin {
   /** Whether the client is admitted, or would be with its next request. */
   get isAdmissible(): boolean {
     if (this.#access !== undefined) return true
-    return this.#choice === undefined && (this.#deps.security.allowsAnonymous(ADMISSION_OF_NODE) || this.#certified !== undefined)
+    return this.#choice === undefined && (this.#deps.security.allowsAnonymous(DEFAULT_ADMISSION) || this.#certified !== undefined)
   }
 
   /** Whether a mechanism is chosen and its exchange not over. */
@@ -87,9 +87,9 @@ export class SaslLogin {
 
   get mechanisms(): readonly string[] {
     const { security } = this.#deps
-    const scram = SCRAM.filter((mechanism) => security.begin(mechanism, ADMISSION_OF_NODE) !== undefined)
+    const scram = SCRAM.filter((mechanism) => security.begin(mechanism, DEFAULT_ADMISSION) !== undefined)
     if (!this.#isPrivate) return scram
-    return ['PLAIN', ...scram, ...(security.takesTokens(ADMISSION_OF_NODE) ? ['OAUTHBEARER'] : [])]
+    return ['PLAIN', ...scram, ...(security.takesTokens(DEFAULT_ADMISSION) ? ['OAUTHBEARER'] : [])]
   }
 
   /** Called before each request that needs authentication. Returns undefined if the request may proceed. */
@@ -104,7 +104,7 @@ export class SaslLogin {
   /** Starts an exchange. An authenticated client may start another one, to reauthenticate before its token expires. */
   select(mechanism: string, clientId: string): 'selected' | 'needsTls' | 'unsupported' {
     if (this.mechanisms.includes(mechanism)) {
-      this.#choice = { mechanism, exchange: this.#deps.security.begin(mechanism, ADMISSION_OF_NODE), clientId }
+      this.#choice = { mechanism, exchange: this.#deps.security.begin(mechanism, DEFAULT_ADMISSION), clientId }
       return 'selected'
     }
     return !this.#isPrivate && (mechanism === 'PLAIN' || mechanism === 'OAUTHBEARER') ? 'needsTls' : 'unsupported'
@@ -133,7 +133,7 @@ export class SaslLogin {
   }
 
   get #certified(): Account | undefined {
-    return this.#deps.security.accountOf(this.#peer.certificate, ADMISSION_OF_NODE)
+    return this.#deps.security.accountOf(this.#peer.certificate, DEFAULT_ADMISSION)
   }
 
   /** Whether the client may send a password or token. */
@@ -147,9 +147,9 @@ export class SaslLogin {
     const { userName, password, onBehalfOf } = secret
     this.#claimedName = userName === '' ? undefined : userName
     // Without any users a name cannot be verified, so the client is treated as anonymous.
-    const isAnonymous = !security.hasUsers(ADMISSION_OF_NODE) && security.allowsAnonymous(ADMISSION_OF_NODE)
+    const isAnonymous = !security.hasUsers(DEFAULT_ADMISSION) && security.allowsAnonymous(DEFAULT_ADMISSION)
     if (isAnonymous) return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
-    const verdict = await security.login({ userName, password, clientId, address: this.#peer.address }, ADMISSION_OF_NODE)
+    const verdict = await security.login({ userName, password, clientId, address: this.#peer.address }, DEFAULT_ADMISSION)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
     if (onBehalfOf !== '' && userNameOf(onBehalfOf) !== verdict.account.userName) return refused('its client wants to act for another user')
     return this.#grant(verdict.account, clientId) ?? { kind: 'accepted', data: NOTHING }
@@ -177,7 +177,7 @@ export class SaslLogin {
 
 const refused = (why: string): LoginRefusal => ({ kind: 'refused', why })
 
-const REVOCATIONS: Readonly<Record<Exclude<Standing, 'good'>, string>> = Object.freeze({
+const REVOCATIONS: Readonly<Record<Exclude<AccountStatus, 'good'>, string>> = Object.freeze({
   removed: 'its user may not connect any more',
   changed: 'the password of its user was changed, or the source that knows it',
   expired: 'the token of its client has expired',

@@ -18,7 +18,7 @@ const NONCE_BYTES = 18
 /** Bounds the search for a user whose parameters a decoy can copy. */
 const MODELS_TRIED_MAX = 32
 
-export interface ScramGround {
+export interface ScramDeps {
   readonly hashing: Hashing
   readonly random: Random
   readonly users: UserTable
@@ -29,9 +29,9 @@ export interface ScramGround {
 }
 
 /** Undefined if the method is not a SCRAM mechanism. */
-export function beginScram(method: string, ground: ScramGround): ScramExchange | undefined {
+export function startScram(method: string, deps: ScramDeps): ScramExchange | undefined {
   const digest = DIGESTS.get(method)
-  return digest === undefined ? undefined : new ScramExchange(method, digest, ground)
+  return digest === undefined ? undefined : new ScramExchange(method, digest, deps)
 }
 
 /** What the proof is checked against. */
@@ -47,14 +47,14 @@ interface Challenge {
 export class ScramExchange implements Exchange {
   readonly method: string
   readonly #digest: HashDigest
-  readonly #ground: ScramGround
+  readonly #deps: ScramDeps
   #userName: string | undefined
   #challenge: Challenge | undefined
 
-  constructor(method: string, digest: HashDigest, ground: ScramGround) {
+  constructor(method: string, digest: HashDigest, deps: ScramDeps) {
     this.method = method
     this.#digest = digest
-    this.#ground = ground
+    this.#deps = deps
   }
 
   get userName(): string | undefined {
@@ -73,9 +73,9 @@ export class ScramExchange implements Exchange {
     const userName = saslprep(first.userName)
     if (userName === undefined) return { kind: 'invalid', why: 'the user name has characters that may not be in it' }
     this.#userName = userName
-    const account = this.#ground.users.find(userName)
+    const account = this.#deps.users.find(userName)
     const verifier = await this.#verifierOf(account, userName)
-    const nonce = first.nonce + this.#ground.random.bytes(NONCE_BYTES).toString('base64')
+    const nonce = first.nonce + this.#deps.random.bytes(NONCE_BYTES).toString('base64')
     const known = verifier ?? this.#decoy(userName)
     const reply = serverFirst(nonce, known.salt, known.iterations)
     this.#challenge = { first, serverFirst: reply, nonce, verifier: known, account: verifier === undefined ? undefined : account }
@@ -89,7 +89,7 @@ export class ScramExchange implements Exchange {
     if (last.nonce !== nonce && last.nonce !== first.nonce + nonce)
       return { kind: 'invalid', why: 'the nonce is not the one that was given' }
     if (last.channelBinding.toString('utf8') !== first.gs2Header) return { kind: 'invalid', why: 'the channel binding has changed' }
-    const { hashing } = this.#ground
+    const { hashing } = this.#deps
     const signed = `${first.bare},${serverFirst},${last.withoutProof}`
     const signature = hashing.hmac(this.#digest, verifier.storedKey, signed)
     if (last.proof.length !== signature.length) return { kind: 'invalid', why: 'the proof has not the length of the digest' }
@@ -104,7 +104,7 @@ export class ScramExchange implements Exchange {
    * user has a plaintext password.
    */
   async #verifierOf(account: Account | undefined, userName: string): Promise<ScramPassword | undefined> {
-    const { hashing, iterations, users } = this.#ground
+    const { hashing, iterations, users } = this.#deps
     const isPlain = account !== undefined && account.stored === undefined
     const derived =
       users.plainCount === 0
@@ -117,7 +117,7 @@ export class ScramExchange implements Exchange {
 
   /** A fake verifier for an unknown user. It is stable across attempts and has a real user's parameters. */
   #decoy(userName: string): ScramPassword {
-    const { hashing, secret, iterations } = this.#ground
+    const { hashing, secret, iterations } = this.#deps
     const storedKey = hashing.hmac(this.#digest, secret, `key ${userName}`)
     const like = this.#modelFor(userName)
     const salt = this.#saltOf(userName, like?.salt.length)
@@ -126,10 +126,10 @@ export class ScramExchange implements Exchange {
 
   /** The stored password that the decoy imitates; undefined if the chosen user's is plaintext or none is found. */
   #modelFor(userName: string): ScramPassword | undefined {
-    const { hashing, secret, users } = this.#ground
+    const { hashing, secret, users } = this.#deps
     const first = hashing.hmac(this.#digest, secret, `like ${userName}`).readUInt32BE(0)
     for (let tried = 0; tried < MODELS_TRIED_MAX; tried++) {
-      const account = users.some(first + tried)
+      const account = users.pick(first + tried)
       if (account === undefined || account.stored === undefined) return undefined
       if (account.stored.kind === 'scram' && account.stored.digest === this.#digest) return account.stored
     }
@@ -138,7 +138,7 @@ export class ScramExchange implements Exchange {
 
   /** At most as long as a digest. */
   #saltOf(userName: string, length = SALT_BYTES): Buffer {
-    const { hashing, secret } = this.#ground
+    const { hashing, secret } = this.#deps
     return hashing.hmac(this.#digest, secret, `salt ${userName}`).subarray(0, length)
   }
 }

@@ -24,7 +24,7 @@ export interface ClientFinal {
   readonly proof: Buffer
 }
 
-export interface Flaw {
+export interface ScramParseError {
   readonly flaw: string
 }
 
@@ -40,7 +40,7 @@ const CLIENT_FINAL = new RegExp(`^(c=(${BASE64}),r=(${NONCE})${EXTENSIONS}),p=($
 /** Marks a mandatory extension. None is supported. */
 const MANDATORY = /(^|,)m=/
 
-export function parseClientFirst(data: Buffer): ClientFirst | Flaw {
+export function parseClientFirst(data: Buffer): ClientFirst | ScramParseError {
   const text = textOf(data)
   if (text === undefined) return { flaw: 'the first message is not well-formed UTF-8, or too long' }
   if (MANDATORY.test(text)) return { flaw: 'it asks for an extension that is not supported' }
@@ -53,7 +53,7 @@ export function parseClientFirst(data: Buffer): ClientFirst | Flaw {
   return { gs2Header, bare, userName, nonce }
 }
 
-export function parseClientFinal(data: Buffer): ClientFinal | Flaw {
+export function parseClientFinal(data: Buffer): ClientFinal | ScramParseError {
   const text = textOf(data)
   if (text === undefined) return { flaw: 'the last message is not well-formed UTF-8, or too long' }
   const match = CLIENT_FINAL.exec(text)

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authenticates users against an LDAP directory. Permissions come from the ACL alone.
-import type { DirectoryClient } from '#base/port/source-client'
+import type { LdapClient } from '#base/port/source-client'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import type { AccountMaker } from './token-source.ts'
+import type { AccountFactory } from './token-source.ts'
 import type { UserSource } from './user-source.ts'
 
 export class DirectorySource implements UserSource {
-  readonly #client: DirectoryClient
-  readonly #accept: AccountMaker
+  readonly #client: LdapClient
+  readonly #accept: AccountFactory
 
-  constructor(client: DirectoryClient, accept: AccountMaker) {
+  constructor(client: LdapClient, accept: AccountFactory) {
     this.#client = client
     this.#accept = accept
   }

@@ -10,62 +10,62 @@ import type { Redact } from '#base/secret/redaction'
 import type { Authenticator, Credentials, Verdict } from '../authenticator.ts'
 import type { UserSource } from './user-source.ts'
 
-export interface Patience {
+export interface SourceBounds {
   /** Includes time in the queue. */
   readonly timeoutMs: number
   /** The maximum number of concurrent requests. */
-  readonly askingMax: number
+  readonly inFlightMax: number
   readonly waitingMax: number
   /** The cache TTL; 0 disables caching. */
   readonly cacheMs: number
 }
 
-interface Remembered {
+interface CacheEntry {
   readonly verdict: Verdict
   readonly untilMs: number
 }
 
 /** The oldest entry is evicted. */
-const REMEMBERED_MAX = 10_000
+const CACHE_ENTRIES_MAX = 10_000
 
-export class PatientSource implements Authenticator {
+export class BoundedSource implements Authenticator {
   readonly name: string
   readonly #clock: Clock
   readonly #hashing: Hashing
   /** The HMAC key for cache keys, which keeps passwords out of the cache. */
   readonly #secret: Buffer
   readonly #redact: Redact
-  readonly #patience: Patience
+  readonly #bounds: SourceBounds
   readonly #source: UserSource
   readonly #waiting = new Set<() => void>()
-  readonly #remembered = new Map<string, Remembered>()
-  #asking = 0
+  readonly #cache = new Map<string, CacheEntry>()
+  #inFlight = 0
 
   constructor(
     name: string,
     source: UserSource,
-    patience: Patience,
-    ground: { clock: Clock; hashing: Hashing; secret: Buffer; redact: Redact },
+    bounds: SourceBounds,
+    deps: { clock: Clock; hashing: Hashing; secret: Buffer; redact: Redact },
   ) {
     this.name = name
     this.#source = source
-    this.#patience = patience
-    this.#clock = ground.clock
-    this.#hashing = ground.hashing
-    this.#secret = ground.secret
-    this.#redact = ground.redact
+    this.#bounds = bounds
+    this.#clock = deps.clock
+    this.#hashing = deps.hashing
+    this.#secret = deps.secret
+    this.#redact = deps.redact
   }
 
   async check(credentials: Credentials): Promise<Verdict> {
-    const { cacheMs } = this.#patience
-    if (cacheMs === 0) return this.#ask(credentials)
+    const { cacheMs } = this.#bounds
+    if (cacheMs === 0) return this.#request(credentials)
     const key = this.#keyOf(credentials)
-    const known = this.#remembered.get(key)
+    const known = this.#cache.get(key)
     if (known !== undefined && known.untilMs > this.#clock.monotonic()) return known.verdict
-    const verdict = await this.#ask(credentials)
-    this.#remembered.delete(key)
-    if (this.#remembered.size >= REMEMBERED_MAX) this.#remembered.delete(this.#remembered.keys().next().value as string)
-    this.#remembered.set(key, { verdict, untilMs: this.#clock.monotonic() + cacheMs })
+    const verdict = await this.#request(credentials)
+    this.#cache.delete(key)
+    if (this.#cache.size >= CACHE_ENTRIES_MAX) this.#cache.delete(this.#cache.keys().next().value as string)
+    this.#cache.set(key, { verdict, untilMs: this.#clock.monotonic() + cacheMs })
     return verdict
   }
 
@@ -73,23 +73,23 @@ export class PatientSource implements Authenticator {
     this.#source.close()
   }
 
-  #ask(credentials: Credentials): Promise<Verdict> {
-    const { timeoutMs, askingMax, waitingMax } = this.#patience
-    if (this.#asking >= askingMax && this.#waiting.size >= waitingMax) {
+  #request(credentials: Credentials): Promise<Verdict> {
+    const { timeoutMs, inFlightMax, waitingMax } = this.#bounds
+    if (this.#inFlight >= inFlightMax && this.#waiting.size >= waitingMax) {
       return Promise.reject(new PlatformError(ERROR_CODES.quotaExceeded, `too many clients wait for the source ${this.name}`))
     }
     return new Promise((resolve, reject) => {
-      let isAsking = false
+      let isInFlight = false
       const end = (): void => {
         timer.cancel()
-        if (!isAsking) return
-        isAsking = false
-        this.#asking--
+        if (!isInFlight) return
+        isInFlight = false
+        this.#inFlight--
         this.#callNext()
       }
       const begin = (): void => {
-        isAsking = true
-        this.#asking++
+        isInFlight = true
+        this.#inFlight++
         void this.#source
           .check(credentials)
           .then(resolve, (error: unknown) => reject(this.#redacted(error)))
@@ -100,7 +100,7 @@ export class PatientSource implements Authenticator {
         reject(new PlatformError(ERROR_CODES.unreachable, `the source gave no answer within ${timeoutMs} ms`))
         end()
       })
-      if (this.#asking < askingMax) begin()
+      if (this.#inFlight < inFlightMax) begin()
       else this.#waiting.add(begin)
     })
   }

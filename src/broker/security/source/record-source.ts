@@ -7,10 +7,10 @@ import type { RecordClient, SourceRecord } from '#base/port/source-client'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
 import { type HashForm, matchesStored, type StoredHash } from './stored-hash.ts'
-import type { AccountMaker } from './token-source.ts'
-import { readRights, textOf, type UserSource } from './user-source.ts'
+import type { AccountFactory } from './token-source.ts'
+import { parsePermissions, textOf, type UserSource } from './user-source.ts'
 
-export interface RecordQuestion {
+export interface RecordQuery {
   /** The query's bind parameters. */
   values(credentials: Credentials): readonly string[]
   /** Whether records include the user name. Required where the database may match case-insensitively. */
@@ -19,16 +19,16 @@ export interface RecordQuestion {
 
 export class RecordSource implements UserSource {
   readonly #client: RecordClient
-  readonly #question: RecordQuestion
+  readonly #query: RecordQuery
   readonly #form: HashForm
   readonly #hashing: Hashing
-  readonly #accept: AccountMaker
+  readonly #accept: AccountFactory
   /** A stored hash to verify for unknown users, so that timing does not reveal whether a user exists. */
   #decoy: StoredHash | undefined
 
-  constructor(client: RecordClient, question: RecordQuestion, form: HashForm, hashing: Hashing, accept: AccountMaker) {
+  constructor(client: RecordClient, query: RecordQuery, form: HashForm, hashing: Hashing, accept: AccountFactory) {
     this.#client = client
-    this.#question = question
+    this.#query = query
     this.#form = form
     this.#hashing = hashing
     this.#accept = accept
@@ -38,10 +38,10 @@ export class RecordSource implements UserSource {
     const { userName, password } = credentials
     // Databases reject strings that contain NUL.
     if (userName === '' || userName.includes('\0')) return { kind: 'unknown' }
-    const records = await this.#client.find(this.#question.values(credentials))
+    const records = await this.#client.find(this.#query.values(credentials))
     if (records.length > 1) throw new PlatformError(ERROR_CODES.invalid, 'the query gives more than one record for a user')
     const [record] = records
-    if (record === undefined || !this.#isOf(record, userName)) {
+    if (record === undefined || !this.#belongsTo(record, userName)) {
       if (this.#decoy !== undefined) await matchesStored(this.#hashing, password, this.#decoy, this.#form)
       return { kind: 'unknown' }
     }
@@ -50,15 +50,15 @@ export class RecordSource implements UserSource {
     const stored = { hash, salt: String(textOf(record['salt'] ?? '')) }
     const isRight = await matchesStored(this.#hashing, password, stored, this.#form)
     this.#decoy = stored
-    return isRight ? this.#accept(userName, readRights(record)) : { kind: 'refused' }
+    return isRight ? this.#accept(userName, parsePermissions(record)) : { kind: 'refused' }
   }
 
   close(): void {
     this.#client.close()
   }
 
-  #isOf(record: SourceRecord, userName: string): boolean {
-    if (!this.#question.isNamed) return true
+  #belongsTo(record: SourceRecord, userName: string): boolean {
+    if (!this.#query.isNamed) return true
     const name = textOf(record['user_name'])
     if (typeof name !== 'string') throw new PlatformError(ERROR_CODES.invalid, 'the query must give the name of the user as user_name')
     return userNameOf(name) === userName

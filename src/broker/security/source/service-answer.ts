@@ -12,7 +12,7 @@ export const TOO_MANY_REQUESTS = 429
  * Rejects with unreachable when there is no answer, and with invalid, whose detail has the `status`, when the answer is not 200 with an object.
  * Messages name the server only, since the rest of the URL may hold a secret.
  */
-export async function askService(http: ServiceClient, request: HttpRequest): Promise<Readonly<Record<string, unknown>>> {
+export async function requestJson(http: ServiceClient, request: HttpRequest): Promise<Readonly<Record<string, unknown>>> {
   const { origin } = new URL(request.url)
   // Web application firewalls reject requests without a User-Agent.
   const outcome = await http.send({ ...request, headers: { 'user-agent': 'robustmq', ...request.headers } })

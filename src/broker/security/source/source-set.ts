@@ -9,12 +9,12 @@ import type { SourceLimits } from '#base/port/source-client'
 import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import type { Credentials } from '../authenticator.ts'
 import { DirectorySource } from './directory-source.ts'
-import { type Patience, PatientSource } from './patient-source.ts'
+import { BoundedSource, type SourceBounds } from './patient-source.ts'
 import { RecordSource } from './record-source.ts'
 import type { HashForm } from './stored-hash.ts'
 import { TOKEN_QUEUE_MAX } from './token.ts'
 import { FileKey, PublishedKeys, SecretKey, type TokenKeys } from './token-keys.ts'
-import { type AccountMaker, TokenSource } from './token-source.ts'
+import { type AccountFactory, TokenSource } from './token-source.ts'
 import type { UserSource } from './user-source.ts'
 import { WebSource } from './web-source.ts'
 
@@ -23,13 +23,13 @@ export type SourcePorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'files' |
 type Row<L extends (typeof SOURCE_LISTS)[number]> = AuthenticationSettings[L][number]
 
 /** The settings common to sources that are queried per login. */
-type Asked = Pick<Row<'http'>, 'name' | 'timeout' | 'connections' | 'cache'>
+type CommonSettings = Pick<Row<'http'>, 'name' | 'timeout' | 'connections' | 'cache'>
 
 interface OpenSource {
   readonly list: string
   readonly row: object
   readonly revision: string
-  readonly authenticator: PatientSource
+  readonly authenticator: BoundedSource
 }
 
 const ANSWER_BYTES_MAX = 64 * 1024
@@ -55,7 +55,7 @@ export class SourceSet {
     return this.#open.size
   }
 
-  find(name: string): PatientSource | undefined {
+  find(name: string): BoundedSource | undefined {
     return this.#open.get(name)?.authenticator
   }
 
@@ -83,33 +83,33 @@ export class SourceSet {
   }
 
   #openSource(settings: AuthenticationSettings, list: (typeof SOURCE_LISTS)[number], row: Row<(typeof SOURCE_LISTS)[number]>): OpenSource {
-    const { timeout: _, connections: __, cache: ___, ...lasting } = row as Asked
-    const revision = this.#ports.hashing.hmac('sha256', this.#secret, JSON.stringify([list, lasting])).toString('base64')
-    const accept: AccountMaker = (userName, { superuser, rules }, expiresAtMs = Number.POSITIVE_INFINITY) => ({
+    const { timeout: _, connections: __, cache: ___, ...identitySettings } = row as CommonSettings
+    const revision = this.#ports.hashing.hmac('sha256', this.#secret, JSON.stringify([list, identitySettings])).toString('base64')
+    const accept: AccountFactory = (userName, { superuser, rules }, expiresAtMs = Number.POSITIVE_INFINITY) => ({
       kind: 'accepted',
       account: { userName, source: 'outside', superuser, revision, stored: undefined, outside: { origin: row.name, rules, expiresAtMs } },
     })
-    const place = (settings[list] as readonly object[]).indexOf(row)
-    const { source, patience } = this.#sourceOf(settings, list, place, accept)
-    const ground = { clock: this.#ports.clock, hashing: this.#ports.hashing, secret: this.#secret, redact: redactor(credentialsOf(row)) }
-    return { list, row, revision, authenticator: new PatientSource(row.name, source, patience, ground) }
+    const index = (settings[list] as readonly object[]).indexOf(row)
+    const { source, patience } = this.#sourceOf(settings, list, index, accept)
+    const deps = { clock: this.#ports.clock, hashing: this.#ports.hashing, secret: this.#secret, redact: redactor(credentialsOf(row)) }
+    return { list, row, revision, authenticator: new BoundedSource(row.name, source, patience, deps) }
   }
 
   #sourceOf(
     settings: AuthenticationSettings,
     list: (typeof SOURCE_LISTS)[number],
-    place: number,
-    accept: AccountMaker,
-  ): { readonly source: UserSource; readonly patience: Patience } {
+    index: number,
+    accept: AccountFactory,
+  ): { readonly source: UserSource; readonly patience: SourceBounds } {
     const { sources, hashing } = this.#ports
-    const rowOf = <L extends typeof list>(name: L): Row<L> => settings[name][place] as Row<L>
+    const rowOf = <L extends typeof list>(name: L): Row<L> => settings[name][index] as Row<L>
     switch (list) {
       case 'jwt': {
         const row = rowOf('jwt')
         // Verifying a token needs no request unless the keys are missing, and then all logins share one.
         return {
           source: this.#tokens(row, accept),
-          patience: { ...this.#patienceOf(row), askingMax: TOKENS_AT_ONCE, waitingMax: Math.max(this.#waitingMax, TOKEN_QUEUE_MAX) },
+          patience: { ...this.#boundsOf(row), inFlightMax: TOKENS_AT_ONCE, waitingMax: Math.max(this.#waitingMax, TOKEN_QUEUE_MAX) },
         }
       }
       case 'http': {
@@ -117,15 +117,15 @@ export class SourceSet {
         const limits = limitsOf(row)
         const http = sources.http({ ...limits, answerBytesMax: ANSWER_BYTES_MAX })
         const web = { url: row.url, authorization: row.authorization, timeoutMs: limits.timeoutMs }
-        return { source: new WebSource(web, http, accept), patience: this.#patienceOf(row) }
+        return { source: new WebSource(web, http, accept), patience: this.#boundsOf(row) }
       }
       case 'sql': {
         const row = rowOf('sql')
-        const { statement, values } = openPlaces(row.query, row.url.startsWith('postgres'))
+        const { statement, values } = parameterize(row.query, row.url.startsWith('postgres'))
         const client = sources.sql(row.url, statement, limitsOf(row))
         return {
           source: new RecordSource(client, { values, isNamed: true }, formOf(row), hashing, accept),
-          patience: this.#patienceOf(row),
+          patience: this.#boundsOf(row),
         }
       }
       case 'redis': {
@@ -135,19 +135,19 @@ export class SourceSet {
         const client = sources.redis(row.url, limitsOf(row))
         return {
           source: new RecordSource(client, { values, isNamed: false }, formOf(row), hashing, accept),
-          patience: this.#patienceOf(row),
+          patience: this.#boundsOf(row),
         }
       }
       case 'ldap': {
         const row = rowOf('ldap')
         const { url, base, bindDn, bindPassword, userAttribute = 'uid', filter = '(objectClass=*)' } = row
         const client = sources.ldap({ url, base, bindDn, bindPassword, userAttribute, filter }, limitsOf(row))
-        return { source: new DirectorySource(client, accept), patience: this.#patienceOf(row) }
+        return { source: new DirectorySource(client, accept), patience: this.#boundsOf(row) }
       }
     }
   }
 
-  #tokens(row: Row<'jwt'>, accept: AccountMaker): UserSource {
+  #tokens(row: Row<'jwt'>, accept: AccountFactory): UserSource {
     const {
       algorithms = JWT_ALGORITHMS,
       issuer,
@@ -168,9 +168,9 @@ export class SourceSet {
     return new PublishedKeys(jwksUrl, limits.timeoutMs, sources.http(limits), this.#ports.clock)
   }
 
-  #patienceOf(row: Asked): Patience {
+  #boundsOf(row: CommonSettings): SourceBounds {
     const { timeoutMs, connectionsMax } = limitsOf(row)
-    return { timeoutMs, askingMax: connectionsMax, waitingMax: this.#waitingMax, cacheMs: row.cache ?? SOURCE_DEFAULTS.cacheMs }
+    return { timeoutMs, inFlightMax: connectionsMax, waitingMax: this.#waitingMax, cacheMs: row.cache ?? SOURCE_DEFAULTS.cacheMs }
   }
 }
 
@@ -181,7 +181,7 @@ const credentialsOf = (row: Partial<Row<'http'> & Row<'ldap'>>): readonly (strin
   ...secretsOfUrl(row.url),
 ]
 
-const limitsOf = ({ timeout, connections }: Omit<Asked, 'name'>): SourceLimits => ({
+const limitsOf = ({ timeout, connections }: Omit<CommonSettings, 'name'>): SourceLimits => ({
   timeoutMs: timeout ?? SOURCE_DEFAULTS.timeoutMs,
   connectionsMax: connections ?? SOURCE_DEFAULTS.connections,
 })
@@ -195,7 +195,7 @@ const PLACEHOLDER_LENGTH = 2
 const PLACEHOLDER = /%[uca]/g
 
 /** Converts placeholders to bind parameters, so that client input never becomes SQL text. */
-function openPlaces(query: string, isNumbered: boolean): { statement: string; values: (credentials: Credentials) => readonly string[] } {
+function parameterize(query: string, isNumbered: boolean): { statement: string; values: (credentials: Credentials) => readonly string[] } {
   const names = query.match(PLACEHOLDER) ?? []
   let count = 0
   const statement = query.replace(/;\s*$/, '').replace(PLACEHOLDER, () => (isNumbered ? `$${++count}` : '?'))

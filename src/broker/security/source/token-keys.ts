@@ -6,7 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
 import type { ServiceClient, SourceClients } from '#base/port/source-client'
 import { isJsonObject } from '#base/text/json'
-import { askService, TOO_MANY_REQUESTS } from './service-answer.ts'
+import { requestJson, TOO_MANY_REQUESTS } from './service-answer.ts'
 import type { VerifyingKey } from './token.ts'
 
 export interface TokenKeys {
@@ -44,7 +44,7 @@ export class FileKey implements TokenKeys {
   readonly #ports: KeyPorts
   #key: VerifyingKey | undefined
   #stamp: string | undefined
-  #lookedMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
 
   constructor(path: string, ports: KeyPorts) {
     this.#path = path
@@ -54,7 +54,7 @@ export class FileKey implements TokenKeys {
   async find(): Promise<readonly VerifyingKey[]> {
     const { clock, files, sources } = this.#ports
     const nowMs = clock.monotonic()
-    if (this.#key !== undefined && nowMs - this.#lookedMs < FILE_AGE_MS_MAX) return [this.#key]
+    if (this.#key !== undefined && nowMs - this.#checkedMs < FILE_AGE_MS_MAX) return [this.#key]
     const stamp = await files.stamp(this.#path)
     if (this.#key === undefined || stamp !== this.#stamp) {
       const key = sources.publicKey(await files.read(this.#path))
@@ -62,7 +62,7 @@ export class FileKey implements TokenKeys {
       this.#key = key
       this.#stamp = stamp
     }
-    this.#lookedMs = nowMs
+    this.#checkedMs = nowMs
     return [this.#key]
   }
 
@@ -152,7 +152,7 @@ export class PublishedKeys implements TokenKeys {
   async #receive(): Promise<readonly PublishedKey[]> {
     const headers = { accept: 'application/json' }
     const request = { method: 'GET', url: this.#url, headers, body: undefined, timeoutMs: this.#timeoutMs }
-    const { keys: listed, jwks_uri: discovered } = await askService(this.#http, request)
+    const { keys: listed, jwks_uri: discovered } = await requestJson(this.#http, request)
     if (!Array.isArray(listed)) {
       const advice = discovered === undefined ? '' : ': this is an OpenID discovery document, so use its jwks_uri'
       throw new PlatformError(ERROR_CODES.invalid, `jwks_url answered without a set of keys${advice}`)

@@ -3,11 +3,11 @@
 import { isJsonObject } from '#base/text/json'
 import { userNameOf } from '#base/text/saslprep'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { expiryOf, objectionTo, type Token, TokenReader, type TokenTerms } from './token.ts'
+import { type ClaimRequirements, expiryOf, type Token, TokenReader, validateClaims } from './token.ts'
 import type { TokenKeys } from './token-keys.ts'
-import { KEYS_EXPECTED, readRights, type SourceRights, type UserSource, unknownClaimKey } from './user-source.ts'
+import { KEYS_EXPECTED, parsePermissions, type SourcePermissions, type UserSource, unknownClaimKey } from './user-source.ts'
 
-export interface TokenSettings extends TokenTerms {
+export interface TokenSettings extends ClaimRequirements {
   readonly algorithms: readonly string[]
   readonly issuer: string | undefined
   readonly userClaim: string
@@ -15,20 +15,24 @@ export interface TokenSettings extends TokenTerms {
 }
 
 /** Creates the account of a user whom a source has authenticated. */
-export type AccountMaker = (userName: string, rights: SourceRights, expiresAtMs?: number) => Extract<Verdict, { kind: 'accepted' }>
+export type AccountFactory = (
+  userName: string,
+  permissions: SourcePermissions,
+  expiresAtMs?: number,
+) => Extract<Verdict, { kind: 'accepted' }>
 
 const NAME_CHARACTERS_MAX = 1024
-const NO_RIGHTS: SourceRights = Object.freeze({ superuser: false, rules: [] })
+const NO_PERMISSIONS: SourcePermissions = Object.freeze({ superuser: false, rules: [] })
 
 export class TokenSource implements UserSource {
   readonly #settings: TokenSettings
   readonly #reader = new TokenReader()
   readonly #keys: TokenKeys
   readonly #nowMs: () => number
-  readonly #accept: AccountMaker
+  readonly #accept: AccountFactory
 
   /** `nowMs`: since 1970. */
-  constructor(settings: TokenSettings, keys: TokenKeys, nowMs: () => number, accept: AccountMaker) {
+  constructor(settings: TokenSettings, keys: TokenKeys, nowMs: () => number, accept: AccountFactory) {
     this.#settings = settings
     this.#keys = keys
     this.#nowMs = nowMs
@@ -40,17 +44,21 @@ export class TokenSource implements UserSource {
     const token = await this.#reader.read(password)
     if (token === undefined || (issuer !== undefined && token.claims['iss'] !== issuer)) return { kind: 'unknown' }
     if (!(await this.#isSigned(token))) return distrusted('is not signed by a key of its issuer')
-    const objection = objectionTo(token.claims, this.#settings, this.#nowMs())
-    if (objection !== undefined) return distrusted(objection)
+    const error = validateClaims(token.claims, this.#settings, this.#nowMs())
+    if (error !== undefined) return distrusted(error)
     const userName = token.claims[userClaim]
     if (typeof userName !== 'string' || userName === '' || userName.length > NAME_CHARACTERS_MAX) {
       return distrusted(`has no user name as its claim ${userClaim}`)
     }
-    const rights = rightsClaim === undefined ? undefined : token.claims[rightsClaim]
-    if (rights !== undefined && !isJsonObject(rights)) return distrusted(`has no rights as its claim ${rightsClaim}`)
-    const unknown = rights && unknownClaimKey(rights)
+    const permissions = rightsClaim === undefined ? undefined : token.claims[rightsClaim]
+    if (permissions !== undefined && !isJsonObject(permissions)) return distrusted(`has no rights as its claim ${rightsClaim}`)
+    const unknown = permissions && unknownClaimKey(permissions)
     if (unknown !== undefined) return distrusted(`has the unknown key "${unknown}" in its claim ${rightsClaim}: ${KEYS_EXPECTED}`)
-    return this.#accept(userNameOf(userName), rights === undefined ? NO_RIGHTS : readRights(rights), expiryOf(token.claims, leewayMs))
+    return this.#accept(
+      userNameOf(userName),
+      permissions === undefined ? NO_PERMISSIONS : parsePermissions(permissions),
+      expiryOf(token.claims, leewayMs),
+    )
   }
 
   close(): void {

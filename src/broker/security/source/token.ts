@@ -52,13 +52,13 @@ export class TokenReader {
   }
 }
 
-export interface TokenTerms {
+export interface ClaimRequirements {
   readonly audience: string | undefined
   readonly leewayMs: number
 }
 
 /** Returns why the claims are not acceptable now, or undefined if they are. */
-export function objectionTo(claims: Token['claims'], { audience, leewayMs }: TokenTerms, nowMs: number): string | undefined {
+export function validateClaims(claims: Token['claims'], { audience, leewayMs }: ClaimRequirements, nowMs: number): string | undefined {
   const { exp, nbf, aud } = claims
   if (exp !== undefined && !isTime(exp)) return 'has no time as its claim exp'
   if (nbf !== undefined && !isTime(nbf)) return 'has no time as its claim nbf'

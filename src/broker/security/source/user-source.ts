@@ -14,7 +14,7 @@ export interface UserSource {
   close(): void
 }
 
-export interface SourceRights {
+export interface SourcePermissions {
   readonly superuser: boolean
   readonly rules: readonly AccessRule[]
 }
@@ -34,12 +34,12 @@ const TRUE: readonly unknown[] = [true, 1, '1', 'true', 't', 'yes']
 const FALSE: readonly unknown[] = [false, 0, '0', 'false', 'f', 'no', '', null, undefined]
 
 /** Parses 'superuser', 'publish' and 'subscribe' from a database row, HTTP response or token. Throws invalid for malformed values. */
-export function readRights(given: Readonly<Record<string, unknown>>): SourceRights {
+export function parsePermissions(given: Readonly<Record<string, unknown>>): SourcePermissions {
   const misnamed = misnamedPermission(given)
   if (misnamed !== undefined)
     throw new PlatformError(ERROR_CODES.invalid, `the source gives permissions under the unknown key "${misnamed}": ${KEYS_EXPECTED}`)
   const superuser = textOf(given['superuser'] ?? given['is_superuser'])
-  if (!TRUE.includes(superuser) && !FALSE.includes(superuser)) throw senseless('superuser')
+  if (!TRUE.includes(superuser) && !FALSE.includes(superuser)) throw invalidValue('superuser')
   return {
     superuser: TRUE.includes(superuser),
     rules: [...rulesFor('publish', given['publish']), ...rulesFor('subscribe', given['subscribe'])],
@@ -86,7 +86,7 @@ function rulesFor(action: 'publish' | 'subscribe', given: unknown): readonly Acc
   if (given === undefined || given === null) return []
   const topics = listOf(textOf(given))
   const isFilter = (topic: unknown): topic is string => typeof topic === 'string' && isValidFilter(topic)
-  if (topics === undefined || topics.length > FILTERS_MAX || !topics.every(isFilter)) throw senseless(action)
+  if (topics === undefined || topics.length > FILTERS_MAX || !topics.every(isFilter)) throw invalidValue(action)
   const denied = new AccessRule({ permission: 'deny', action })
   return topics.length === 0 ? [denied] : [new AccessRule({ permission: 'allow', action, topics }), denied]
 }
@@ -100,5 +100,5 @@ function listOf(given: unknown): readonly unknown[] | undefined {
   return Array.isArray(list) ? list : undefined
 }
 
-const senseless = (what: string): PlatformError =>
+const invalidValue = (what: string): PlatformError =>
   new PlatformError(ERROR_CODES.invalid, `what the source says about "${what}" of the user makes no sense`)

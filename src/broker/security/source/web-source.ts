@@ -4,9 +4,9 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ServiceClient } from '#base/port/source-client'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { askService } from './service-answer.ts'
-import type { AccountMaker } from './token-source.ts'
-import { readRights, type UserSource } from './user-source.ts'
+import { requestJson } from './service-answer.ts'
+import type { AccountFactory } from './token-source.ts'
+import { parsePermissions, type UserSource } from './user-source.ts'
 
 interface WebSettings {
   readonly url: string
@@ -20,9 +20,9 @@ export class WebSource implements UserSource {
   readonly #headers: Readonly<Record<string, string>>
   readonly #http: ServiceClient
   readonly #timeoutMs: number
-  readonly #accept: AccountMaker
+  readonly #accept: AccountFactory
 
-  constructor({ url, authorization, timeoutMs }: WebSettings, http: ServiceClient, accept: AccountMaker) {
+  constructor({ url, authorization, timeoutMs }: WebSettings, http: ServiceClient, accept: AccountFactory) {
     this.#url = url
     this.#timeoutMs = timeoutMs
     this.#headers = {
@@ -41,10 +41,10 @@ export class WebSource implements UserSource {
     if (!Buffer.from(text, 'utf8').equals(password)) return { kind: 'refused' }
     const body = JSON.stringify({ user_name: userName, password: text, client_id: clientId, address })
     const request = { method: 'POST', url: this.#url, headers: this.#headers, body, timeoutMs: this.#timeoutMs }
-    const answer = await askService(this.#http, request)
+    const answer = await requestJson(this.#http, request)
     switch (answer['result']) {
       case 'allow':
-        return this.#accept(userName, readRights(answer))
+        return this.#accept(userName, parsePermissions(answer))
       case 'deny':
         return { kind: 'refused' }
       case 'ignore':

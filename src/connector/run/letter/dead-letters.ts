@@ -12,12 +12,12 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, PUBLISHER_NONE } from '#contract/record/record-batch'
 import { DEAD_LETTER, type ShardStore } from '#messaging'
 import type { SinkRecord } from '../../sink/sink.ts'
-import type { Standing } from '../standing.ts'
+import type { ConnectorStatus } from '../standing.ts'
 
 export const deadLetterTopic = (connector: string): string => `$dlq/${connector}`
 
 /** Names of user properties. */
-export const LETTER = Object.freeze({
+export const DLQ_PROPERTY = Object.freeze({
   ...DEAD_LETTER,
   id: 'dlq-id',
   timeMs: 'dlq-time',
@@ -36,7 +36,7 @@ export class DeadLetters {
   readonly #storage: StorageType
   readonly #topic: string
   readonly #encode: (properties: MessageProperties) => Buffer
-  readonly #standing: Standing
+  readonly #status: ConnectorStatus
   readonly #counter: Counter
 
   /** `storage` must be durable. */
@@ -45,7 +45,7 @@ export class DeadLetters {
     storage: StorageType,
     connector: string,
     encode: (properties: MessageProperties) => Buffer,
-    standing: Standing,
+    status: ConnectorStatus,
     counter: Counter,
   ) {
     this.#counter = counter
@@ -53,7 +53,7 @@ export class DeadLetters {
     this.#storage = storage
     this.#topic = deadLetterTopic(connector)
     this.#encode = encode
-    this.#standing = standing
+    this.#status = status
   }
 
   /** Resolves with true when the record is stored, with false when it has to be tried again. */
@@ -63,18 +63,18 @@ export class DeadLetters {
       ...properties,
       userProperties: [
         ...(properties.userProperties ?? []),
-        [LETTER.reason, this.#standing.redact(reason).slice(0, REASON_CHARACTERS_MAX).replaceAll('\0', '')],
-        [LETTER.topic, topic],
-        [LETTER.id, id],
-        [LETTER.timeMs, String(timeMs)],
-        [LETTER.qos, String(qos)],
-        [LETTER.retain, String(retain)],
+        [DLQ_PROPERTY.reason, this.#status.redact(reason).slice(0, REASON_CHARACTERS_MAX).replaceAll('\0', '')],
+        [DLQ_PROPERTY.topic, topic],
+        [DLQ_PROPERTY.id, id],
+        [DLQ_PROPERTY.timeMs, String(timeMs)],
+        [DLQ_PROPERTY.qos, String(qos)],
+        [DLQ_PROPERTY.retain, String(retain)],
       ],
     })
     if (!isStored) return false
     this.count++
     this.#counter.add(1)
-    this.#standing.refused(reason)
+    this.#status.refused(reason)
     return true
   }
 
@@ -82,8 +82,8 @@ export class DeadLetters {
   carried(id: string): Promise<boolean> {
     return this.#append(NOTHING, {
       userProperties: [
-        [LETTER.id, id],
-        [LETTER.carried, 'true'],
+        [DLQ_PROPERTY.id, id],
+        [DLQ_PROPERTY.carried, 'true'],
       ],
     })
   }

@@ -6,9 +6,9 @@ import type { MessageProperties } from '#contract/client/message-client'
 import { PageReader } from '#contract/client/page-reader'
 import type { ShardStore } from '#messaging'
 import { isDurable, mayHold } from '../log-reader.ts'
-import { deadLetterTopic, LETTER } from './dead-letters.ts'
+import { DLQ_PROPERTY, deadLetterTopic } from './dead-letters.ts'
 
-export interface Letter {
+export interface DeadLetter {
   /** The original record's id. */
   readonly id: string
   readonly topic: string
@@ -23,7 +23,7 @@ export interface Letter {
   readonly retain: boolean
 }
 
-interface Place {
+interface RecordLocation {
   readonly log: LogId
   readonly position: Position
 }
@@ -32,7 +32,7 @@ interface Place {
 const LETTERS_MAX = 100_000
 const PAGE_BYTES_MAX = 256 * 1024
 
-export class LetterBox {
+export class DeadLetterReader {
   readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read'>
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #topic: string
@@ -44,24 +44,24 @@ export class LetterBox {
   }
 
   /** The location of each dead letter by id, oldest first. */
-  async places(): Promise<ReadonlyMap<string, Place>> {
-    const places = new Map<string, Place>()
+  async locations(): Promise<ReadonlyMap<string, RecordLocation>> {
+    const locations = new Map<string, RecordLocation>()
     for (const { id: log } of this.#store.logs().filter((known) => isDurable(known) && mayHold(known, [this.#topic]))) {
       const { first, end } = this.#store.extent(log)
       await this.#read(log, first, end, (letter, position) => {
-        places.delete(letter.id)
+        locations.delete(letter.id)
         if (letter.isCarried) return true
-        places.set(letter.id, { log, position })
-        if (places.size > LETTERS_MAX) places.delete(places.keys().next().value as string)
+        locations.set(letter.id, { log, position })
+        if (locations.size > LETTERS_MAX) locations.delete(locations.keys().next().value as string)
         return true
       })
     }
-    return places
+    return locations
   }
 
   /** Undefined when retention has removed it meanwhile. */
-  async letterAt({ log, position: wanted }: Place): Promise<Letter | undefined> {
-    let found: Letter | undefined
+  async letterAt({ log, position: wanted }: RecordLocation): Promise<DeadLetter | undefined> {
+    let found: DeadLetter | undefined
     await this.#read(log, wanted, wanted + 1, (letter, position) => {
       if (position === wanted) found = letter
       return false
@@ -74,7 +74,7 @@ export class LetterBox {
     log: LogId,
     from: Position,
     end: Position,
-    visit: (letter: Letter & { readonly isCarried: boolean }, position: Position) => boolean,
+    visit: (letter: DeadLetter & { readonly isCarried: boolean }, position: Position) => boolean,
   ): Promise<void> {
     for (let next = from; next < end; ) {
       const page = await this.#store.read({ log, from: next, filters: [this.#topic], bytesMax: PAGE_BYTES_MAX })
@@ -93,7 +93,8 @@ export class LetterBox {
 }
 
 /** Our dlq-* properties come last; a record that was dead-lettered elsewhere has earlier ones. */
-const ownIndex = ({ userProperties = [] }: MessageProperties): number => userProperties.findLastIndex(([name]) => name === LETTER.reason)
+const ownIndex = ({ userProperties = [] }: MessageProperties): number =>
+  userProperties.findLastIndex(([name]) => name === DLQ_PROPERTY.reason)
 
 /** The original record's properties, without those added by dead-lettering. */
 export function recordProperties({ userProperties = [], ...others }: MessageProperties): MessageProperties {
@@ -104,17 +105,17 @@ export function recordProperties({ userProperties = [], ...others }: MessageProp
 function readHeaders(
   properties: MessageProperties,
   refusedMs: number,
-): Omit<Letter, 'payload' | 'headers'> & { readonly isCarried: boolean } {
+): Omit<DeadLetter, 'payload' | 'headers'> & { readonly isCarried: boolean } {
   const own = ownIndex(properties)
   const written = new Map(properties.userProperties?.slice(Math.max(0, own)))
   return {
-    id: written.get(LETTER.id) ?? '',
-    topic: written.get(LETTER.topic) ?? '',
-    reason: written.get(LETTER.reason) ?? '',
+    id: written.get(DLQ_PROPERTY.id) ?? '',
+    topic: written.get(DLQ_PROPERTY.topic) ?? '',
+    reason: written.get(DLQ_PROPERTY.reason) ?? '',
     refusedMs,
-    timeMs: Number(written.get(LETTER.timeMs) ?? refusedMs),
-    qos: Number(written.get(LETTER.qos) ?? 1),
-    retain: written.get(LETTER.retain) === 'true',
-    isCarried: own === -1 && written.has(LETTER.carried),
+    timeMs: Number(written.get(DLQ_PROPERTY.timeMs) ?? refusedMs),
+    qos: Number(written.get(DLQ_PROPERTY.qos) ?? 1),
+    retain: written.get(DLQ_PROPERTY.retain) === 'true',
+    isCarried: own === -1 && written.has(DLQ_PROPERTY.carried),
   }
 }

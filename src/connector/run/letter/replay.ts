@@ -7,15 +7,15 @@ import type { Clock } from '#base/port/clock'
 import type { MessageProperties } from '#contract/client/message-client'
 import { StoredRecord } from '../stored-record.ts'
 import type { DeadLetters } from './dead-letters.ts'
-import { type Letter, type LetterBox, recordProperties } from './letter-box.ts'
+import { type DeadLetter, type DeadLetterReader, recordProperties } from './letter-box.ts'
 
-export interface ReplayParts {
+export interface ReplayDeps {
   readonly clock: Clock
-  readonly box: LetterBox
+  readonly reader: DeadLetterReader
   readonly deadLetters: Pick<DeadLetters, 'carried'>
   readonly decode: (headers: Buffer) => MessageProperties
   /** Free buffer capacity. */
-  readonly roomBytes: () => number
+  readonly freeBytes: () => number
   /** Hands a record to the lanes. */
   readonly pass: (record: StoredRecord) => void
 }
@@ -24,23 +24,25 @@ export interface ReplayParts {
 const WAIT_MS = 200
 
 export class Replay {
-  readonly #parts: ReplayParts
+  readonly #deps: ReplayDeps
   #isBusy = false
   #isStopped = false
 
-  constructor(parts: ReplayParts) {
-    this.#parts = parts
+  constructor(deps: ReplayDeps) {
+    this.#deps = deps
   }
 
   /** Starts replaying one dead letter or all, and resolves with the count. Rejects with conflict during another replay. */
-  async begin(id: string | undefined): Promise<number> {
+  async start(id: string | undefined): Promise<number> {
     if (this.#isBusy)
       throw new PlatformError(ERROR_CODES.conflict, 'dead letters of this connector are already being replayed: try again later')
     this.#isBusy = true
     try {
-      const places = [...(await this.#parts.box.places())].filter(([known]) => id === undefined || known === id).map(([, place]) => place)
-      void this.#send(places)
-      return places.length
+      const locations = [...(await this.#deps.reader.locations())]
+        .filter(([known]) => id === undefined || known === id)
+        .map(([, location]) => location)
+      void this.#send(locations)
+      return locations.length
     } catch (error) {
       this.#isBusy = false
       throw error
@@ -51,30 +53,30 @@ export class Replay {
     this.#isStopped = true
   }
 
-  async #send(places: readonly Parameters<LetterBox['letterAt']>[0][]): Promise<void> {
-    const { box, roomBytes, pass } = this.#parts
-    for (const place of places) {
-      while (!this.#isStopped && roomBytes() <= 0) await sleep(this.#parts.clock, WAIT_MS)
+  async #send(locations: readonly Parameters<DeadLetterReader['letterAt']>[0][]): Promise<void> {
+    const { reader, freeBytes, pass } = this.#deps
+    for (const location of locations) {
+      while (!this.#isStopped && freeBytes() <= 0) await sleep(this.#deps.clock, WAIT_MS)
       if (this.#isStopped) return
-      const letter = await box.letterAt(place)
+      const letter = await reader.letterAt(location)
       if (letter !== undefined && !this.#isStopped) pass(this.#recordOf(letter))
     }
     this.#isBusy = false
   }
 
-  #recordOf({ id, topic, payload, headers, timeMs, qos, retain }: Letter): StoredRecord {
+  #recordOf({ id, topic, payload, headers, timeMs, qos, retain }: DeadLetter): StoredRecord {
     const [, cluster = '', log, position] = /^(.*)-(\d+)-(\d+)$/.exec(id) ?? []
-    const frame = { cluster, decode: (bytes: Buffer) => recordProperties(this.#parts.decode(bytes)) }
+    const frame = { cluster, decode: (bytes: Buffer) => recordProperties(this.#deps.decode(bytes)) }
     const origin = {
       log: Number(log),
       isReplay: true,
-      begin: () => undefined,
-      finish: (record: StoredRecord) => void (record.isRefused || this.#note(id)),
+      start: () => undefined,
+      finish: (record: StoredRecord) => void (record.isRefused || this.#markReplayed(id)),
     }
     return new StoredRecord(frame, origin, Number(position), topic, payload, headers, { timeMs, qos, retain })
   }
 
-  async #note(id: string): Promise<void> {
-    while (!this.#isStopped && !(await this.#parts.deadLetters.carried(id))) await sleep(this.#parts.clock, WAIT_MS)
+  async #markReplayed(id: string): Promise<void> {
+    while (!this.#isStopped && !(await this.#deps.deadLetters.carried(id))) await sleep(this.#deps.clock, WAIT_MS)
   }
 }

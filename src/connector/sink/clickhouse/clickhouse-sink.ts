@@ -2,10 +2,10 @@
 // Inserts messages into a ClickHouse table through its HTTP interface.
 import { z } from 'zod'
 import { crc32c } from '#base/binary/crc32c'
-import type { HttpAnswer } from '#base/port/http'
+import type { HttpResponse } from '#base/port/http'
 import { stringifyValue } from '#base/value/json'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, serverUrl } from '../server.ts'
+import { CA_CERTIFICATE, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { isEmptySuccess, reasonOf, type SendRequest, unrecognisedOutcome, urlDefects, webSink } from '../web-sink.ts'
@@ -21,7 +21,7 @@ const SCHEMA = z.strictObject({
   table: NAME.default('mqtt_messages').describe(
     'Destination table, created if missing. Members of a payload in JSON go to columns of the same name, where the table has them.',
   ),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('30s').describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -29,13 +29,13 @@ type Settings = z.output<typeof SCHEMA>
 const UNKNOWN_TABLE = 60
 const UNKNOWN_SETTING = 115
 /** Values that can't be read as the type of their column, or break a rule of the table. */
-const OF_RECORD: readonly number[] = [
+const RECORD_ERRORS: readonly number[] = [
   6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 128, 130, 131, 248, 321, 349, 376, 407, 441, 467, 469, 675, 676,
 ]
 /** Missing tables and columns, logins, permissions, read-only users. */
-const OF_SET_UP: readonly number[] = [16, 47, 48, 60, 62, 81, 115, 164, 192, 193, 194, 195, 291, 497, 516]
+const CONFIG_ERRORS: readonly number[] = [16, 47, 48, 60, 62, 81, 115, 164, 192, 193, 194, 195, 291, 497, 516]
 /** Timeouts, quotas, too many queries or parts, memory, disk space, replicas and Keeper. */
-const OF_OUTAGE: readonly number[] = [159, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 285, 286, 319, 999]
+const TRANSIENT_ERRORS: readonly number[] = [159, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 285, 286, 319, 999]
 /** Holds the description of a table with thousands of columns. */
 const ANSWER_BYTES_MAX = 1024 * 1024
 
@@ -64,28 +64,28 @@ class TableWriter {
     const { encoded, refused } = encodeEach(records, (record) => `${stringifyValue(rowOf(record, columns))}\n`)
     if (encoded.length === 0) return { kind: 'done', refused }
     const body = Buffer.from(encoded.map(({ value }) => value).join(''))
-    const answer = await this.#query(send, `insert into ${this.#table} format JSONEachRow`, insertSettings(records, body), body)
-    return isEmptySuccess(answer) ? { kind: 'done', refused } : failureOf(answer)
+    const response = await this.#query(send, `insert into ${this.#table} format JSONEachRow`, insertSettings(records, body), body)
+    return isEmptySuccess(response) ? { kind: 'done', refused } : failureOf(response)
   }
 
   /** Creates the table when it is missing. */
-  async #describe(send: SendRequest): Promise<HttpAnswer> {
+  async #describe(send: SendRequest): Promise<HttpResponse> {
     const describe = () => this.#query(send, `describe table ${this.#table} format JSONEachRow`)
-    const answer = await describe()
-    if (codeOf(answer) !== UNKNOWN_TABLE) return answer
+    const response = await describe()
+    if (codeOf(response) !== UNKNOWN_TABLE) return response
     const created = await this.#query(send, createText(this.#table))
     return isEmptySuccess(created) ? await describe() : created
   }
 
-  async #query(send: SendRequest, query: string, settings: QuerySettings = {}, body: string | Buffer = ''): Promise<HttpAnswer> {
+  async #query(send: SendRequest, query: string, settings: QuerySettings = {}, body: string | Buffer = ''): Promise<HttpResponse> {
     const url = new URL(this.#url)
     url.pathname = url.pathname.replace(/\/*$/, '/')
     url.searchParams.set('query', query)
     const sent = Object.entries(settings).filter(([name]) => !this.#unsupported.has(name))
     for (const [name, value] of sent) url.searchParams.set(name, value)
-    const answer = await send({ url: url.href, body })
-    const unknown = codeOf(answer) === UNKNOWN_SETTING ? sent.find(([name]) => answer.body.includes(name)) : undefined
-    if (unknown === undefined) return answer
+    const response = await send({ url: url.href, body })
+    const unknown = codeOf(response) === UNKNOWN_SETTING ? sent.find(([name]) => response.body.includes(name)) : undefined
+    if (unknown === undefined) return response
     this.#unsupported.add(unknown[0])
     return await this.#query(send, query, settings, body)
   }
@@ -109,20 +109,20 @@ const createText = (table: string): string => `create table if not exists ${tabl
 ) engine = ReplacingMergeTree order by (topic, time, id) settings non_replicated_deduplication_window = 1000`
 
 /** 'Code: 60. DB::Exception: …', which a query with a JSON format wraps in an object; 0 for none. */
-const codeOf = ({ headers, body }: HttpAnswer): number =>
+const codeOf = ({ headers, body }: HttpResponse): number =>
   Number(headers?.['x-clickhouse-exception-code'] ?? /^(?:\{"exception": ?")?Code: (\d+)/.exec(body)?.[1] ?? 0)
 
 /** The code says more than the status, which may even be 200. */
-function failureOf(answer: HttpAnswer): WriteOutcome {
-  const code = codeOf(answer)
-  if (code === 0) return unrecognisedOutcome(answer, 'ClickHouse')
-  const reason = reasonOf(answer)
+function failureOf(response: HttpResponse): WriteOutcome {
+  const code = codeOf(response)
+  if (code === 0) return unrecognisedOutcome(response, 'ClickHouse')
+  const reason = reasonOf(response)
   // The server reports too many partitions in one insert as too many parts; a smaller batch passes.
-  if (OF_RECORD.includes(code) || answer.body.includes('Too many partitions')) return { kind: 'refused', reason }
-  if (OF_SET_UP.includes(code)) return { kind: 'blocked', reason }
-  if (OF_OUTAGE.includes(code)) return { kind: 'retry', reason }
+  if (RECORD_ERRORS.includes(code) || response.body.includes('Too many partitions')) return { kind: 'refused', reason }
+  if (CONFIG_ERRORS.includes(code)) return { kind: 'blocked', reason }
+  if (TRANSIENT_ERRORS.includes(code)) return { kind: 'retry', reason }
   // The parser names the member that it rejects, whatever the code.
-  return { kind: /while read(ing)? the value of key/.test(answer.body) ? 'refused' : 'suspect', reason }
+  return { kind: /while read(ing)? the value of key/.test(response.body) ? 'refused' : 'suspect', reason }
 }
 
 function open(settings: Settings, services: SinkServices): Sink {

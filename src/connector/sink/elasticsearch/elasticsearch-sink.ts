@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Indexes messages in Elasticsearch or OpenSearch. The record id is the document id, which makes retries idempotent.
 import { z } from 'zod'
-import type { HttpAnswer } from '#base/port/http'
+import type { HttpResponse } from '#base/port/http'
 import { parseValue, stringifyValue } from '#base/value/json'
 import { encodeEach, RecordError } from '../record-error.ts'
-import { AUTHORITY, serverUrl } from '../server.ts'
+import { CA_CERTIFICATE, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, type Place, placeName, TEMPLATE, textOf } from '../template.ts'
+import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
 import { excerptOf, headerDefects, reasonOf, type SendRequest, unrecognisedOutcome, urlDefects, webSink } from '../web-sink.ts'
 import { documentOf } from './document.ts'
 
@@ -23,13 +23,13 @@ const SCHEMA = z.strictObject({
     .describe(
       'Payloads other than JSON objects go to payloadText and payloadNumber, because one field cannot hold objects and scalars. With false, all go to payload.',
     ),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('30s').describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 /** Limits the response to the fields that classify each document's result. */
-const PARTS = 'error,errors,items.*.status,items.*.error.type,items.*.error.reason'
+const FILTER_PATH = 'error,errors,items.*.status,items.*.error.type,items.*.error.reason'
 /** Some hundred bytes for each document that was refused. */
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024
 
@@ -43,13 +43,13 @@ async function write(settings: Settings, records: readonly SinkRecord[], send: S
   const batch = encodeEach(records, (record) => linesOf(settings, record).map((line) => `${stringifyValue(line)}\n`))
   const refused = [...batch.refused]
   if (batch.encoded.length === 0) return { kind: 'done', refused }
-  const answer = await send({
+  const response = await send({
     url: bulkUrl(settings),
     headers: { 'content-type': 'application/x-ndjson', ...(api_key !== undefined && { authorization: `ApiKey ${api_key}` }) },
     body: batch.encoded.flatMap(({ value }) => value).join(''),
   })
-  const items = itemsIn(answer)
-  if (items?.length !== batch.encoded.length) return requestFailure(answer)
+  const items = itemsIn(response)
+  if (items?.length !== batch.encoded.length) return requestFailure(response)
   for (const [at, { index }] of batch.encoded.entries()) {
     const item = items[at] as Item
     const kind = itemKind(item, settings.index.places.length > 0)
@@ -65,7 +65,7 @@ async function write(settings: Settings, records: readonly SinkRecord[], send: S
 function bulkUrl(settings: Settings): string {
   const url = new URL(settings.url)
   url.pathname = url.pathname.replace(/(\/_bulk)?\/*$/, '/_bulk')
-  url.searchParams.set('filter_path', PARTS)
+  url.searchParams.set('filter_path', FILTER_PATH)
   return url.href
 }
 
@@ -76,22 +76,22 @@ const linesOf = ({ index, split_payload }: Settings, record: SinkRecord): readon
 ]
 
 /** The server would evaluate these characters as date math. */
-function indexPart(value: unknown, place: Place): string {
+function indexPart(value: unknown, placeholder: Placeholder): string {
   const text = textOf(value)
-  if (/[<>{}]/.test(text)) throw new RecordError(`${placeName(place)} has characters that an index name cannot contain`)
+  if (/[<>{}]/.test(text)) throw new RecordError(`${placeholderName(placeholder)} has characters that an index name cannot contain`)
   return text
 }
 
-const itemsIn = ({ status, body }: HttpAnswer): readonly Item[] | undefined =>
+const itemsIn = ({ status, body }: HttpResponse): readonly Item[] | undefined =>
   status === 200 ? BULK_RESPONSE.safeParse(parseValue(body)).data?.value.items.flatMap((item) => Object.values(item)) : undefined
 
-function requestFailure(answer: HttpAnswer): WriteOutcome {
-  const { status, body } = answer
-  const reason = reasonOf(answer)
+function requestFailure(response: HttpResponse): WriteOutcome {
+  const { status, body } = response
+  const reason = reasonOf(response)
   if (status === 400) return { kind: body.includes('no handler found') ? 'blocked' : 'refused', reason }
   // Errors quote the offending values, and may exceed what is read of a response.
   if (status === 200 && body.startsWith('{"errors":true')) return { kind: 'suspect', reason }
-  return unrecognisedOutcome(answer, 'Elasticsearch')
+  return unrecognisedOutcome(response, 'Elasticsearch')
 }
 
 function itemKind({ status, error }: Item, isIndexPerRecord: boolean): WriteOutcome['kind'] {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Appends messages as JSON Lines to a file in the data directory. A write succeeds only after fsync.
 import { z } from 'zod'
-import type { Slots } from '#base/pace/slots'
+import type { Semaphore } from '#base/pace/slots'
 import type { Disk, DiskFile } from '#base/port/disk'
 import { recordJson, recordJsonText } from '../record-json.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
@@ -21,7 +21,7 @@ const LOOK_BACK_BYTES = 64 * 1024
 class FileSink implements Sink {
   readonly #path: string
   readonly #disk: Disk
-  readonly #appends: Slots
+  readonly #appends: Semaphore
 
   constructor({ file }: Settings, { disk, fileAppends }: SinkServices) {
     this.#path = `${DIRECTORY}/${file}`

@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { regionOfHost } from '#base/s3-signature'
 import { Bucket, type BucketAddress } from '#storage'
 import { recordJson } from '../record-json.ts'
-import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
+import { CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { headerDefects, urlDefects } from '../web-sink.ts'
@@ -29,7 +29,7 @@ const SCHEMA = z.strictObject({
   session_token: z.string().min(1).optional().describe('Token of a temporary key.'),
   region: z.string().min(1).optional().describe('Region of the bucket. By default taken from an AWS URL, otherwise us-east-1.'),
   format: FORMAT,
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.default(60_000).describe('Upload timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>

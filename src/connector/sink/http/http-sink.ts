@@ -5,10 +5,10 @@ import { payloadOf } from '#contract/record/payload'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { recordJsonText } from '../record-json.ts'
 import { utf8Text } from '../scalar.ts'
-import { AUTHORITY } from '../server.ts'
+import { CA_CERTIFICATE } from '../server.ts'
 import { DURATION, HTTP_URL } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, type Place, placeName, TEMPLATE, textOf } from '../template.ts'
+import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
 import { headerDefects, reasonOf, type SendRequest, urlDefects, type WebRequest, webSink } from '../web-sink.ts'
 import { bodyDefects, JSON_TYPE, requestBody } from './request-body.ts'
 
@@ -25,28 +25,28 @@ const SCHEMA = z.strictObject({
     'Body template, such as {"t": ${payload.temp}}. Values are encoded for the content type; "${payload}" alone sends the payload unchanged. By default, the whole message as a JSON object.',
   ),
   array: z.boolean().default(false).describe('Many messages in one request, as a JSON array of whole messages.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 /** Whether the URL, a header or the body varies per message, which prevents batching. */
-const needsOne = ({ url, headers, body }: Settings): boolean =>
+const variesPerMessage = ({ url, headers, body }: Settings): boolean =>
   body !== undefined || [url, ...Object.values(headers)].some(({ places }) => places.length > 0)
 
 async function write(settings: Settings, records: readonly SinkRecord[], send: SendRequest): Promise<WriteOutcome> {
   const { encoded, refused } = encodeEach(records, (record) => requestOf(settings, record))
   const [first] = encoded
   if (first === undefined) return { kind: 'done', refused }
-  const answer = await send(
+  const response = await send(
     combine(
       settings,
       first.record,
       encoded.map(({ value }) => value),
     ),
   )
-  if (answer.status >= 200 && answer.status < 300) return { kind: 'done', refused }
-  return { kind: failureKind(answer.status, settings), reason: reasonOf(answer) }
+  if (response.status >= 200 && response.status < 300) return { kind: 'done', refused }
+  return { kind: failureKind(response.status, settings), reason: reasonOf(response) }
 }
 
 /** What a URL or header with a placeholder names may be missing or forbidden for one record only. */
@@ -78,16 +78,17 @@ function combine({ array, body }: Settings, first: SinkRecord, requests: readonl
 }
 
 /** An empty or relative path segment would address another resource. */
-function urlComponent(value: unknown, place: Place): string {
+function urlComponent(value: unknown, placeholder: Placeholder): string {
   const text = utf8Text(value)
   if (text === '' || text === '.' || text === '..')
-    throw new RecordError(`${placeName(place)} is ${text === '' ? 'missing' : `'${text}'`}, and cannot be used in a URL`)
+    throw new RecordError(`${placeholderName(placeholder)} is ${text === '' ? 'missing' : `'${text}'`}, and cannot be used in a URL`)
   return encodeURIComponent(text)
 }
 
-function headerText(value: unknown, place: Place): string {
+function headerText(value: unknown, placeholder: Placeholder): string {
   const text = textOf(value)
-  if (!/^[\t\x20-\x7e]*$/.test(text)) throw new RecordError(`${placeName(place)} has characters that are not allowed in a header`)
+  if (!/^[\t\x20-\x7e]*$/.test(text))
+    throw new RecordError(`${placeholderName(placeholder)} has characters that are not allowed in a header`)
   return text
 }
 
@@ -111,7 +112,7 @@ export const HTTP_SINK = sinkType({
   summary: 'Sends messages to a web service (webhook).',
   schema: SCHEMA,
   secrets: ['headers'],
-  batch: (settings) => (settings.array && !needsOne(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
+  batch: (settings) => (settings.array && !variesPerMessage(settings) ? { records: 500, waitMs: 1000 } : { records: 1, waitMs: 0 }),
   open: (settings, services) =>
     webSink(services, { timeoutMs: settings.timeout, ca: settings.ca, connectionsMax: 16 }, (records, send) =>
       write(settings, records, send),

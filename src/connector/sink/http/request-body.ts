@@ -4,7 +4,7 @@ import { parseValue, stringifyValue, trimJson } from '#base/value/json'
 import { payloadOf } from '#contract/record/payload'
 import { utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
-import { fillTemplate, type Place, type Template, textOf } from '../template.ts'
+import { fillTemplate, type Placeholder, type Template, textOf } from '../template.ts'
 
 interface Body {
   readonly contentType: string
@@ -40,9 +40,9 @@ export function requestBody(template: Template, record: SinkRecord, contentType:
   const encode = looksLikeJson(template) ? asJson : (ENCODINGS.find(([type]) => type.test(contentType ?? ''))?.[1] ?? asJson)
   const quoted = quotedPlaces(template)
   let at = 0
-  const content = fillTemplate(template, record, (value, place) => {
+  const content = fillTemplate(template, record, (value, placeholder) => {
     const isQuoted = quoted[at++] === true
-    const isDocument = encode === asJson && !isQuoted && isPayload(place) && record.json !== undefined
+    const isDocument = encode === asJson && !isQuoted && isPayload(placeholder) && record.json !== undefined
     return isDocument ? trimJson(record.payload.toString()).replaceAll(/[\r\n]+/g, ' ') : encode(value, isQuoted)
   })
   return { contentType: contentType ?? JSON_TYPE, content }
@@ -58,7 +58,7 @@ export function bodyDefects(template: Template, contentType = JSON_TYPE): string
   return ['body: the template is not valid JSON; correct it, or set another content-type in headers']
 }
 
-const isPayload = (place: Place): boolean => place.length === 1 && place[0] === 'payload'
+const isPayload = (placeholder: Placeholder): boolean => placeholder.length === 1 && placeholder[0] === 'payload'
 
 const looksLikeJson = ({ texts }: Template): boolean => /^\s*(\{|\[\s*["{[])/.test(texts[0] as string)
 

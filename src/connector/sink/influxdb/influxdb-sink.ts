@@ -2,10 +2,10 @@
 // Writes line protocol to InfluxDB 1 to 3, VictoriaMetrics and compatible servers. Retries are idempotent, because a point overwrites
 // one with the same series and time.
 import { z } from 'zod'
-import type { HttpAnswer } from '#base/port/http'
+import type { HttpResponse } from '#base/port/http'
 import { TIME_UNITS } from '../device-time.ts'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY } from '../server.ts'
+import { CA_CERTIFICATE } from '../server.ts'
 import { DURATION, HTTP_URL } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 import { TEMPLATE, type Template } from '../template.ts'
@@ -30,7 +30,7 @@ const SCHEMA = z.strictObject({
     'Timestamp of the point, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.',
   ),
   time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -46,25 +46,25 @@ async function write(settings: Settings, records: readonly SinkRecord[], send: S
   const { token } = settings
   const url = addressOf(settings.url)
   const headers = { 'content-type': 'text/plain; charset=utf-8', ...(token !== undefined && { authorization: `Token ${token}` }) }
-  const answer = await send({ url: url.href, headers, body: encoded.map(({ value }) => value).join('\n') })
-  return isAcknowledgement(answer, url) ? { kind: 'done', refused } : failureOf(answer)
+  const response = await send({ url: url.href, headers, body: encoded.map(({ value }) => value).join('\n') })
+  return isAcknowledgement(response, url) ? { kind: 'done', refused } : failureOf(response)
 }
 
 /** InfluxDB acknowledges with 204, and serves its web interface with 200. Some compatible servers acknowledge with an empty 200. */
-const isAcknowledgement = (answer: HttpAnswer, url: URL): boolean =>
-  answer.status === 204 ? !isOtherEndpoint(url) : isEmptySuccess(answer) && url.pathname.includes('/write')
+const isAcknowledgement = (response: HttpResponse, url: URL): boolean =>
+  response.status === 204 ? !isOtherEndpoint(url) : isEmptySuccess(response) && url.pathname.includes('/write')
 
 /** /ping answers 204 too. */
 const isOtherEndpoint = ({ pathname }: URL): boolean => /\/(ping|health|query)\/?$/.test(pathname)
 
 /** After a partial write, the accepted points are written again and replace themselves. */
-function failureOf(answer: HttpAnswer): WriteOutcome {
-  const { status, body } = answer
-  const reason = reasonOf(answer)
+function failureOf(response: HttpResponse): WriteOutcome {
+  const { status, body } = response
+  const reason = reasonOf(response)
   if (CONFIGURATION_ERROR.test(body)) return { kind: 'blocked', reason }
   if (status === 400 || status === 422) return { kind: 'refused', reason }
   if (status === 500 && OVERLOAD_ERROR.test(body)) return { kind: 'retry', reason }
-  return unrecognisedOutcome(answer, 'InfluxDB')
+  return unrecognisedOutcome(response, 'InfluxDB')
 }
 
 /** Without `precision`, all servers read timestamps as nanoseconds. */

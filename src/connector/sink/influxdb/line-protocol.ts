@@ -7,7 +7,7 @@ import { epochNanoseconds, type TimeUnit } from '../device-time.ts'
 import { RecordError } from '../record-error.ts'
 import { fitsFloat, integerIn, isNumeric, numberIn, utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
-import { fillTemplate, type Place, placeName, type Template, textOf, valueAt } from '../template.ts'
+import { fillTemplate, type Placeholder, placeholderName, type Template, textOf, valueAt } from '../template.ts'
 import { excerptOf } from '../web-sink.ts'
 
 export interface PointTemplate {
@@ -69,36 +69,36 @@ function deviceTime(text: string, unit: TimeUnit | undefined): bigint {
 
 /** A lone placeholder keeps the type of its value, unless it is marked as in line protocol: `${…}i`, `${…}u`, `"${…}"`. Anything else is a string. */
 function fieldValue(template: Template, record: SinkRecord): string | undefined {
-  const [place] = template.places
+  const [placeholder] = template.places
   const form = template.places.length === 1 ? template.texts.join('$') : ''
-  if (place === undefined || !['$', '$i', '$u', '"$"'].includes(form)) return quoted(fillTemplate(template, record, textOf))
-  const value = valueAt(place, record)
+  if (placeholder === undefined || !['$', '$i', '$u', '"$"'].includes(form)) return quoted(fillTemplate(template, record, textOf))
+  const value = valueAt(placeholder, record)
   if (value === undefined || value === null) return undefined
   if (form === '"$"') return quoted(value)
-  if (form === '$') return place.join() === 'payload' ? barePayload(value, place) : inferred(value, place)
+  if (form === '$') return placeholder.join() === 'payload' ? barePayload(value, placeholder) : inferred(value, placeholder)
   const integer = integerIn(value, 64, form === '$i')
-  if (integer === undefined) throw misfit(place, value, `is not ${form === '$i' ? 'a signed' : 'an unsigned'} 64-bit integer`)
+  if (integer === undefined) throw misfit(placeholder, value, `is not ${form === '$i' ? 'a signed' : 'an unsigned'} 64-bit integer`)
   return `${integer}${template.texts[1]}`
 }
 
 /** The first value fixes the type of a field, so a failed reading must not become a string: the server would refuse the numbers after it. */
-function barePayload(payload: unknown, place: Place): string {
+function barePayload(payload: unknown, placeholder: Placeholder): string {
   if (typeof payload !== 'string') throw new RecordError('the payload is not UTF-8; put the placeholder in double quotes to store base64')
-  if (/^([+-]?(nan|inf|infinity)|null|)[\s\0]*$/i.test(payload.trim())) throw misfit(place, payload, 'is not a reading')
-  return inferred(numberIn(payload) ?? payload, place)
+  if (/^([+-]?(nan|inf|infinity)|null|)[\s\0]*$/i.test(payload.trim())) throw misfit(placeholder, payload, 'is not a reading')
+  return inferred(numberIn(payload) ?? payload, placeholder)
 }
 
 /** Numbers are always floats, because a field that began with the integer 21 would refuse 21.5. */
-function inferred(value: unknown, place: Place): string {
+function inferred(value: unknown, placeholder: Placeholder): string {
   if (typeof value === 'boolean') return String(value)
   if (!isNumeric(value)) return quoted(value)
   if (fitsFloat(value, 64)) return numberText(value)
-  const name = placeName(place)
-  throw misfit(place, value, `does not fit a float field; write ${name}i for an integer field or "${name}" for a string field`)
+  const name = placeholderName(placeholder)
+  throw misfit(placeholder, value, `does not fit a float field; write ${name}i for an integer field or "${name}" for a string field`)
 }
 
-const misfit = (place: Place, value: unknown, why: string): RecordError =>
-  new RecordError(`${placeName(place)}: '${excerptOf(textOf(value))}' ${why}`)
+const misfit = (placeholder: Placeholder, value: unknown, why: string): RecordError =>
+  new RecordError(`${placeholderName(placeholder)}: '${excerptOf(textOf(value))}' ${why}`)
 
 const quoted = (value: unknown): string => `"${utf8Text(value).replaceAll(/[\\"]/g, '\\$&')}"`
 

@@ -7,8 +7,8 @@ import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { messageOf } from '#base/error'
 import { isLinkLocal } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
-import type { Passage } from '../passage.ts'
-import { AUTHORITY, connectionOutcome } from '../server.ts'
+import type { BridgeRoute } from '../passage.ts'
+import { CA_CERTIFICATE, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
 
 const BROKER = /^([\w.-]+|\[[\da-f:.]+\]):(\d{1,5})$/i
@@ -33,7 +33,7 @@ export const CLUSTER_SETTINGS = z.strictObject({
     .default('plain')
     .describe('SASL mechanism. "plain" sends the password in clear text: use TLS.'),
   tls: z.boolean().default(false).describe('Connects with TLS. So does a connector that has `ca` or `client_cert`.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   client_cert: z.string().includes('-----BEGIN').optional().describe('Client certificate for the brokers, in PEM: "${file:client.pem}".'),
   client_key: z.string().includes('-----BEGIN').optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
   hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
@@ -44,7 +44,7 @@ export type ClusterSettings = z.output<typeof CLUSTER_SETTINGS>
 export const CLUSTER_SECRETS: readonly string[] = ['password', 'client_key']
 
 /** Loop detection identifies the remote cluster by its first bootstrap broker. */
-export const passageOf = ({ brokers, hops_max: hopsMax }: ClusterSettings, cluster: string): Passage => ({
+export const bridgeRouteOf = ({ brokers, hops_max: hopsMax }: ClusterSettings, cluster: string): BridgeRoute => ({
   cluster,
   url: `kafka://${brokers[0]}`,
   hopsMax,
@@ -59,7 +59,7 @@ export interface KafkaClient {
 export async function openClient(settings: ClusterSettings, name: string): Promise<KafkaClient> {
   const { brokers, username, password = '', mechanism, tls, ca, client_cert: cert, client_key: key, timeout } = settings
   const { default: library } = await loadOptional('kafkajs', () => import('kafkajs'))
-  await calmRequestQueues()
+  await disableIdlePolling()
   const kafka = new library.Kafka({
     clientId: `robustmq-${name}`,
     brokers: [...brokers],
@@ -78,7 +78,7 @@ export async function openClient(settings: ClusterSettings, name: string): Promi
  * kafkajs 2.2.4 polls each connection's queue every millisecond, even when it is empty. This patch runs the timer only while requests
  * are pending.
  */
-async function calmRequestQueues(): Promise<void> {
+async function disableIdlePolling(): Promise<void> {
   const { prototype } = (await import('kafkajs/src/network/requestQueue/index.js')).default
   const schedule = prototype.scheduleCheckPendingRequests
   if (schedule.name === 'scheduleWhenPending') return
@@ -100,12 +100,13 @@ export function causeOf(error: unknown): KafkaError {
   return cause
 }
 
-const OF_SET_UP =
+const CONFIG_ERRORS =
   /AUTHORIZATION_FAILED|SASL|^UNSUPPORTED_|^INVALID_(TOPIC|GROUP_ID|SESSION_TIMEOUT|REQUIRED_ACKS)|^INCONSISTENT_GROUP|^POLICY/
 
 /** Classifies an error that no record caused. */
-export function troubleOf(error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } {
+export function classifyKafkaError(error: unknown): { readonly kind: 'blocked' | 'retry'; readonly reason: string } {
   const cause = causeOf(error)
-  const isSetUp = OF_SET_UP.test(cause.type ?? '') || /SASL|DoesNotSupport/.test(cause.name) || connectionOutcome(cause).kind === 'blocked'
+  const isSetUp =
+    CONFIG_ERRORS.test(cause.type ?? '') || /SASL|DoesNotSupport/.test(cause.name) || connectionOutcome(cause).kind === 'blocked'
   return { kind: isSetUp ? 'blocked' : 'retry', reason: messageOf(cause) }
 }

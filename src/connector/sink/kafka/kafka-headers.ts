@@ -27,7 +27,7 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, fu
 }
 
 /** Omits headers that MQTT cannot represent. `metadata` is appended as user properties. */
-export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly (readonly [string, string])[]): MessageProperties {
+export function propertiesOf(headers: IHeaders, payload: Buffer, metadata: readonly (readonly [string, string])[]): MessageProperties {
   const userProperties: (readonly [string, string])[] = []
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
   for (const [name, values] of Object.entries(headers)) {
@@ -44,7 +44,7 @@ export function propertiesOf(headers: IHeaders, payload: Buffer, place: readonly
       else userProperties.push([name, text])
     }
   }
-  userProperties.push(...place)
+  userProperties.push(...metadata)
   return found
 }
 

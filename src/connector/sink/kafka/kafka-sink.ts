@@ -4,13 +4,13 @@ import type { Message, Producer } from 'kafkajs'
 import { z } from 'zod'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { byName } from '../headers.ts'
-import { markLeaving, mayLeave, type Passage } from '../passage.ts'
+import { type BridgeRoute, markLeaving, mayLeave } from '../passage.ts'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
-import { CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, openClient, passageOf, troubleOf } from './kafka-client.ts'
+import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, causeOf, classifyKafkaError, openClient } from './kafka-client.ts'
 import { type Header, headersOf } from './kafka-headers.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
@@ -31,8 +31,8 @@ type Settings = z.output<typeof SCHEMA>
 /** Half of the batch that Kafka takes by default. A larger record is sent alone, so that its refusal touches no other. */
 const REQUEST_BYTES_MAX = 512 * 1024
 const RECORD_OVERHEAD_BYTES = 32
-const OF_RECORD = /^(MESSAGE_TOO_LARGE|RECORD_LIST_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP)$/
-const OF_TOPIC = /^(TOPIC_AUTHORIZATION_FAILED|INVALID_TOPIC_EXCEPTION|POLICY_VIOLATION)$/
+const RECORD_ERRORS = /^(MESSAGE_TOO_LARGE|RECORD_LIST_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP)$/
+const TOPIC_ERRORS = /^(TOPIC_AUTHORIZATION_FAILED|INVALID_TOPIC_EXCEPTION|POLICY_VIOLATION)$/
 /** A topic that is created at its first use is unknown for a moment. */
 const CREATION_MS = 10_000
 const UNKNOWN_TOPICS_MAX = 10_000
@@ -66,9 +66,9 @@ class KafkaSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const passage = passageOf(this.#settings, this.#services.cluster)
+    const route = bridgeRouteOf(this.#settings, this.#services.cluster)
     const { encoded, refused } = encodeEach(records, (record) =>
-      mayLeave(record.properties, passage) ? kafkaRecordOf(this.#settings, record, passage) : undefined,
+      mayLeave(record.properties, route) ? kafkaRecordOf(this.#settings, record, route) : undefined,
     )
     const leaving = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
     for (const request of requestsOf(leaving)) {
@@ -99,7 +99,7 @@ class KafkaSink implements Sink {
       return { kind: 'done' }
     } catch (error) {
       const { type = '', message } = causeOf(error)
-      if (OF_RECORD.test(type)) return { kind: 'refused', reason: message }
+      if (RECORD_ERRORS.test(type)) return { kind: 'refused', reason: message }
       // The next request begins with new connections and metadata. Another lane may have seen to that already.
       if (this.#producer === producer) {
         this.#producer = undefined
@@ -120,8 +120,8 @@ class KafkaSink implements Sink {
       const reason = `the cluster lacks a topic, and does not create it: ${topics.join(' or ')}`
       return { kind: this.#unknownForMs(topics) < CREATION_MS ? 'retry' : unusable, reason }
     }
-    if (OF_TOPIC.test(type ?? '')) return { kind: unusable, reason: message }
-    const trouble = troubleOf(error)
+    if (TOPIC_ERRORS.test(type ?? '')) return { kind: unusable, reason: message }
+    const trouble = classifyKafkaError(error)
     const isUnexplained = type === 'CORRUPT_MESSAGE' || (type !== undefined && retriable === false)
     return trouble.kind === 'retry' && isUnexplained ? { ...trouble, kind: 'suspect' } : trouble
   }
@@ -157,14 +157,14 @@ const disconnect = async (producer: Promise<Producer> | undefined): Promise<void
   await producer?.then((connected) => connected.disconnect()).catch(() => undefined)
 
 /** Throws a RecordError when a template cannot be filled. */
-function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkRecord, passage: Passage): KafkaRecord {
+function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkRecord, route: BridgeRoute): KafkaRecord {
   const name = fillTemplate(topic, record, requiredText)
   // Kafka's own topics begin with two underscores.
   if (!KAFKA_TOPIC_NAME.test(name) || (name.startsWith('__') && topic.places.length > 0))
     throw new RecordError(`'${name}' is not a valid Kafka topic`)
   const value = payloadFor(payload, record)
   const further = Object.entries(headers).map(([header, template]): Header => [header, fillTemplate(template, record, utf8Text)])
-  const passedOn = markLeaving(record.properties, passage).filter(([header]) => !Object.hasOwn(headers, header))
+  const passedOn = markLeaving(record.properties, route).filter(([header]) => !Object.hasOwn(headers, header))
   return {
     topic: name,
     key: key === undefined ? record.topic : fillTemplate(key, record, utf8Text),
@@ -211,7 +211,7 @@ export const KAFKA_SINK = sinkType({
   batch: () => ({ records: 500, waitMs: 50 }),
   open: (settings, services) => new KafkaSink(settings, services),
   preview: (settings, record) => {
-    const { topic, key, value, headers } = kafkaRecordOf(settings, record, passageOf(settings, ''))
+    const { topic, key, value, headers } = kafkaRecordOf(settings, record, bridgeRouteOf(settings, ''))
     return { topic, key, value: value?.toString() ?? null, headers: headers.map(([name, text]) => [name, textOf(text)]) }
   },
 })

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
 import { type Encoded, encodeEach } from '../record-error.ts'
 import { recordJson } from '../record-json.ts'
-import { AUTHORITY, connectionOutcome, serverUrl } from '../server.ts'
+import { CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 import { type Document, documentOf } from './document.ts'
@@ -16,7 +16,7 @@ const SCHEMA = z.strictObject({
     'The server and database: mongodb://user:${env:CONNECTOR_PASSWORD}@host:27017/database?authSource=admin. With ?tls=true the connection is encrypted.',
   ),
   collection: z.string().min(1).max(200).default('mqtt_messages').describe('Destination collection, created if missing.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.default(30_000).describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -33,9 +33,9 @@ const DUPLICATE_KEY = 11000
 /** Unreachable shards, timeouts, shutdown, failover, write conflicts, a full disk and throttling. */
 const TRANSIENT: readonly unknown[] = [6, 7, 50, 89, 91, 112, 133, 134, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436, 14031, 16500]
 /** A document's values, size or depth, or a validator or index that rejects it. */
-const OF_DOCUMENT: readonly number[] = [2, 14, 15, 52, 53, 121, 171, 10334, DUPLICATE_KEY, 16755, 17262, 17280]
+const DOCUMENT_ERRORS: readonly number[] = [2, 14, 15, 52, 53, 121, 171, 10334, DUPLICATE_KEY, 16755, 17262, 17280]
 /** Authentication, permissions and unwritable namespaces. */
-const OF_SET_UP: readonly unknown[] = [13, 18, 20, 59, 72, 73, 115, 166, 8000]
+const CONFIG_ERRORS: readonly unknown[] = [13, 18, 20, 59, 72, 73, 115, 166, 8000]
 /** BSONObjectTooLarge. */
 const TOO_LARGE = 10334
 
@@ -71,7 +71,7 @@ class MongodbSink implements Sink {
       const sent = encoded.filter(({ value }) => stored?.has(value.get('_id')) !== true)
       if (sent.length === 0) return { kind: 'done', refused }
       // A raw command lists rejected documents instead of throwing.
-      const answer = await client.db().command({
+      const response = await client.db().command({
         insert: collection,
         ordered: false,
         // A standalone server accepts "majority" but then acknowledges before journaling.
@@ -80,7 +80,7 @@ class MongodbSink implements Sink {
         maxTimeMS: timeout,
         documents: sent.map(({ value }) => value),
       })
-      return classify(answer as Answer, sent, refused)
+      return classify(response as Answer, sent, refused)
     } catch (error) {
       return outcomeOf(error)
     }
@@ -129,8 +129,8 @@ function classify(
   const refused = [...unsent]
   for (const { index, code, errmsg: reason, keyPattern } of writeErrors) {
     if (TRANSIENT.includes(code)) return { kind: 'retry', reason }
-    if (OF_SET_UP.includes(code)) return { kind: 'blocked', reason }
-    if (!OF_DOCUMENT.includes(code)) return { kind: 'suspect', reason }
+    if (CONFIG_ERRORS.includes(code)) return { kind: 'blocked', reason }
+    if (!DOCUMENT_ERRORS.includes(code)) return { kind: 'suspect', reason }
     const isThere =
       code === DUPLICATE_KEY && (keyPattern === undefined ? /index: _id_\b/.test(reason) : Object.keys(keyPattern).join() === '_id')
     if (!isThere) refused.push({ index: (sent[index] as Encoded<Document>).index, reason })
@@ -141,7 +141,7 @@ function classify(
 function outcomeOf(error: unknown): WriteOutcome {
   const { code, name, message: reason } = error as { readonly code?: unknown; readonly name: string; readonly message: string }
   if (code === TOO_LARGE || name.startsWith('BSON') || name === 'RangeError') return { kind: 'refused', reason }
-  if (OF_SET_UP.includes(code) || name === 'MongoParseError') return { kind: 'blocked', reason }
+  if (CONFIG_ERRORS.includes(code) || name === 'MongoParseError') return { kind: 'blocked', reason }
   return name === 'MongoServerError' && !TRANSIENT.includes(code) ? { kind: 'suspect', reason } : connectionOutcome(error)
 }
 

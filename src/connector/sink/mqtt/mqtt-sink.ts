@@ -5,16 +5,16 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { loadOptional } from '#base/optional-package'
 import { byName } from '../headers.ts'
-import { markLeaving, mayLeave, type Passage } from '../passage.ts'
+import { type BridgeRoute, markLeaving, mayLeave } from '../passage.ts'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, connectionOutcome } from '../server.ts'
+import { CA_CERTIFICATE, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { TEMPLATE } from '../template.ts'
 import { payloadFor } from '../template-bytes.ts'
 import { topicFor } from '../topic-name.ts'
 import { SendWindow } from './send-window.ts'
-import { Turns } from './turns.ts'
+import { ConnectionLock } from './turns.ts'
 
 const SCHEMA = z.strictObject({
   url: z
@@ -38,7 +38,7 @@ const SCHEMA = z.strictObject({
     .describe('QoS at the remote broker. At 0, messages in flight when the connection breaks are lost.'),
   retain: z.boolean().default(true).describe('Preserve the retain flag.'),
   hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('30s').describe('Messages without an acknowledgement are published again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -51,7 +51,7 @@ interface Message {
   readonly options: IClientPublishOptions
 }
 
-type Trouble = Exclude<WriteOutcome, { readonly kind: 'done' }>
+type Failure = Exclude<WriteOutcome, { readonly kind: 'done' }>
 
 /** By the record's index in the batch. */
 type Refused = Map<number, Refusal>
@@ -60,7 +60,7 @@ interface Published {
   /** How many leading messages are finished. */
   readonly count: number
   /** Why the remaining messages failed. */
-  readonly trouble?: Trouble
+  readonly trouble?: Failure
   /** One of the messages may have caused the disconnect. */
   readonly isOfMessage?: boolean
 }
@@ -76,26 +76,26 @@ const RECEIVE_MAXIMUM = 65_535
 class MqttSink implements Sink {
   readonly #settings: Settings
   readonly #services: Pick<SinkServices, 'name' | 'cluster' | 'clock'>
-  readonly #passage: Passage
+  readonly #route: BridgeRoute
   #connection: Promise<Connection> | undefined
-  readonly #turns = new Turns()
+  readonly #lock = new ConnectionLock()
   /** The smallest payload size that has caused a disconnect. */
   #refusedBytes = Number.POSITIVE_INFINITY
 
   constructor(settings: Settings, services: Pick<SinkServices, 'name' | 'cluster' | 'clock'>) {
     this.#settings = settings
     this.#services = services
-    this.#passage = { cluster: services.cluster, url: settings.url, hopsMax: settings.hops_max }
+    this.#route = { cluster: services.cluster, url: settings.url, hopsMax: settings.hops_max }
   }
 
   async reach(): Promise<WriteOutcome> {
-    const { trouble } = await this.#turns.take(false, () => this.#publish([], new Map()))
+    const { trouble } = await this.#lock.take(false, () => this.#publish([], new Map()))
     return trouble ?? { kind: 'done' }
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const { encoded, refused: unsent } = encodeEach(records, (record) =>
-      mayLeave(record.properties, this.#passage) ? messageOf(this.#settings, record, this.#passage) : undefined,
+      mayLeave(record.properties, this.#route) ? messageOf(this.#settings, record, this.#route) : undefined,
     )
     const refused: Refused = new Map(unsent.map((refusal) => [refusal.index, refusal]))
     const messages = encoded.flatMap(({ index, value }) => (value === undefined ? [] : [{ index, ...value }]))
@@ -123,7 +123,7 @@ class MqttSink implements Sink {
       const large = rest.findIndex(({ payload }) => payload.length >= this.#refusedBytes)
       const some = large === -1 ? rest : rest.slice(0, Math.max(1, large))
       const isAlone = atOnce !== Number.POSITIVE_INFINITY || large === 0
-      const { count: more, trouble, isOfMessage = false } = await this.#turns.take(isAlone, () => this.#publish(some, refused))
+      const { count: more, trouble, isOfMessage = false } = await this.#lock.take(isAlone, () => this.#publish(some, refused))
       count += more
       if (trouble === undefined) {
         if (large === 0) this.#refusedBytes = Number.POSITIVE_INFINITY
@@ -162,7 +162,7 @@ class MqttSink implements Sink {
             denied.push({ index, reason })
             return
           }
-          if (!OF_MESSAGE.includes(code)) throw error
+          if (!MESSAGE_ERRORS.includes(code)) throw error
           refused.set(index, { index, reason })
         }
         finished.add(message)
@@ -178,7 +178,7 @@ class MqttSink implements Sink {
       if (error instanceof PlatformError) throw error
       const count = messages.findIndex((message) => !finished.has(message))
       if (count === -1 && messages.length > 0) return { count: messages.length }
-      const trouble = (isConnected ? publishTrouble : connectTrouble)(error as MqttError)
+      const trouble = (isConnected ? publishFailure : connectFailure)(error as MqttError)
       return { count, trouble, isOfMessage: trouble.kind === 'refused' || trouble.kind === 'suspect' }
     }
   }
@@ -240,9 +240,9 @@ class MqttSink implements Sink {
 const refusalsOf = (refused: Refused, count: number): Refusal[] => [...refused.values()].filter(({ index }) => index < count)
 
 /** Throws a RecordError when a template cannot be filled. */
-function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord, passage: Passage): Omit<Message, 'index'> {
+function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord, route: BridgeRoute): Omit<Message, 'index'> {
   const { contentType, responseTopic, correlationData, isText } = record.properties
-  const userProperties = byName(markLeaving(record.properties, passage))
+  const userProperties = byName(markLeaving(record.properties, route))
   return {
     topic: topicFor(topic, record),
     payload: payloadFor(payload, record),
@@ -261,10 +261,10 @@ function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord
 }
 
 /** Codes of PUBACK and PUBREC for what is wrong with a message: its topic, its size, its payload. */
-const OF_MESSAGE: readonly unknown[] = [0x90, 0x95, 0x99]
+const MESSAGE_ERRORS: readonly unknown[] = [0x90, 0x95, 0x99]
 
 /** CONNACK codes that need an operator, such as bad credentials or a ban. */
-const SET_UP: readonly unknown[] = [1, 2, 4, 5, 0x81, 0x82, 0x84, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
+const CONFIG_ERRORS: readonly unknown[] = [1, 2, 4, 5, 0x81, 0x82, 0x84, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
 
 const NOT_AUTHORIZED = 0x87
 const QOS_NOT_SUPPORTED = 0x9b
@@ -274,14 +274,14 @@ const TRANSIENT: readonly unknown[] = ['ETIMEDOUT', 0, 0x89, 0x8b, 0x8d, 0x8e, 0
 
 type MqttError = Error & { readonly code?: unknown }
 
-const connectTrouble = (error: MqttError): Trouble =>
-  SET_UP.includes(error.code) ? { kind: 'blocked', reason: error.message } : connectionOutcome(error)
+const connectFailure = (error: MqttError): Failure =>
+  CONFIG_ERRORS.includes(error.code) ? { kind: 'blocked', reason: error.message } : connectionOutcome(error)
 
 /** A broker may reject a message by closing the connection without a reason. */
-function publishTrouble({ code, message }: MqttError): Trouble {
+function publishFailure({ code, message }: MqttError): Failure {
   const reason = message || String(code)
   // Mosquitto answers messages that are too large with a code that PUBACK does not have.
-  if (OF_MESSAGE.includes(code) || /^Invalid pub(ack|rec) reason code/.test(reason)) return { kind: 'refused', reason }
+  if (MESSAGE_ERRORS.includes(code) || /^Invalid pub(ack|rec) reason code/.test(reason)) return { kind: 'refused', reason }
   if (code === QOS_NOT_SUPPORTED) return { kind: 'blocked', reason: 'the remote broker does not support this QoS: lower `qos`' }
   return { kind: TRANSIENT.includes(code) ? 'retry' : 'suspect', reason }
 }

@@ -2,36 +2,36 @@
 // A FIFO shared/exclusive lock on the connection. Exclusive use attributes a disconnect to one write.
 
 interface Waiting {
-  readonly isAlone: boolean
+  readonly isExclusive: boolean
   readonly begin: () => void
 }
 
-export class Turns {
-  #underWay = 0
-  #isAlone = false
+export class ConnectionLock {
+  #holders = 0
+  #isExclusive = false
   readonly #waiting: Waiting[] = []
 
-  async take<T>(isAlone: boolean, work: () => Promise<T>): Promise<T> {
+  async take<T>(isExclusive: boolean, work: () => Promise<T>): Promise<T> {
     await new Promise<void>((begin) => {
-      this.#waiting.push({ isAlone, begin })
-      this.#review()
+      this.#waiting.push({ isExclusive, begin })
+      this.#grant()
     })
     try {
       return await work()
     } finally {
-      this.#underWay--
-      this.#isAlone = false
-      this.#review()
+      this.#holders--
+      this.#isExclusive = false
+      this.#grant()
     }
   }
 
-  #review(): void {
+  #grant(): void {
     for (;;) {
       const [next] = this.#waiting
-      if (next === undefined || this.#isAlone || (next.isAlone && this.#underWay > 0)) return
+      if (next === undefined || this.#isExclusive || (next.isExclusive && this.#holders > 0)) return
       this.#waiting.shift()
-      this.#underWay++
-      this.#isAlone = next.isAlone
+      this.#holders++
+      this.#isExclusive = next.isExclusive
       next.begin()
     }
   }

@@ -5,12 +5,12 @@ import { payloadOf } from '#contract/record/payload'
 import type { SinkRecord } from '../sink.ts'
 import { rowInsert, statementText } from '../statement.ts'
 import { type StatementTarget, statementTarget } from '../statement-target.ts'
-import { type Place, parseTemplate, type Template, valueAt } from '../template.ts'
+import { type Placeholder, parseTemplate, type Template, valueAt } from '../template.ts'
 
 export interface Insert {
   /** For one record. */
   readonly text: string
-  readonly places: readonly Place[]
+  readonly places: readonly Placeholder[]
   readonly target: StatementTarget | undefined
   /** One per placeholder. */
   readonly values: (record: SinkRecord) => readonly unknown[]
@@ -35,7 +35,7 @@ export function insertOf(table: string, sql: Template | undefined): Insert {
     text: statementText(sql, mark),
     places: sql.places,
     target: statementTarget(sql),
-    values: (record) => sql.places.map((place) => (place[0] === 'time' ? dateTime(record) : valueAt(place, record))),
+    values: (record) => sql.places.map((placeholder) => (placeholder[0] === 'time' ? dateTime(record) : valueAt(placeholder, record))),
     rows: rows && { before: rows.before, row: statementText(rows.row, mark), after: rows.after },
     rowsMax: rows === undefined ? 1 : Math.min(ROWS_MAX, Math.floor(VALUES_MAX / sql.places.length)),
     create: undefined,

@@ -6,12 +6,12 @@ import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
 import type { SqlPool } from '#base/port/source-client'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, hostListDefects, serverUrl } from '../server.ts'
+import { CA_CERTIFICATE, hostListDefects, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { CONNECTIONS_MAX, type EncodedRow, previewValue, SINGLES_MAX, STATEMENT } from '../statement.ts'
 import { type Insert, insertOf, rowsText } from './insert.ts'
-import { hasRecord, OF_RECORD, outcomeOf, recordFault } from './mysql-error.ts'
+import { hasRecord, outcomeOf, RECORD_ERRORS, recordFault } from './mysql-error.ts'
 import { type Plan, planInsert, readColumns } from './plan.ts'
 
 const SCHEMA = z.strictObject({
@@ -30,7 +30,7 @@ const SCHEMA = z.strictObject({
     .boolean()
     .default(false)
     .describe('Encrypts the connection, and verifies the certificate of the server against the host in `url`.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('30s').describe('A statement that takes longer is cancelled and retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -126,7 +126,7 @@ class MysqlSink implements Sink {
       const { warnings } = await connection.execute(rowsText(this.#insert, rows.length), values)
       if (warnings === 0) return undefined
       const listed = await connection.query('show warnings')
-      const altered = listed.find((warning) => OF_RECORD.includes(Number(warning['Code'])))
+      const altered = listed.find((warning) => RECORD_ERRORS.includes(Number(warning['Code'])))
       if (altered !== undefined) return { kind: 'refused', reason: String(altered['Message']), isApplied: true }
       // The list is cut at max_error_count. Smaller batches show the rest.
       return listed.length < warnings && rows.length > 1 ? { kind: 'refused', reason: 'too many warnings', isApplied: true } : undefined

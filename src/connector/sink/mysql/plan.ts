@@ -7,7 +7,7 @@ import { type ColumnRule, columnEncoder, fitsFloat } from '../column-value.ts'
 import { RecordError } from '../record-error.ts'
 import type { SinkRecord } from '../sink.ts'
 import { findColumn } from '../statement-target.ts'
-import { type Place, placeName } from '../template.ts'
+import { type Placeholder, placeholderName } from '../template.ts'
 import type { Insert } from './insert.ts'
 import { CODES, errorNumber } from './mysql-error.ts'
 
@@ -40,11 +40,11 @@ export async function planInsert(connection: SqlConnection, insert: Insert, colu
   const [limits] = await connection.query('select @@max_allowed_packet as bytes')
   const [table] = target === undefined ? [] : await show(connection, `show create table ${target.table}`)
   const definition = String(table?.['Create Table'] ?? '')
-  const encoders = places.map((place, at) => {
+  const encoders = places.map((placeholder, at) => {
     const column = findColumn(columns, target?.columns[at])
-    if (column === undefined) return untypedEncoder(place)
+    if (column === undefined) return untypedEncoder(placeholder)
     // MariaDB's JSON is longtext with a check constraint.
-    return typedEncoder(place, definition.includes(`json_valid(\`${column.name}\`)`) ? 'json' : column.type)
+    return typedEncoder(placeholder, definition.includes(`json_valid(\`${column.name}\`)`) ? 'json' : column.type)
   })
   return {
     encode: (record) => {
@@ -63,9 +63,9 @@ const show = (connection: SqlConnection, statement: string): ReturnType<SqlConne
     throw error
   })
 
-function typedEncoder(place: Place, type: string): (value: unknown) => SqlValue {
+function typedEncoder(placeholder: Placeholder, type: string): (value: unknown) => SqlValue {
   const rule = ruleOf(type)
-  const encode = columnEncoder(place, { name: type, rule })
+  const encode = columnEncoder(placeholder, { name: type, rule })
   const isNumeric = rule.kind === 'decimal' || rule.kind === 'float'
   const [isBits, isEnumeration, isYear] = [/^bit/, /^(enum|set)/, /^year/].map((pattern) => pattern.test(type))
   return (value) => {
@@ -78,7 +78,7 @@ function typedEncoder(place: Place, type: string): (value: unknown) => SqlValue 
       (isEnumeration && /^\d+$/.test(text) && !type.includes(`'${text}'`)) ||
       (isYear && text.length < 4)
     )
-      throw new RecordError(`${placeName(place)} is not a value of ${type}`)
+      throw new RecordError(`${placeholderName(placeholder)} is not a value of ${type}`)
     if (isBits) return BigInt(text)
     // The session is in UTC, and MariaDB rejects every zone suffix.
     return rule.kind === 'time' || rule.kind === 'date' ? text.replace(/(Z|\+00:?00)$/, '') : text
@@ -86,8 +86,8 @@ function typedEncoder(place: Place, type: string): (value: unknown) => SqlValue 
 }
 
 /** Integers are bound as BIGINT, because the server prints a long DOUBLE with an exponent. */
-function untypedEncoder(place: Place): (value: unknown) => SqlValue {
-  const encode = columnEncoder(place, { name: 'text', rule: { kind: 'text' } })
+function untypedEncoder(placeholder: Placeholder): (value: unknown) => SqlValue {
+  const encode = columnEncoder(placeholder, { name: 'text', rule: { kind: 'text' } })
   return (value) => {
     if (typeof value === 'boolean' || Buffer.isBuffer(value)) return value
     if (typeof value !== 'number' && typeof value !== 'bigint' && !isExactNumber(value)) return encode(value)

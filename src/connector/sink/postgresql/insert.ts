@@ -29,7 +29,7 @@ const customInsert = (sql: Template): Insert => ({
   text: statementText(sql, (number) => `$${number}`),
   rows: rowInsert(sql),
   target: statementTarget(sql),
-  values: (record) => sql.places.map((place) => valueAt(place, record)),
+  values: (record) => sql.places.map((placeholder) => valueAt(placeholder, record)),
   create: undefined,
 })
 

@@ -5,7 +5,7 @@ import { columnEncoder } from '../column-value.ts'
 import { RecordError } from '../record-error.ts'
 import type { SinkRecord } from '../sink.ts'
 import { findColumn } from '../statement-target.ts'
-import { type Place, placeName } from '../template.ts'
+import { type Placeholder, placeholderName } from '../template.ts'
 import { type Column, type ParameterType, readType } from './catalog.ts'
 import type { Insert } from './insert.ts'
 import { sqlState } from './postgresql-error.ts'
@@ -30,7 +30,7 @@ export async function planInsert(connection: SqlConnection, insert: Insert, colu
     types.push(isConverted ? { ...type, rule: { kind: 'other' } } : type)
   }
   // A placeholder in a comment has no parameter. The server reports the mismatch when the statement runs.
-  const encoders = insert.sql.places.map((place, at) => parameterEncoder(place, types[at] ?? UNUSED))
+  const encoders = insert.sql.places.map((placeholder, at) => parameterEncoder(placeholder, types[at] ?? UNUSED))
   return {
     encode: (record) => {
       const values = insert.values(record)
@@ -42,18 +42,18 @@ export async function planInsert(connection: SqlConnection, insert: Insert, colu
 
 const UNUSED: ParameterType = { name: 'text', rule: { kind: 'text' }, isArray: false, batchType: undefined }
 
-function parameterEncoder(place: Place, type: ParameterType): (value: unknown, record: SinkRecord) => SqlValue {
-  const encode = columnEncoder(place, type)
+function parameterEncoder(placeholder: Placeholder, type: ParameterType): (value: unknown, record: SinkRecord) => SqlValue {
+  const encode = columnEncoder(placeholder, type)
   const scalar = (value: unknown): SqlValue => {
     const encoded = encode(value)
     if (typeof encoded === 'string' && encoded.includes('\0'))
-      throw new RecordError(`${placeName(place)} contains a NUL character, which PostgreSQL stores only as bytea`)
+      throw new RecordError(`${placeholderName(placeholder)} contains a NUL character, which PostgreSQL stores only as bytea`)
     return encoded
   }
   if (!type.isArray) return scalar
   const element = (value: unknown): SqlValue => (Array.isArray(value) && type.rule.kind !== 'json' ? value.map(element) : scalar(value))
-  const arrayLiteral = columnEncoder(place, { name: type.name, rule: { kind: 'other' } })
-  const isPayload = place[0] === 'payload' && place.length === 1
+  const arrayLiteral = columnEncoder(placeholder, { name: type.name, rule: { kind: 'other' } })
+  const isPayload = placeholder[0] === 'payload' && placeholder.length === 1
   return (value, record) => {
     const array = isPayload ? record.json : value
     return Array.isArray(array) ? array.map(element) : arrayLiteral(value)

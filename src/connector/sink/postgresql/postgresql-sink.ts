@@ -6,7 +6,7 @@ import { messageOf } from '#base/error'
 import type { SqlConnection } from '#base/port/backends'
 import type { SqlPool } from '#base/port/source-client'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, hostListDefects, serverUrl } from '../server.ts'
+import { CA_CERTIFICATE, hostListDefects, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { CONNECTIONS_MAX, type EncodedRow, previewValue, SINGLES_MAX, STATEMENT } from '../statement.ts'
@@ -35,7 +35,7 @@ const SCHEMA = z.strictObject({
   sql: STATEMENT.optional().describe(
     'Statement for each message instead: insert into readings (id, temp) values (${id}, ${payload.temp}) on conflict do nothing',
   ),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('30s').describe('A statement that takes longer is cancelled and retried.'),
 })
 type Settings = z.output<typeof SCHEMA>

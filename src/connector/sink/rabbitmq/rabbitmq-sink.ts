@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { loadOptional } from '#base/optional-package'
 import { type Encoded, encodeEach } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
-import { AUTHORITY, answerWithin, connectionOutcome, serverUrl } from '../server.ts'
+import { answerWithin, CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE } from '../template.ts'
@@ -20,13 +20,13 @@ const SCHEMA = z.strictObject({
   routing_key: TEMPLATE.optional().describe(
     'Routing key. By default the topic with "." for "/", as the MQTT plugin of RabbitMQ writes it.',
   ),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.default(30_000).describe('Messages that are not confirmed are published again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
 /** AMQP 0-9-1 close codes for authentication, permissions and missing resources. */
-const OF_SET_UP: readonly unknown[] = [402, 403, 404, 405, 530, 540]
+const CONFIG_ERRORS: readonly unknown[] = [402, 403, 404, 405, 530, 540]
 /** CONNECTION_FORCED, RESOURCE_ERROR and INTERNAL_ERROR. */
 const TRANSIENT: readonly unknown[] = [320, 506, 541]
 
@@ -66,7 +66,7 @@ class RabbitmqSink implements Sink {
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const { encoded, refused } = encodeEach(records, (record) => messageOf(this.#settings, record))
-    const inTime = <T>(answer: Promise<T>): Promise<T> => answerWithin(this.#services.clock, this.#settings.timeout, answer)
+    const inTime = <T>(response: Promise<T>): Promise<T> => answerWithin(this.#services.clock, this.#settings.timeout, response)
     const forget = (): void => {
       if (this.#connection === opening) this.#connection = undefined
     }
@@ -100,7 +100,7 @@ class RabbitmqSink implements Sink {
     if (publisher.closedBy !== undefined) return outcomeOf(publisher.closedBy)
     const returned = takeReturned(publisher, messages)
     idle.push(publisher)
-    if (returned[0] !== undefined && !isOfRecord(this.#settings)) {
+    if (returned[0] !== undefined && !isRoutedPerRecord(this.#settings)) {
       if (exchange !== '') return { kind: 'blocked', reason: returned[0].reason }
       // The queue was deleted. The next connection declares it again.
       throw new Error(returned[0].reason)
@@ -128,7 +128,7 @@ function takeReturned({ returned }: Publisher, messages: readonly Encoded<Messag
 }
 
 /** Whether the routing key depends on the message. */
-const isOfRecord = ({ exchange, routing_key }: Settings): boolean => exchange !== undefined && routing_key?.places.length !== 0
+const isRoutedPerRecord = ({ exchange, routing_key }: Settings): boolean => exchange !== undefined && routing_key?.places.length !== 0
 
 function routeOf({ queue, exchange, routing_key }: Settings, record: SinkRecord): string {
   if (exchange === undefined) return queue
@@ -193,7 +193,7 @@ function outcomeOf(error: unknown): WriteOutcome {
   // amqplib's only symptom of a refused virtual host.
   if (reason.includes('ConnectionOpenOk'))
     return { kind: 'blocked', reason: 'the server does not open the virtual host that the address names' }
-  if (OF_SET_UP.includes(code) || /\b(403|530) \(/.test(reason)) return { kind: 'blocked', reason }
+  if (CONFIG_ERRORS.includes(code) || /\b(403|530) \(/.test(reason)) return { kind: 'blocked', reason }
   return typeof code === 'number' && !TRANSIENT.includes(code) ? { kind: 'suspect', reason } : connectionOutcome(error)
 }
 

@@ -31,15 +31,15 @@ redis.call('ZREMRANGEBYRANK', ids, 0, -1 - ARGV[1])
 redis.call('EXPIRE', ids, 604800)
 return {done, ''}`
 
-const PASSING = /^(LOADING|BUSY|OOM|READONLY|MASTERDOWN|MISCONF|CLUSTERDOWN|TRYAGAIN|NOREPLICAS)\b|max number of clients/
-const OF_SET_UP =
+const TRANSIENT = /^(LOADING|BUSY|OOM|READONLY|MASTERDOWN|MISCONF|CLUSTERDOWN|TRYAGAIN|NOREPLICAS)\b|max number of clients/
+const CONFIG_ERRORS =
   /^(NOAUTH|WRONGPASS|MOVED|CROSSSLOT|NOPROTO|DENIED)\b|unknown (redis )?command|wrong number of arg|invalid password|without any password|DB index|access script/i
-const OF_VALUE =
+const VALUE_ERRORS =
   /^WRONGTYPE|not an? (valid )?(integer|float)|out of range|overflow|NaN|invalid (expire time|longitude|stream ID)|equal or smaller/i
 
 /** Classifies an error reply. `isFixed`: all records use the same key. */
 export function kindOf(error: string, isFixed: boolean): Exclude<WriteOutcome['kind'], 'done'> {
-  if (PASSING.test(error)) return 'retry'
-  if (OF_SET_UP.test(error) || (isFixed && /^(WRONGTYPE|NOPERM)/.test(error))) return 'blocked'
-  return OF_VALUE.test(error) ? 'refused' : 'suspect'
+  if (TRANSIENT.test(error)) return 'retry'
+  if (CONFIG_ERRORS.test(error) || (isFixed && /^(WRONGTYPE|NOPERM)/.test(error))) return 'blocked'
+  return VALUE_ERRORS.test(error) ? 'refused' : 'suspect'
 }

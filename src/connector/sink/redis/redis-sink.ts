@@ -6,7 +6,7 @@ import { loadOptional } from '#base/optional-package'
 import type { Clock } from '#base/port/clock'
 import { payloadOf } from '#contract/record/payload'
 import { encodeEach } from '../record-error.ts'
-import { AUTHORITY, answerWithin, connectionOutcome, serverUrl } from '../server.ts'
+import { answerWithin, CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, TEMPLATE } from '../template.ts'
@@ -31,7 +31,7 @@ const SCHEMA = z.strictObject({
     .refine(([name]) => name?.places.length === 0, 'expected the name of a command, without values of messages')
     .optional()
     .describe('Command for each message instead, word by word: ["HSET", "room:${topic.1}", "temp", "${payload.temp}"]'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   timeout: DURATION.prefault('10s').describe('Write timeout, after which the batch is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -85,7 +85,7 @@ class RedisSink implements Sink {
     const isFixed = (this.#settings.command?.[1] ?? this.#settings.stream).places.length === 0
     for (let rest = encoded; rest.length > 0; ) {
       const words = rest.flatMap(({ record, value: command }) => [record.id, String(command.length), ...command])
-      const [done, reason] = await this.#ask(client, words)
+      const [done, reason] = await this.#evaluate(client, words)
       const failed = rest[done]
       if (failed === undefined) break
       const kind = kindOf(reason, isFixed)
@@ -97,9 +97,9 @@ class RedisSink implements Sink {
   }
 
   /** Resolves with the number of completed commands and the first error. */
-  #ask(client: Client, words: readonly Word[]): Promise<readonly [number, string]> {
+  #evaluate(client: Client, words: readonly Word[]): Promise<readonly [number, string]> {
     const { timeout } = this.#settings
-    const answer = client.sendCommand<[number, string]>([
+    const response = client.sendCommand<[number, string]>([
       'EVAL',
       SCRIPT,
       '1',
@@ -107,7 +107,7 @@ class RedisSink implements Sink {
       String(IDS_KEPT),
       ...words,
     ])
-    return answerWithin(this.#services.clock, timeout, answer)
+    return answerWithin(this.#services.clock, timeout, response)
   }
 }
 

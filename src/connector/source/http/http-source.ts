@@ -14,7 +14,7 @@ import { ReceivedMessage } from '../received-message.ts'
 import { type Inlet, type OpenInlet, type Receiver, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'
 import { type Part, partsOf } from './body.ts'
 import { HTTP_SETTINGS, type Settings } from './settings.ts'
-import { hasRightSignature, isSigned } from './signature.ts'
+import { hasValidSignature, isSigned } from './signature.ts'
 
 const BODY_BYTES_MAX = 4 * 1024 * 1024
 /** Messages of one request. Each repeats the topic and headers, so together they can be far larger than the body. */
@@ -58,7 +58,7 @@ class HttpSource implements Source, Ingest, Receiver {
 
   receive(open: OpenInlet): Promise<SourceEnd> {
     this.#inlet = open(this)
-    this.#inlet.worked()
+    this.#inlet.reportHealthy()
     return new Promise((resolve) => {
       this.#end = resolve
     })
@@ -87,7 +87,7 @@ class HttpSource implements Source, Ingest, Receiver {
     const { secret } = this.#settings
     const { hashing, clock } = this.#services
     const isKnown = request.caller !== undefined && this.#maySend(request.caller)
-    const mayCome = isKnown || (secret !== undefined && hasRightSignature(request, body, secret, hashing, clock.realtime() / 1000))
+    const mayCome = isKnown || (secret !== undefined && hasValidSignature(request, body, secret, hashing, clock.realtime() / 1000))
     if (!mayCome) throw new PlatformError(ERROR_CODES.notAuthenticated, 'the signature of the request is wrong')
     const key = request.header('idempotency-key')?.slice(0, KEY_CHARACTERS_MAX)
     if (key === undefined) await this.#publish(request, body)

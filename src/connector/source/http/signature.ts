@@ -11,7 +11,7 @@ const STRIPE = 'stripe-signature'
 
 export const isSigned = ({ header }: IngestRequest): boolean => [GITHUB, GITLAB, STRIPE].some((name) => header(name) !== undefined)
 
-export function hasRightSignature(
+export function hasValidSignature(
   { header }: IngestRequest,
   body: Buffer,
   secret: string,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Consumes Kafka topics and publishes locally. Together with a 'kafka' sink it forms a bidirectional bridge.
-import { CLUSTER_SECRETS, passageOf } from '../../sink/kafka/kafka-client.ts'
+import { bridgeRouteOf, CLUSTER_SECRETS } from '../../sink/kafka/kafka-client.ts'
 import { markEntering } from '../../sink/passage.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
@@ -28,6 +28,6 @@ export const KAFKA_SOURCE = sourceType({
     payload: message.payload.length === 0 ? message.payload : payloadFor(settings.payload, message),
     qos: 1,
     retain: settings.retain,
-    properties: { ...message.properties, userProperties: markEntering(message.properties, passageOf(settings, cluster)) },
+    properties: { ...message.properties, userProperties: markEntering(message.properties, bridgeRouteOf(settings, cluster)) },
   }),
 })

@@ -5,7 +5,7 @@
 import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
 import { waitAtMost } from '#base/pace/deadline'
 import { LoopShare } from '#base/pace/loop-share'
-import { causeOf, type KafkaClient, openClient, passageOf, troubleOf } from '../../sink/kafka/kafka-client.ts'
+import { bridgeRouteOf, causeOf, classifyKafkaError, type KafkaClient, openClient } from '../../sink/kafka/kafka-client.ts'
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
 import { mayEnter } from '../../sink/passage.ts'
 import { ReceivedMessage } from '../received-message.ts'
@@ -78,7 +78,7 @@ export class Membership {
     })
     this.#consumer = consumer
     consumer.on(consumer.events.CRASH, ({ payload }) => this.#fail(payload.error))
-    consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#inlet.worked())
+    consumer.on(consumer.events.FETCH, () => this.#isEnded || this.#inlet.reportHealthy())
     await consumer.connect()
     // Even with 'latest', an out-of-range offset or a new partition must reset to the earliest record.
     await consumer.subscribe({ topics: [...this.#topics], fromBeginning: true })
@@ -102,7 +102,7 @@ export class Membership {
 
   /** Resolves with false when the membership ended before all messages were stored. */
   async #store(messages: readonly ReceivedMessage[]): Promise<boolean> {
-    const passage = passageOf(this.#settings, this.#services.cluster)
+    const passage = bridgeRouteOf(this.#settings, this.#services.cluster)
     const stored = new Promise<boolean>((settled) => {
       this.#window = { waiting: messages.length, settled }
     })
@@ -136,7 +136,7 @@ export class Membership {
 
   #fail(error: unknown): void {
     const isMissing = causeOf(error).type === 'UNKNOWN_TOPIC_OR_PARTITION'
-    this.#end(isMissing ? { kind: 'retry', reason: `the cluster has no topic ${this.#topics.join(' or ')}` } : troubleOf(error))
+    this.#end(isMissing ? { kind: 'retry', reason: `the cluster has no topic ${this.#topics.join(' or ')}` } : classifyKafkaError(error))
   }
 
   #end(end: SourceEnd): void {

@@ -5,7 +5,7 @@
 /** First byte of the packet that answers a message, by its QoS. */
 const REPLIES: readonly number[] = [0, 0x40, 0x50]
 /** The arrays are compacted once this many leading entries are consumed. */
-const CUT = 1024
+const COMPACT_AFTER = 1024
 
 export class ReplyQueue {
   /** Parallel arrays: the reply's first byte (0 for none), its packet id, and whether it may be sent. */
@@ -49,11 +49,11 @@ export class ReplyQueue {
       if (kind !== 0) bytes.push(kind, 2, packetId >>> 8, packetId & 0xff)
       this.#head++
     }
-    if (this.#head >= CUT || this.#head === this.#kinds.length) this.#cut()
+    if (this.#head >= COMPACT_AFTER || this.#head === this.#kinds.length) this.#compact()
     return bytes.length === 0 ? undefined : Buffer.from(bytes)
   }
 
-  #cut(): void {
+  #compact(): void {
     this.#kinds = this.#kinds.slice(this.#head)
     this.#packetIds = this.#packetIds.slice(this.#head)
     this.#isSettled = this.#isSettled.slice(this.#head)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the MQTT source.
 import { z } from 'zod'
-import { AUTHORITY, serverUrl } from '../../sink/server.ts'
+import { CA_CERTIFICATE, serverUrl } from '../../sink/server.ts'
 import { DURATION } from '../../sink/setting.ts'
 import { TEMPLATE } from '../../sink/template.ts'
 
@@ -31,7 +31,7 @@ export const MQTT_SETTINGS = z.strictObject({
     .enum(['5', '3.1.1'])
     .default('5')
     .describe('MQTT version. 3.1.1 has no loop detection: use different topics in each direction.'),
-  ca: AUTHORITY,
+  ca: CA_CERTIFICATE,
   client_cert: z
     .string()
     .includes('-----BEGIN')

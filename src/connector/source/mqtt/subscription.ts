@@ -16,7 +16,7 @@ import { LoopShare } from '#base/pace/loop-share'
 import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import { mayEnter, type Passage } from '../../sink/passage.ts'
+import { type BridgeRoute, mayEnter } from '../../sink/passage.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import type { Inlet, OpenInlet, Receiver, SourceEnd, SourceServices } from '../source.ts'
 import { ReplyQueue } from './reply-queue.ts'
@@ -32,7 +32,7 @@ const PUBCOMP = 0x70
 const PINGREQ = Buffer.of(0xc0, 0)
 const DISCONNECT = Buffer.of(0xe0, 0)
 /** CONNACK codes that need an operator, such as bad credentials or a ban. */
-const SET_UP: readonly number[] = [2, 4, 5, 0x81, 0x82, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
+const CONFIG_ERRORS: readonly number[] = [2, 4, 5, 0x81, 0x82, 0x85, 0x86, 0x87, 0x8a, 0x8c, 0x9c, 0x9d]
 /** CONNACK codes for an unsupported protocol version. */
 const VERSION_REFUSED: readonly number[] = [1, 0x84]
 const TAKEN_OVER = 0x8e
@@ -46,7 +46,7 @@ export class Subscription implements SocketHandler, Receiver {
   readonly #share: LoopShare
   readonly #services: SourceServices
   readonly #isBridge: boolean
-  readonly #passage: Passage
+  readonly #passage: BridgeRoute
   readonly #parser: ReturnType<typeof parser>
   readonly #replies = new ReplyQueue()
   /** Packet ids of QoS 2 that are stored and not released. */
@@ -58,7 +58,7 @@ export class Subscription implements SocketHandler, Receiver {
   #isHeld = false
   #isPaused = false
   #timer: Timer | undefined
-  #heardMs = 0
+  #lastReceivedMs = 0
   #keepAliveSeconds = KEEP_ALIVE_SECONDS
   #end: SourceEnd | undefined
   #resolve: (end: SourceEnd) => void = () => undefined
@@ -134,7 +134,7 @@ export class Subscription implements SocketHandler, Receiver {
 
   received(chunk: Buffer): void {
     if (this.#end !== undefined) return
-    this.#heardMs = this.#services.clock.monotonic()
+    this.#lastReceivedMs = this.#services.clock.monotonic()
     this.#parser.parse(chunk)
     this.#work()
     if (this.#isHeld) this.#socket?.pause()
@@ -227,7 +227,7 @@ export class Subscription implements SocketHandler, Receiver {
       this.#finish(this.#version === 5 ? 'blocked' : 'retry', `the remote broker does not know this version of MQTT: ${next}`)
     } else if (code !== 0) {
       const reason = properties?.reasonString ?? 'the remote broker refuses the connection'
-      this.#finish(SET_UP.includes(code) ? 'blocked' : 'retry', `${reason} (code ${code})`)
+      this.#finish(CONFIG_ERRORS.includes(code) ? 'blocked' : 'retry', `${reason} (code ${code})`)
     } else if (sessionPresent) this.#subscribe()
     else {
       // A new session reuses packet ids.
@@ -240,7 +240,7 @@ export class Subscription implements SocketHandler, Receiver {
 
   #subscribe(): void {
     if (this.isSubscribed) {
-      this.#stands()
+      this.#established()
       return
     }
     const old = this.#services.filtersBefore.filter((filter) => !this.#filters.includes(filter))
@@ -257,12 +257,12 @@ export class Subscription implements SocketHandler, Receiver {
     if (refused.length > 0) this.#finish('blocked', `the remote broker refuses the subscription to ${refused.join(', ')}`)
     else {
       this.isSubscribed = true
-      this.#stands()
+      this.#established()
     }
   }
 
-  #stands(): void {
-    this.#inlet?.worked()
+  #established(): void {
+    this.#inlet?.reportHealthy()
     this.#keepAlive()
   }
 
@@ -315,7 +315,7 @@ export class Subscription implements SocketHandler, Receiver {
   #keepAlive(): void {
     this.#timer?.cancel()
     this.#timer = this.#services.clock.after((this.#keepAliveSeconds * 1000) / 2, () => {
-      const silentMs = this.#services.clock.monotonic() - this.#heardMs
+      const silentMs = this.#services.clock.monotonic() - this.#lastReceivedMs
       if (!this.#isPaused && !this.#isHeld && silentMs > KEEP_ALIVE_SECONDS * 1500)
         this.#finish('retry', 'the remote broker does not answer')
       else {

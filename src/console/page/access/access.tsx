@@ -13,12 +13,12 @@ const TABS = [
 ] as const
 
 export function AccessPage(props: PageProps) {
-  const { query } = props.place
+  const { query } = props.route
   const tab = tabIn(query, TABS)
   return (
     <>
       <Title text="Access" note="Client authentication and authorization" />
-      <Tabs section="access" place={query} tabs={TABS} />
+      <Tabs section="access" params={query} tabs={TABS} />
       {tab === 'rules' ? <Rules {...props} /> : tab === 'bans' ? <Bans {...props} /> : <Users {...props} />}
     </>
   )

@@ -2,17 +2,17 @@
 // Empty state of the user list. Warns if a client listener is reachable from other machines.
 import type { AdminApi } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, MemberAnswer } from '../../api/types.ts'
+import type { ClusterMember, ListResponse } from '../../api/types.ts'
 
 const CLIENT_LISTENER = /^(mqtt|ws|kafka)/
 const LOOPBACK = / (127(\.\d+){3}|\[::1\]|localhost):\d+/
 
 export function NoUsers({ api }: { readonly api: AdminApi }) {
-  const nodes = usePolled('listeners', 10_000, () => api.get<ListAnswer<MemberAnswer>>('/nodes'))
-  return <>There are no users. {reachOf(nodes.value?.data ?? [])}</>
+  const nodes = usePolled('listeners', 10_000, () => api.get<ListResponse<ClusterMember>>('/nodes'))
+  return <>There are no users. {exposureOf(nodes.value?.data ?? [])}</>
 }
 
-function reachOf(nodes: readonly MemberAnswer[]): string {
+function exposureOf(nodes: readonly ClusterMember[]): string {
   const listeners = nodes.flatMap(({ addresses = [] }) => addresses).filter((address) => CLIENT_LISTENER.test(address))
   const exposed = new Set(listeners.filter((address) => !LOOPBACK.test(address)))
   if (exposed.size > 0)

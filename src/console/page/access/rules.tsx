@@ -2,20 +2,20 @@
 // Lists ACL rules in evaluation order, and lets admins edit them.
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, Rule } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
-import { Beginning, SHOWN_MAX } from '../../part/beginning.tsx'
+import type { ListResponse, Rule } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
+import { SHOWN_MAX, TruncationNotice } from '../../part/beginning.tsx'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, Field, SelectField, textIn, wordsIn } from '../../part/dialog-form.tsx'
+import { DialogForm, Field, listIn, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 
 export function Rules({ api, role }: PageProps) {
-  const rules = usePolled('rules', 10_000, () => api.get<ListAnswer<Rule>>(`/rules?limit=${SHOWN_MAX}`))
-  const acting = useActing(() => rules.askNow())
-  const isAdmin = may(role, 'admin')
+  const rules = usePolled('rules', 10_000, () => api.get<ListResponse<Rule>>(`/rules?limit=${SHOWN_MAX}`))
+  const actions = useActionRunner(() => rules.refresh())
+  const isAdmin = hasRole(role, 'admin')
   const all = (rules.value?.data ?? []).map((rule, at) => ({ ...rule, at }))
   const set = (fields: FormData): Promise<unknown> => {
     const name = textIn(fields, 'name') ?? ''
@@ -23,30 +23,30 @@ export function Rules({ api, role }: PageProps) {
       order: Number(textIn(fields, 'order') ?? 0),
       permission: fields.get('permission'),
       action: fields.get('action'),
-      topics: wordsIn(fields, 'topics'),
-      users: wordsIn(fields, 'users'),
-      clientIds: wordsIn(fields, 'clientIds'),
-      ip: wordsIn(fields, 'ip'),
+      topics: listIn(fields, 'topics'),
+      users: listIn(fields, 'users'),
+      clientIds: listIn(fields, 'clientIds'),
+      ip: listIn(fields, 'ip'),
     }
-    return acting.send(api.send('PUT', `/rules/${segmentOf(name)}`, rule), `Rule ${name} was saved.`)
+    return actions.send(api.send('PUT', `/rules/${segmentOf(name)}`, rule), `Rule ${name} was saved.`)
   }
   const columns: readonly Column<Rule & { readonly at: number }>[] = [
-    { title: 'Rule', show: ({ name }) => name ?? <span class="muted">configuration file</span> },
-    { title: 'Order', kind: 'number', isWide: true, show: ({ order }) => order ?? '' },
-    { title: 'Permission', show: ({ permission }) => <b class={permission === 'deny' ? 'bad' : 'good'}>{permission}</b> },
-    { title: 'Action', kind: 'text', show: ({ action, topics }) => whatText(action, topics) },
-    { title: 'Applies to', kind: 'text', show: (rule) => whomText(rule) },
+    { title: 'Rule', render: ({ name }) => name ?? <span class="muted">configuration file</span> },
+    { title: 'Order', kind: 'number', isWide: true, render: ({ order }) => order ?? '' },
+    { title: 'Permission', render: ({ permission }) => <b class={permission === 'deny' ? 'bad' : 'good'}>{permission}</b> },
+    { title: 'Action', kind: 'text', render: ({ action, topics }) => actionText(action, topics) },
+    { title: 'Applies to', kind: 'text', render: (rule) => conditionsText(rule) },
     ...(isAdmin
       ? [
           {
             title: '',
-            show: ({ name }: Rule) =>
+            render: ({ name }: Rule) =>
               name !== undefined && (
                 <ConfirmedButton
                   text="Delete"
                   question={`Delete the rule ${name}?`}
                   explanation="This takes effect immediately. Clients with a subscription that is no longer allowed are disconnected."
-                  onConfirmed={() => void acting.act(() => api.remove(`/rules/${segmentOf(name)}`), `Rule ${name} was deleted.`)}
+                  onConfirmed={() => void actions.run(() => api.remove(`/rules/${segmentOf(name)}`), `Rule ${name} was deleted.`)}
                 />
               ),
           },
@@ -59,10 +59,10 @@ export function Rules({ api, role }: PageProps) {
         {isAdmin && <RuleForm onSend={set} />}
         <span class="muted">The first matching rule applies.</span>
       </div>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={rules.failure} />
       {all.length > 0 && <Table label="Rules" entries={all} keyOf={({ at, name }) => name ?? at} columns={columns} />}
-      <Beginning of={rules.value} />
+      <TruncationNotice of={rules.value} />
       {rules.value && all.length === 0 && (
         <p class="empty">
           There are no rules: <code>security.acl_default</code> applies to all requests.
@@ -73,7 +73,7 @@ export function Rules({ api, role }: PageProps) {
 }
 
 const RuleForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<unknown> }) => (
-  <DialogForm text="Add rule" send="Save" isMain onSend={onSend}>
+  <DialogForm text="Add rule" submitLabel="Save" isPrimary onSend={onSend}>
     <Field name="name" label="Name" isRequired note="Replaces an existing rule with this name" />
     <SelectField
       name="permission"
@@ -105,13 +105,13 @@ const RuleForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<u
   </DialogForm>
 )
 
-const whatText = (action = 'all', topics: readonly string[] = []) => (
+const actionText = (action = 'all', topics: readonly string[] = []) => (
   <>
     {action === 'all' ? 'publish and subscribe' : action} <code>{topics.length === 0 ? 'all topics' : topics.join(', ')}</code>
   </>
 )
 
-function whomText({ users, clientIds, ip, qos, retain }: Rule): string {
+function conditionsText({ users, clientIds, ip, qos, retain }: Rule): string {
   const conditions = [
     users && `user ${users.join(', ')}`,
     clientIds && `client ${clientIds.join(', ')}`,

@@ -2,25 +2,25 @@
 // Lists and edits the users that clients authenticate as.
 import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, User } from '../../api/types.ts'
-import { type Acting, useActing } from '../../part/act.ts'
-import { Beginning, SHOWN_MAX } from '../../part/beginning.tsx'
+import type { ListResponse, User } from '../../api/types.ts'
+import { type ActionRunner, useActionRunner } from '../../part/act.ts'
+import { SHOWN_MAX, TruncationNotice } from '../../part/beginning.tsx'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { CheckField, DialogForm, Field, PasswordOwner, SelectField } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
-import { Search, searched } from '../../part/search.tsx'
+import { Search, searchTextOf } from '../../part/search.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { NoUsers } from './no-users.tsx'
 
-export function Users({ api, role, place: { query } }: PageProps) {
-  const username = searched(query, 'name', true)
+export function Users({ api, role, route: { query } }: PageProps) {
+  const username = searchTextOf(query, 'name', true)
   const path = `/users${queryOf({ username, limit: SHOWN_MAX })}`
-  const users = usePolled(path, 10_000, () => api.get<ListAnswer<User>>(path))
-  const acting = useActing(() => users.askNow())
+  const users = usePolled(path, 10_000, () => api.get<ListResponse<User>>(path))
+  const actions = useActionRunner(() => users.refresh())
   const found = users.value?.data ?? []
-  const isAdmin = may(role, 'admin')
+  const isAdmin = hasRole(role, 'admin')
   const create = (fields: FormData): Promise<unknown> => {
     const user = {
       username: fields.get('username'),
@@ -28,28 +28,28 @@ export function Users({ api, role, place: { query } }: PageProps) {
       superuser: fields.has('superuser'),
       ...(fields.has('anonymous') && { allowAnonymous: fields.get('anonymous') === 'allow' }),
     }
-    return acting.send(api.send('POST', '/users', user), `${user.username} was created.`)
+    return actions.send(api.send('POST', '/users', user), `${user.username} was created.`)
   }
   const columns: readonly Column<User>[] = [
-    { title: 'User', kind: 'text', show: ({ username }) => username },
-    { title: 'Permissions', show: ({ superuser }) => (superuser ? <b>superuser</b> : 'per ACL rules') },
-    { title: 'Source', isWide: true, show: ({ source }) => (source === 'file' ? 'configuration file' : 'cluster') },
+    { title: 'User', kind: 'text', render: ({ username }) => username },
+    { title: 'Permissions', render: ({ superuser }) => (superuser ? <b>superuser</b> : 'per ACL rules') },
+    { title: 'Source', isWide: true, render: ({ source }) => (source === 'file' ? 'configuration file' : 'cluster') },
     {
       title: '',
-      show: ({ username, source }) => isAdmin && source === 'cluster' && <UserActions api={api} acting={acting} username={username} />,
+      render: ({ username, source }) => isAdmin && source === 'cluster' && <UserActions api={api} actions={actions} username={username} />,
     },
   ]
   return (
     <>
-      <Search path={['access']} place={query} by={[['name', 'User name contains']]}>
+      <Search path={['access']} params={query} by={[['name', 'User name contains']]}>
         {isAdmin && <UserForm isFirst={username === undefined && users.value?.data.length === 0} onSend={create} />}
       </Search>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={users.failure} />
       {found.length > 0 && (
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
       )}
-      <Beginning of={users.value} />
+      <TruncationNotice of={users.value} />
       {users.value && found.length === 0 && <p class="empty">{username === undefined ? <NoUsers api={api} /> : 'No matching users.'}</p>}
     </>
   )
@@ -57,17 +57,17 @@ export function Users({ api, role, place: { query } }: PageProps) {
 
 interface UserActionsProps {
   readonly api: AdminApi
-  readonly acting: Acting
+  readonly actions: ActionRunner
   readonly username: string
 }
 
-const UserActions = ({ api, acting, username }: UserActionsProps) => (
+const UserActions = ({ api, actions, username }: UserActionsProps) => (
   <span class="line">
     <DialogForm
       text="New password"
-      send="Change"
+      submitLabel="Change"
       onSend={(fields) =>
-        acting.send(
+        actions.send(
           api.send('PUT', `/users/${segmentOf(username)}`, { password: fields.get('password') }),
           `The password of ${username} was changed.`,
         )
@@ -86,7 +86,7 @@ const UserActions = ({ api, acting, username }: UserActionsProps) => (
       text="Delete"
       question={`Delete the user ${username}?`}
       explanation="Clients of this user will be disconnected."
-      onConfirmed={() => void acting.act(() => api.remove(`/users/${segmentOf(username)}`), `${username} was deleted.`)}
+      onConfirmed={() => void actions.run(() => api.remove(`/users/${segmentOf(username)}`), `${username} was deleted.`)}
     />
   </span>
 )
@@ -98,7 +98,7 @@ interface UserFormProps {
 }
 
 const UserForm = ({ isFirst, onSend }: UserFormProps) => (
-  <DialogForm text="Create user" send="Create" isMain onSend={onSend}>
+  <DialogForm text="Create user" submitLabel="Create" isPrimary onSend={onSend}>
     <Field name="username" label="User name" isRequired />
     <Field name="password" label="Password" type="password" isRequired />
     <CheckField name="superuser" label="Superuser (bypasses ACL rules)" />

@@ -4,14 +4,14 @@ import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { Client, PageAnswer, SessionDetail, Subscription } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { Client, PageResponse, SessionDetail, Subscription } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { Facts } from '../../part/facts.tsx'
+import { PropertyList } from '../../part/facts.tsx'
 import { Failure } from '../../part/failure.tsx'
-import { formatBytes, formatCount, formatDuration, formatRate, formatSince, formatTime, formatWaiting } from '../../part/format.ts'
+import { formatBytes, formatCappedCount, formatCount, formatDuration, formatRate, formatSince, formatTime } from '../../part/format.ts'
 import { Outcome } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { Findings } from './findings.tsx'
 import { optionsOf } from './subscriptions.tsx'
@@ -24,15 +24,15 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
   const client = usePolled(`client ${name}`, 2000, async () => (await api.find<Client>(`/clients/${name}`)) ?? null)
   const session = usePolled(`session ${name}`, 5000, async () => (await api.find<SessionDetail>(`/sessions/${name}`)) ?? null)
   const subscriptions = usePolled(`subscriptions ${name}`, 5000, () =>
-    api.get<PageAnswer<Subscription>>(`/subscriptions?clientId=${encodeURIComponent(clientId)}`),
+    api.get<PageResponse<Subscription>>(`/subscriptions?clientId=${encodeURIComponent(clientId)}`),
   )
-  const acting = useActing(() => {
-    client.askNow()
-    session.askNow()
-    subscriptions.askNow()
+  const actions = useActionRunner(() => {
+    client.refresh()
+    session.refresh()
+    subscriptions.refresh()
   })
   const isConnected = client.value !== undefined && client.value !== null
-  const isKept = client.value?.sessionExpiry !== 0
+  const isPersistent = client.value?.sessionExpiry !== 0
   const isGone = client.value === null && session.value === null
   return (
     <>
@@ -44,7 +44,7 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
         {client.value !== undefined && (
           <span class={`pill ${isConnected ? 'good' : ''}`}>{isConnected ? 'Connected' : 'Not connected'}</span>
         )}
-        {may(role, 'operator') && (
+        {hasRole(role, 'operator') && (
           <div class="actions">
             <a class="button" href={linkTo(['trace'], new URLSearchParams({ clientId }))}>
               Trace
@@ -54,27 +54,27 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
                 text="Disconnect"
                 question={`Disconnect ${clientId}?`}
                 explanation={
-                  isKept
+                  isPersistent
                     ? 'Its persistent session is kept, including subscriptions and queued messages.'
                     : 'Its session ends with the connection.'
                 }
                 onConfirmed={() =>
-                  void acting.act(() => api.remove(`/clients/${name}`), 'Disconnected. Most clients reconnect automatically.')
+                  void actions.run(() => api.remove(`/clients/${name}`), 'Disconnected. Most clients reconnect automatically.')
                 }
               />
             )}
-            {session.value && isKept && (
+            {session.value && isPersistent && (
               <ConfirmedButton
                 text="End session"
                 question={`End the session of ${clientId}?`}
                 explanation="Its subscriptions and queued messages will be discarded."
-                onConfirmed={() => void acting.act(() => api.remove(`/sessions/${name}`), 'The session was ended.')}
+                onConfirmed={() => void actions.run(() => api.remove(`/sessions/${name}`), 'The session was ended.')}
               />
             )}
           </div>
         )}
       </div>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={client.failure ?? session.failure ?? subscriptions.failure} />
       {isGone && <p class="empty">No client with this id is connected, and it has no session.</p>}
       <div class="columns">
@@ -84,7 +84,7 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
           {subscriptions.value && !isGone && <Subscriptions page={subscriptions.value} />}
         </div>
       </div>
-      <Question api={api} clientId={clientId} />
+      <DiagnosisForm api={api} clientId={clientId} />
     </>
   )
 }
@@ -92,7 +92,7 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
 const Connection = ({ client }: { readonly client: Client }) => (
   <section class="panel">
     <h2>Connection</h2>
-    <Facts
+    <PropertyList
       rows={[
         ['User', client.username ?? 'none'],
         ['Address', client.address],
@@ -101,8 +101,8 @@ const Connection = ({ client }: { readonly client: Client }) => (
         ['Protocol', client.protocol],
         ['Connected for', formatSince(client.connectedAt), `since ${formatTime(client.connectedAt)}`],
         ['Keep alive', client.keepAlive === 0 ? 'none' : formatDuration(client.keepAlive)],
-        ['Messages in', formatCount(client.messages.received), flowText(client, 'received')],
-        ['Messages out', formatCount(client.messages.sent), flowText(client, 'sent')],
+        ['Messages in', formatCount(client.messages.received), trafficText(client, 'received')],
+        ['Messages out', formatCount(client.messages.sent), trafficText(client, 'sent')],
         ['Unacknowledged', formatCount(client.inFlight.out), 'by the client'],
         ['Session expiry', expiryText(client.sessionExpiry)],
       ]}
@@ -110,8 +110,8 @@ const Connection = ({ client }: { readonly client: Client }) => (
   </section>
 )
 
-const flowText = ({ messages, bytes }: Client, way: 'sent' | 'received'): string =>
-  `in total, ${formatRate(messages[`${way}Rate`])}/s now; ${formatBytes(bytes[way])}`
+const trafficText = ({ messages, bytes }: Client, direction: 'sent' | 'received'): string =>
+  `in total, ${formatRate(messages[`${direction}Rate`])}/s now; ${formatBytes(bytes[direction])}`
 
 const expiryText = (seconds: number): string =>
   seconds === 0 ? 'on disconnect' : seconds === EXPIRY_NEVER ? 'never' : formatDuration(seconds)
@@ -119,19 +119,19 @@ const expiryText = (seconds: number): string =>
 const Session = ({ session }: { readonly session: SessionDetail }) => (
   <section class="panel">
     <h2>Session</h2>
-    <Facts
+    <PropertyList
       rows={[
         ...(session.disconnectedAt === undefined ? [] : [['Offline for', formatSince(session.disconnectedAt)] as const]),
         ...(session.expiresAt === undefined ? [] : [['Expires', formatTime(session.expiresAt)] as const]),
         // The backlog is only counted for persistent sessions.
-        ...(session.expiry === 0 ? [] : [['Backlog', formatWaiting(session.waiting), 'QoS 1 and 2 messages'] as const]),
+        ...(session.expiry === 0 ? [] : [['Backlog', formatCappedCount(session.waiting), 'QoS 1 and 2 messages'] as const]),
         ['Will message', session.hasWill ? 'yes' : 'no'],
       ]}
     />
   </section>
 )
 
-const Subscriptions = ({ page }: { readonly page: PageAnswer<Subscription> }) => (
+const Subscriptions = ({ page }: { readonly page: PageResponse<Subscription> }) => (
   <section class="panel">
     <h2>Subscriptions</h2>
     <ul class="filters">
@@ -151,15 +151,15 @@ const Subscriptions = ({ page }: { readonly page: PageAnswer<Subscription> }) =>
 )
 
 /** The delivery diagnosis form, with the client id fixed. */
-function Question({ api, clientId }: Pick<PageProps, 'api'> & { readonly clientId: string }) {
+function DiagnosisForm({ api, clientId }: Pick<PageProps, 'api'> & { readonly clientId: string }) {
   const [topic, setTopic] = useState('')
-  const ask = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
+  const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     setTopic(String(new FormData(event.currentTarget).get('topic')).trim())
   }
   return (
     <>
-      <form class="panel question" onSubmit={ask}>
+      <form class="panel question" onSubmit={submit}>
         <label class="field">
           <span>Why does this client receive no messages on this topic?</span>
           <input name="topic" placeholder="plant/line1" required autocapitalize="none" autocomplete="off" spellcheck={false} />

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The searchable list of connected clients, with one table for each protocol.
 
-import { type ListFilter, useListed } from '../../api/listed.ts'
+import { type ListFilter, usePagedList } from '../../api/listed.ts'
 import { usePolled } from '../../api/polled.ts'
 import type { Client, Connection, ConnectionTotals } from '../../api/types.ts'
 import { formatCount, formatRate, formatSince } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
-import { Choice, Search, searched } from '../../part/search.tsx'
+import { FilterSelect, Search, searchTextOf } from '../../part/search.tsx'
 import type { Column } from '../../part/table.tsx'
 import { Title } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
@@ -17,29 +17,29 @@ const COLUMNS: readonly Column<Client>[] = [
   {
     title: 'Client id',
     kind: 'name',
-    show: ({ clientId }) => (
+    render: ({ clientId }) => (
       <a href={linkTo(['clients', clientId])} title={clientId}>
         {clientId}
       </a>
     ),
   },
-  { title: 'User', isWide: true, show: ({ username }) => username ?? <span class="muted">none</span> },
-  { title: 'Address', isWide: true, show: ({ address }) => address },
-  { title: 'Connected', show: ({ connectedAt }) => formatSince(connectedAt) },
-  { title: 'Subscriptions', kind: 'number', isWide: true, show: ({ subscriptions }) => formatCount(subscriptions) },
-  { title: 'In /s', kind: 'number', show: ({ messages }) => formatRate(messages.receivedRate) },
-  { title: 'Out /s', kind: 'number', show: ({ messages }) => formatRate(messages.sentRate) },
-  { title: 'Unacknowledged', kind: 'number', isWide: true, show: ({ inFlight }) => formatCount(inFlight.out) },
-  { title: 'Node', kind: 'number', isWide: true, show: ({ node }) => node },
+  { title: 'User', isWide: true, render: ({ username }) => username ?? <span class="muted">none</span> },
+  { title: 'Address', isWide: true, render: ({ address }) => address },
+  { title: 'Connected', render: ({ connectedAt }) => formatSince(connectedAt) },
+  { title: 'Subscriptions', kind: 'number', isWide: true, render: ({ subscriptions }) => formatCount(subscriptions) },
+  { title: 'In /s', kind: 'number', render: ({ messages }) => formatRate(messages.receivedRate) },
+  { title: 'Out /s', kind: 'number', render: ({ messages }) => formatRate(messages.sentRate) },
+  { title: 'Unacknowledged', kind: 'number', isWide: true, render: ({ inFlight }) => formatCount(inFlight.out) },
+  { title: 'Node', kind: 'number', isWide: true, render: ({ node }) => node },
 ]
 
 const CONNECTION_COLUMNS: readonly Column<Connection>[] = [
-  { title: 'Client id', kind: 'name', show: ({ clientId }) => clientId ?? <span class="muted">none</span> },
-  { title: 'User', isWide: true, show: ({ username }) => username ?? <span class="muted">none</span> },
-  { title: 'Address', show: ({ address }) => address },
-  { title: 'Connected', show: ({ connectedAt }) => formatSince(connectedAt) },
-  { title: 'Listener', isWide: true, show: ({ listener }) => listener },
-  { title: 'Node', kind: 'number', isWide: true, show: ({ node }) => node },
+  { title: 'Client id', kind: 'name', render: ({ clientId }) => clientId ?? <span class="muted">none</span> },
+  { title: 'User', isWide: true, render: ({ username }) => username ?? <span class="muted">none</span> },
+  { title: 'Address', render: ({ address }) => address },
+  { title: 'Connected', render: ({ connectedAt }) => formatSince(connectedAt) },
+  { title: 'Listener', isWide: true, render: ({ listener }) => listener },
+  { title: 'Node', kind: 'number', isWide: true, render: ({ node }) => node },
 ]
 const POLL_MS = 5000
 
@@ -52,14 +52,14 @@ function withProtocol(query: URLSearchParams, protocol: string): URLSearchParams
   return changed
 }
 
-export function ClientsPage({ api, place: { query } }: PageProps) {
+export function ClientsPage({ api, route: { query } }: PageProps) {
   const filter = {
-    clientId: searched(query, 'clientId', true),
-    username: searched(query, 'username'),
-    address: searched(query, 'address'),
-    listener: searched(query, 'listener'),
+    clientId: searchTextOf(query, 'clientId', true),
+    username: searchTextOf(query, 'username'),
+    address: searchTextOf(query, 'address'),
+    listener: searchTextOf(query, 'listener'),
   }
-  const page = useListed<Client>(api, '/clients', filter, query)
+  const page = usePagedList<Client>(api, '/clients', filter, query)
   const mqttCount = page.value?.meta.total ?? 0
   const counts = usePolled('/stats/connections', POLL_MS, () => api.get<ConnectionTotals>('/stats/connections')).value?.protocols ?? {}
   const selected = query.get('protocol') ?? (query.has('after') ? 'mqtt' : undefined)
@@ -72,7 +72,7 @@ export function ClientsPage({ api, place: { query } }: PageProps) {
       <Title text="Clients" note={page.value && `${formatCount(total)} connected`} />
       <Search
         path={PATH}
-        place={query}
+        params={query}
         by={[
           ['clientId', 'Client id contains'],
           ['username', 'User is'],
@@ -81,7 +81,7 @@ export function ClientsPage({ api, place: { query } }: PageProps) {
         ]}
       >
         {others.length > 0 && (
-          <Choice path={PATH} place={query} name="protocol" label="Protocol" options={[['', 'All protocols'], ...choices]} />
+          <FilterSelect path={PATH} params={query} name="protocol" label="Protocol" options={[['', 'All protocols'], ...choices]} />
         )}
       </Search>
       {others.length > 0 && isShown('mqtt') && <h2>MQTT</h2>}
@@ -93,7 +93,7 @@ export function ClientsPage({ api, place: { query } }: PageProps) {
           columns={COLUMNS}
           empty={mqttCount === 0 ? 'No client is connected.' : 'No connected client matches. Offline clients are listed under Sessions.'}
           path={PATH}
-          place={withProtocol(query, 'mqtt')}
+          params={withProtocol(query, 'mqtt')}
         />
       )}
       {others.filter(isShown).map((protocol) => (
@@ -111,7 +111,7 @@ interface ConnectionsProps extends Pick<PageProps, 'api'> {
 
 /** The table of a protocol without sessions, whose clients may open several connections under one client id. */
 function Connections({ api, protocol, filter, query }: ConnectionsProps) {
-  const page = useListed<Connection>(api, '/connections', { ...filter, protocol }, query)
+  const page = usePagedList<Connection>(api, '/connections', { ...filter, protocol }, query)
   return (
     <>
       <h2>{labelOf(protocol)}</h2>
@@ -122,7 +122,7 @@ function Connections({ api, protocol, filter, query }: ConnectionsProps) {
         columns={CONNECTION_COLUMNS}
         empty="No connection matches."
         path={PATH}
-        place={query}
+        params={query}
       />
     </>
   )

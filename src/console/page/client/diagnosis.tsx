@@ -3,27 +3,27 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
-import type { Client, PageAnswer } from '../../api/types.ts'
+import type { Client, PageResponse } from '../../api/types.ts'
 import { textIn } from '../../part/dialog-form.tsx'
 import { Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { Findings } from './findings.tsx'
 
-export function DiagnosisPage({ api, place: { query }, role }: PageProps) {
+export function DiagnosisPage({ api, route: { query }, role }: PageProps) {
   const clientId = query.get('client') ?? ''
   const topic = query.get('topic') ?? ''
   return (
     <>
       <Title text="Why no messages?" note="Diagnose why a client receives no messages on a topic" />
-      <Question key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
+      <DiagnosisForm key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
       {clientId !== '' && topic !== '' && (
         <>
           <Findings key={`${clientId}\0${topic}`} api={api} clientId={clientId} topic={topic} />
           <p class="muted">
             See also: <a href={linkTo(['clients', clientId])}>the client</a>, <a href={linkTo(['topics', topic])}>messages on the topic</a>,{' '}
             <a href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>other subscribers</a>
-            {may(role, 'operator') && (
+            {hasRole(role, 'operator') && (
               <>
                 , <a href={linkTo(['trace'], new URLSearchParams({ clientId }))}>a live packet trace</a>
               </>
@@ -36,7 +36,7 @@ export function DiagnosisPage({ api, place: { query }, role }: PageProps) {
   )
 }
 
-interface QuestionProps {
+interface DiagnosisFormProps {
   readonly api: AdminApi
   readonly clientId: string
   readonly topic: string
@@ -44,21 +44,21 @@ interface QuestionProps {
 
 const SUGGESTIONS_MAX = 20
 
-function Question({ api, clientId, topic }: QuestionProps) {
+function DiagnosisForm({ api, clientId, topic }: DiagnosisFormProps) {
   const [suggestions, setSuggestions] = useState<readonly string[]>([])
   const suggest = async (text: string): Promise<void> => {
-    const page = await api.get<PageAnswer<Client>>(`/clients${queryOf({ clientId: text, limit: SUGGESTIONS_MAX })}`)
+    const page = await api.get<PageResponse<Client>>(`/clients${queryOf({ clientId: text, limit: SUGGESTIONS_MAX })}`)
     setSuggestions(page.data.map((client) => client.clientId))
   }
-  const ask = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
+  const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
     // The client id is not trimmed: trailing whitespace may be the cause.
-    const asked = { client: String(fields.get('client')), topic: textIn(fields, 'topic') ?? '' }
-    location.hash = linkTo(['diagnosis'], new URLSearchParams(asked))
+    const params = { client: String(fields.get('client')), topic: textIn(fields, 'topic') ?? '' }
+    location.hash = linkTo(['diagnosis'], new URLSearchParams(params))
   }
   return (
-    <form class="panel question" onSubmit={ask}>
+    <form class="panel question" onSubmit={submit}>
       <label class="field">
         <span>Client id</span>
         <input

@@ -17,34 +17,34 @@ interface FindingsProps {
 const LONG_SECONDS = 15
 
 export function Findings({ api, clientId, topic }: FindingsProps) {
-  const [asked, setAsked] = useState({ seconds: 1, times: 0 })
+  const [request, setRequest] = useState({ seconds: 1, times: 0 })
   const [diagnosis, setDiagnosis] = useState<Diagnosis>()
   const [failure, setFailure] = useState<Error>()
   const [isBusy, setBusy] = useState(true)
   useEffect(() => {
-    let isOver = false
-    const ask = async (): Promise<void> => {
+    let isCancelled = false
+    const diagnose = async (): Promise<void> => {
       setBusy(true)
       try {
-        const found = await api.get<Diagnosis>(`/diagnosis${queryOf({ clientId, topic, seconds: asked.seconds })}`)
-        if (isOver) return
+        const found = await api.get<Diagnosis>(`/diagnosis${queryOf({ clientId, topic, seconds: request.seconds })}`)
+        if (isCancelled) return
         setDiagnosis(found)
         setFailure(undefined)
-      } catch (problem) {
-        if (!isOver) setFailure(problem as Error)
+      } catch (error) {
+        if (!isCancelled) setFailure(error as Error)
       }
-      if (!isOver) setBusy(false)
+      if (!isCancelled) setBusy(false)
     }
-    void ask()
+    void diagnose()
     return () => {
-      isOver = true
+      isCancelled = true
     }
-  }, [clientId, topic, asked])
-  const askFor = (seconds: number): void => setAsked(({ times }) => ({ seconds, times: times + 1 }))
+  }, [clientId, topic, request])
+  const listenFor = (seconds: number): void => setRequest(({ times }) => ({ seconds, times: times + 1 }))
 
   return (
     <section class="panel findings" aria-label="Findings" aria-busy={isBusy}>
-      <h2>{isBusy ? `Listening for ${asked.seconds === 1 ? 'a second' : `${asked.seconds} seconds`} …` : headingOf(diagnosis)}</h2>
+      <h2>{isBusy ? `Listening for ${request.seconds === 1 ? 'a second' : `${request.seconds} seconds`} …` : headingOf(diagnosis)}</h2>
       <Failure of={failure} />
       <MissingNodes nodes={diagnosis?.meta.missingNodes} />
       <ul>
@@ -53,10 +53,10 @@ export function Findings({ api, clientId, topic }: FindingsProps) {
         ))}
       </ul>
       <div class="choices">
-        <button type="button" disabled={isBusy} onClick={() => askFor(LONG_SECONDS)}>
+        <button type="button" disabled={isBusy} onClick={() => listenFor(LONG_SECONDS)}>
           Listen for {LONG_SECONDS} seconds
         </button>
-        <button type="button" disabled={isBusy} onClick={() => askFor(1)}>
+        <button type="button" disabled={isBusy} onClick={() => listenFor(1)}>
           Check again
         </button>
       </div>
@@ -71,10 +71,10 @@ function headingOf(diagnosis: Diagnosis | undefined): string {
   return causes === 1 ? '1 problem is blocking delivery' : `${causes} problems are blocking delivery`
 }
 
-const SIGNS = { cause: ['bad', '✕', 'Cause'], hint: ['warn', '!', 'Hint'], good: ['good', '✓', 'Good'] } as const
+const ICONS = { cause: ['bad', '✕', 'Cause'], hint: ['warn', '!', 'Hint'], good: ['good', '✓', 'Good'] } as const
 
 function FindingRow({ finding: { kind, text, advice, since } }: { readonly finding: Finding }) {
-  const [colour, sign, name] = SIGNS[kind]
+  const [colour, sign, name] = ICONS[kind]
   return (
     <li class={kind === 'cause' ? 'cause' : undefined}>
       <span class={`sign ${colour}`} role="img" aria-label={name}>

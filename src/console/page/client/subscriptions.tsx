@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists subscriptions, searchable by client, filter or matching topic.
 
-import { useListed } from '../../api/listed.ts'
+import { usePagedList } from '../../api/listed.ts'
 import type { Subscription } from '../../api/types.ts'
 import { List } from '../../part/list.tsx'
-import { Search, searched } from '../../part/search.tsx'
+import { Search, searchTextOf } from '../../part/search.tsx'
 import type { Column } from '../../part/table.tsx'
 import { Title } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
@@ -12,19 +12,19 @@ import { linkTo } from '../route.ts'
 
 const PATH = ['subscriptions']
 const COLUMNS: readonly Column<Subscription>[] = [
-  { title: 'Filter', kind: 'name', show: ({ filter }) => <code title={filter}>{filter}</code> },
+  { title: 'Filter', kind: 'name', render: ({ filter }) => <code title={filter}>{filter}</code> },
   {
     title: 'Client id',
     kind: 'name',
-    show: ({ clientId }) => (
+    render: ({ clientId }) => (
       <a href={linkTo(['clients', clientId])} title={clientId}>
         {clientId}
       </a>
     ),
   },
-  { title: 'QoS', kind: 'number', show: ({ qos }) => qos },
-  { title: 'Options', isWide: true, show: (subscription) => optionsOf(subscription) },
-  { title: 'Client', isWide: true, show: ({ node }) => (node === undefined ? <span class="muted">offline</span> : `node ${node}`) },
+  { title: 'QoS', kind: 'number', render: ({ qos }) => qos },
+  { title: 'Options', isWide: true, render: (subscription) => optionsOf(subscription) },
+  { title: 'Client', isWide: true, render: ({ node }) => (node === undefined ? <span class="muted">offline</span> : `node ${node}`) },
 ]
 
 export function optionsOf({ shareGroup, noLocal, retainAsPublished, exclusive, replay }: Subscription): string {
@@ -38,19 +38,19 @@ export function optionsOf({ shareGroup, noLocal, retainAsPublished, exclusive, r
   return options.filter((option) => option !== false).join(', ')
 }
 
-export function SubscriptionsPage({ api, place: { query } }: PageProps) {
+export function SubscriptionsPage({ api, route: { query } }: PageProps) {
   const filter = {
-    topic: searched(query, 'topic', true),
-    clientId: searched(query, 'clientId'),
-    filter: searched(query, 'filter'),
+    topic: searchTextOf(query, 'topic', true),
+    clientId: searchTextOf(query, 'clientId'),
+    filter: searchTextOf(query, 'filter'),
   }
-  const page = useListed<Subscription>(api, '/subscriptions', filter, query)
+  const page = usePagedList<Subscription>(api, '/subscriptions', filter, query)
   return (
     <>
       <Title text="Subscriptions" />
       <Search
         path={PATH}
-        place={query}
+        params={query}
         by={[
           ['topic', 'Matches topic'],
           ['clientId', 'Client id is'],
@@ -64,7 +64,7 @@ export function SubscriptionsPage({ api, place: { query } }: PageProps) {
         columns={COLUMNS}
         empty={query.has('text') ? 'No matching subscriptions.' : 'There are no subscriptions.'}
         path={PATH}
-        place={query}
+        params={query}
       />
     </>
   )

@@ -3,7 +3,7 @@
 
 import type { AdminApi } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { Archive, ListAnswer } from '../../api/types.ts'
+import type { Archive, ListResponse } from '../../api/types.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount, formatSince } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
@@ -12,24 +12,24 @@ import { type Column, Table } from '../../part/table.tsx'
 const ago = (time: string | undefined): string => (time === undefined ? 'none' : `${formatSince(time)} ago`)
 
 const COLUMNS: readonly Column<Archive>[] = [
-  { title: 'Archive', show: ({ name }) => name },
-  { title: 'Location', isWide: true, show: ({ type = '', place = '' }) => `${type} ${place}` },
-  { title: 'State', show: ({ state }) => (state === 'ok' ? state : <span class="bad">{state}</span>) },
-  { title: 'Packs', kind: 'number', isWide: true, show: ({ packs }) => formatCount(packs) },
-  { title: 'Size', kind: 'number', show: ({ bytes }) => formatBytes(bytes) },
-  { title: 'Oldest message', kind: 'number', isWide: true, show: ({ oldestAt }) => ago(oldestAt) },
+  { title: 'Archive', render: ({ name }) => name },
+  { title: 'Location', isWide: true, render: ({ type = '', place = '' }) => `${type} ${place}` },
+  { title: 'State', render: ({ state }) => (state === 'ok' ? state : <span class="bad">{state}</span>) },
+  { title: 'Packs', kind: 'number', isWide: true, render: ({ packs }) => formatCount(packs) },
+  { title: 'Size', kind: 'number', render: ({ bytes }) => formatBytes(bytes) },
+  { title: 'Oldest message', kind: 'number', isWide: true, render: ({ oldestAt }) => ago(oldestAt) },
   {
     title: 'Backlog',
     kind: 'number',
     isWide: true,
-    show: ({ waitingBytes, waitingSince }) =>
+    render: ({ waitingBytes, waitingSince }) =>
       waitingSince === undefined ? '' : `${formatBytes(waitingBytes)}, for ${formatSince(waitingSince)}`,
   },
-  { title: 'Snapshot', kind: 'number', show: ({ snapshotAt }) => ago(snapshotAt) },
+  { title: 'Snapshot', kind: 'number', render: ({ snapshotAt }) => ago(snapshotAt) },
 ]
 
 export function Archives({ api }: { readonly api: AdminApi }) {
-  const { value, failure } = usePolled('archives', 5000, () => api.get<ListAnswer<Archive>>('/archives'))
+  const { value, failure } = usePolled('archives', 5000, () => api.get<ListResponse<Archive>>('/archives'))
   return (
     <>
       <Failure of={failure} />

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for logs and archives.
-import { type ClusterView, type GroupView, type Replica, troublesOf, useCluster } from '../../api/cluster.ts'
-import { useActing } from '../../part/act.ts'
+import { type ClusterView, type GroupView, type Replica, useCluster, warningsOf } from '../../api/cluster.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatCount } from '../../part/format.ts'
 import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
 import { NodeCards } from '../overview/nodes.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { Archives } from './archives.tsx'
 import { Logs } from './logs.tsx'
 
@@ -17,22 +17,22 @@ const TABS = [
 ] as const
 
 export function ClusterPage(props: PageProps) {
-  const { query } = props.place
+  const { query } = props.route
   const tab = tabIn(query, TABS)
-  const acting = useActing(() => undefined)
+  const actions = useActionRunner(() => undefined)
   const backUp = (): Promise<void> =>
-    acting.act(() => props.api.download('/backup'), 'The backup was downloaded. Use robustmq restore to restore it.')
+    actions.run(() => props.api.download('/backup'), 'The backup was downloaded. Use robustmq restore to restore it.')
   return (
     <>
       <Title text="Cluster">
-        {may(props.role, 'admin') && (
+        {hasRole(props.role, 'admin') && (
           <button type="button" onClick={() => void backUp()}>
             Back up
           </button>
         )}
       </Title>
-      <Outcome of={acting} />
-      <Tabs section="cluster" place={query} tabs={TABS} />
+      <Outcome of={actions} />
+      <Tabs section="cluster" params={query} tabs={TABS} />
       {tab === 'groups' && <Groups api={props.api} />}
       {tab === 'logs' && <Logs api={props.api} />}
       {tab === 'archives' && <Archives api={props.api} />}
@@ -43,17 +43,17 @@ export function ClusterPage(props: PageProps) {
 function Groups({ api }: Pick<PageProps, 'api'>) {
   const { value: cluster, failure } = useCluster(api)
   if (cluster === undefined) return failure === undefined ? <p class="empty">Loading …</p> : <Failure of={failure} />
-  const troubles = troublesOf(cluster)
+  const warnings = warningsOf(cluster)
   return (
     <>
       <Failure of={failure} />
-      {troubles.length === 0 ? (
+      {warnings.length === 0 ? (
         <p class="notice good">All {cluster.groups.length} groups have a leader, and every replica is up to date.</p>
       ) : (
         <ul class="concerns" aria-label="Warnings">
-          {troubles.map((trouble) => (
-            <li key={trouble} class="warn">
-              {trouble}
+          {warnings.map((warning) => (
+            <li key={warning} class="warn">
+              {warning}
             </li>
           ))}
         </ul>
@@ -76,7 +76,7 @@ const KINDS: Readonly<Record<GroupView['kind'], string>> = {
 const FIRST_LOG = 0x1000
 
 function GroupMatrix({ cluster: { members, groups } }: { readonly cluster: ClusterView }) {
-  const shown = groups.length <= GROUPS_MAX ? groups : [...groups].sort((a, b) => troubleIn(b) - troubleIn(a)).slice(0, GROUPS_MAX)
+  const shown = groups.length <= GROUPS_MAX ? groups : [...groups].sort((a, b) => severityOf(b) - severityOf(a)).slice(0, GROUPS_MAX)
   return (
     <section class="panel table matrix">
       <table aria-label="Raft groups">
@@ -99,7 +99,7 @@ function GroupMatrix({ cluster: { members, groups } }: { readonly cluster: Clust
               </th>
               {members.map(({ nodeId }) => (
                 <td key={nodeId}>
-                  <ReplicaMark replica={group.replicas.get(nodeId)} />
+                  <ReplicaBadge replica={group.replicas.get(nodeId)} />
                 </td>
               ))}
             </tr>
@@ -115,10 +115,10 @@ function GroupMatrix({ cluster: { members, groups } }: { readonly cluster: Clust
   )
 }
 
-const troubleIn = ({ leader, replicas }: GroupView): number =>
+const severityOf = ({ leader, replicas }: GroupView): number =>
   (leader === undefined ? 2 : 0) + Number([...replicas.values()].some(({ state, behind }) => state === 'silent' || behind > 0))
 
-function ReplicaMark({ replica }: { readonly replica: Replica | undefined }) {
+function ReplicaBadge({ replica }: { readonly replica: Replica | undefined }) {
   if (replica === undefined) return null
   const { state, behind } = replica
   if (state === 'silent') return <span class="replica bad">unreachable</span>

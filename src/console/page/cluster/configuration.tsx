@@ -2,13 +2,13 @@
 // The Configuration page: effective values with their sources, runtime overrides and their history.
 
 import { usePolled } from '../../api/polled.ts'
-import type { ConfigVersion, ListAnswer, MemberAnswer, Setting } from '../../api/types.ts'
-import { type Acting, useActing } from '../../part/act.ts'
+import type { ClusterMember, ConfigVersion, ListResponse, Setting } from '../../api/types.ts'
+import { type ActionRunner, useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatTime } from '../../part/format.ts'
-import { Choice, Search, searched } from '../../part/search.tsx'
+import { FilterSelect, Search, searchTextOf } from '../../part/search.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
@@ -20,43 +20,45 @@ const TABS = [
 ] as const
 
 export function ConfigurationPage(props: PageProps) {
-  const { query } = props.place
+  const { query } = props.route
   return (
     <>
       <Title text="Configuration" />
-      <Tabs section="configuration" place={query} tabs={TABS} />
+      <Tabs section="configuration" params={query} tabs={TABS} />
       {tabIn(query, TABS) === 'history' ? <History {...props} /> : <Values {...props} />}
     </>
   )
 }
 
-function Values({ api, place: { query } }: PageProps) {
+function Values({ api, route: { query } }: PageProps) {
   const node = query.get('node') ?? ''
   const settings = usePolled(`config ${node}`, 10_000, () =>
-    api.get<ListAnswer<Setting>>(node === '' ? '/config' : `/config?node=${encodeURIComponent(node)}`),
+    api.get<ListResponse<Setting>>(node === '' ? '/config' : `/config?node=${encodeURIComponent(node)}`),
   )
-  const nodes = usePolled('nodes', 30_000, () => api.get<ListAnswer<MemberAnswer>>('/nodes'))
-  const acting = useActing(() => settings.askNow())
-  const text = searched(query, 'path', true)?.toLowerCase() ?? ''
-  const fits = ({ path, value, source }: Setting): boolean => `${path} ${value} ${source}`.toLowerCase().includes(text)
-  const shown = settings.value?.data.filter(fits) ?? []
+  const nodes = usePolled('nodes', 30_000, () => api.get<ListResponse<ClusterMember>>('/nodes'))
+  const actions = useActionRunner(() => settings.refresh())
+  const text = searchTextOf(query, 'path', true)?.toLowerCase() ?? ''
+  const matches = ({ path, value, source }: Setting): boolean => `${path} ${value} ${source}`.toLowerCase().includes(text)
+  const shown = settings.value?.data.filter(matches) ?? []
   const change: Change = (path, value) => api.send('PATCH', '/config', { values: { [path]: value } })
   return (
     <>
-      <Search path={PATH} place={query} by={[['path', 'Search settings']]}>
+      <Search path={PATH} params={query} by={[['path', 'Search settings']]}>
         {nodes.value && nodes.value.data.length > 1 && (
-          <Choice
+          <FilterSelect
             path={PATH}
-            place={query}
+            params={query}
             name="node"
             label="Node"
             options={[['', 'This node'], ...nodes.value.data.map(({ nodeId }) => [String(nodeId), `Node ${nodeId}`] as const)]}
           />
         )}
       </Search>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={settings.failure} />
-      {shown.length > 0 && <Table label="Settings" entries={shown} keyOf={({ path }) => path} columns={columnsOf(shown, acting, change)} />}
+      {shown.length > 0 && (
+        <Table label="Settings" entries={shown} keyOf={({ path }) => path} columns={columnsOf(shown, actions, change)} />
+      )}
       {settings.value && shown.length === 0 && <p class="empty">No matching settings.</p>}
     </>
   )
@@ -65,31 +67,36 @@ function Values({ api, place: { query } }: PageProps) {
 /** Null removes the runtime override. */
 type Change = (path: string, value: string | number | boolean | null) => Promise<unknown>
 
-const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): readonly Column<Setting>[] => [
-  { title: 'Setting', kind: 'text', show: ({ path }) => <code>{path}</code> },
+const columnsOf = (shown: readonly Setting[], actions: ActionRunner, change: Change): readonly Column<Setting>[] => [
+  { title: 'Setting', kind: 'text', render: ({ path }) => <code>{path}</code> },
   {
     title: 'Value',
     kind: 'text',
-    show: ({ value, next }) => (
+    render: ({ value, next }) => (
       <>
         <code>{value}</code>
         {next !== undefined && <span class="warn"> {next} after a restart</span>}
       </>
     ),
   },
-  { title: 'Source', kind: 'text', isWide: true, show: ({ source }) => <span class={source === 'default' ? 'muted' : ''}>{source}</span> },
+  {
+    title: 'Source',
+    kind: 'text',
+    isWide: true,
+    render: ({ source }) => <span class={source === 'default' ? 'muted' : ''}>{source}</span>,
+  },
   ...(shown.some(({ isChangeable }) => isChangeable)
     ? [
         {
           title: '',
-          show: ({ path, value, isChangeable, origin }: Setting) => (
+          render: ({ path, value, isChangeable, origin }: Setting) => (
             <span class="line">
               {isChangeable === true && (
                 <DialogForm
                   text="Change"
-                  send="Change"
+                  submitLabel="Change"
                   onSend={(fields) =>
-                    acting.send(change(path, writtenValue(String(fields.get('value')))), `${path} was changed on all nodes.`)
+                    actions.send(change(path, parseInput(String(fields.get('value')))), `${path} was changed on all nodes.`)
                   }
                 >
                   <p>
@@ -99,7 +106,7 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
                 </DialogForm>
               )}
               {(origin === 'runtime' || origin === 'cluster') && (
-                <button type="button" onClick={() => void acting.act(() => change(path, null), `${path} was reset to its file value.`)}>
+                <button type="button" onClick={() => void actions.run(() => change(path, null), `${path} was reset to its file value.`)}>
                   Reset
                 </button>
               )}
@@ -111,24 +118,24 @@ const columnsOf = (shown: readonly Setting[], acting: Acting, change: Change): r
 ]
 
 /** Parses form input as a boolean or number where possible, as the configuration file would. */
-const writtenValue = (text: string): string | number | boolean =>
+const parseInput = (text: string): string | number | boolean =>
   text === 'true' || text === 'false' ? text === 'true' : /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
 
 function History({ api }: PageProps) {
   const history = usePolled(
     'config history',
     10_000,
-    async () => (await api.find<ListAnswer<ConfigVersion>>('/config/history')) ?? { data: [] },
+    async () => (await api.find<ListResponse<ConfigVersion>>('/config/history')) ?? { data: [] },
   )
-  const acting = useActing(() => history.askNow())
+  const actions = useActionRunner(() => history.refresh())
   const columns: readonly Column<ConfigVersion>[] = [
-    { title: 'Version', show: ({ version }) => version },
-    { title: 'Time', show: ({ changedAt }) => formatTime(changedAt) },
-    { title: 'Changed by', isWide: true, show: ({ changedBy, address }) => `${changedBy}, ${address}` },
+    { title: 'Version', render: ({ version }) => version },
+    { title: 'Time', render: ({ changedAt }) => formatTime(changedAt) },
+    { title: 'Changed by', isWide: true, render: ({ changedBy, address }) => `${changedBy}, ${address}` },
     {
       title: 'Changes',
       kind: 'text',
-      show: ({ changes }) =>
+      render: ({ changes }) =>
         changes.map(({ path, before, after }) => (
           <div key={path}>
             <code>
@@ -139,19 +146,21 @@ function History({ api }: PageProps) {
     },
     {
       title: '',
-      show: ({ version }) => (
+      render: ({ version }) => (
         <ConfirmedButton
           text="Roll back"
           question={`Roll back to version ${version}?`}
           explanation="All later runtime changes will be undone on every node."
-          onConfirmed={() => void acting.act(() => api.send('POST', '/config/rollback', { version }), `Rolled back to version ${version}.`)}
+          onConfirmed={() =>
+            void actions.run(() => api.send('POST', '/config/rollback', { version }), `Rolled back to version ${version}.`)
+          }
         />
       ),
     },
   ]
   return (
     <>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={history.failure} />
       {history.value && history.value.data.length > 0 && (
         <Table label="Changes" entries={history.value.data} keyOf={({ version }) => version} columns={columns} />

@@ -3,7 +3,7 @@
 
 import type { AdminApi } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, Log } from '../../api/types.ts'
+import type { ListResponse, Log } from '../../api/types.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
@@ -11,27 +11,27 @@ import { type Column, Table } from '../../part/table.tsx'
 
 const SHOWN_MAX = 300
 const COLUMNS: readonly Column<Log>[] = [
-  { title: 'Log', show: ({ log }) => log },
-  { title: 'Node', show: ({ node }) => node },
-  { title: 'Storage', show: ({ storage }) => storage },
-  { title: 'Topics', kind: 'number', isWide: true, show: ({ topic, topics }) => topic ?? formatCount(topics) },
+  { title: 'Log', render: ({ log }) => log },
+  { title: 'Node', render: ({ node }) => node },
+  { title: 'Storage', render: ({ storage }) => storage },
+  { title: 'Topics', kind: 'number', isWide: true, render: ({ topic, topics }) => topic ?? formatCount(topics) },
   {
     title: 'Offsets',
     kind: 'number',
     isWide: true,
-    show: ({ firstOffset, endOffset }) => `${formatCount(firstOffset)} – ${formatCount(endOffset)}`,
+    render: ({ firstOffset, endOffset }) => `${formatCount(firstOffset)} – ${formatCount(endOffset)}`,
   },
-  { title: 'Size', kind: 'number', show: ({ bytes }) => formatBytes(bytes) },
+  { title: 'Size', kind: 'number', render: ({ bytes }) => formatBytes(bytes) },
   {
     title: 'Corrupt',
     kind: 'number',
-    show: ({ damaged }) =>
-      damaged.length === 0 ? '' : <span class="bad">{formatCount(damaged.reduce((sum, { from, to }) => sum + to - from, 0))}</span>,
+    render: ({ damaged: corrupt }) =>
+      corrupt.length === 0 ? '' : <span class="bad">{formatCount(corrupt.reduce((sum, { from, to }) => sum + to - from, 0))}</span>,
   },
 ]
 
 export function Logs({ api }: { readonly api: AdminApi }) {
-  const { value, failure } = usePolled('logs', 5000, () => api.get<ListAnswer<Log>>('/logs'))
+  const { value, failure } = usePolled('logs', 5000, () => api.get<ListResponse<Log>>('/logs'))
   const logs = [...(value?.data ?? [])].sort((a, b) => b.damaged.length - a.damaged.length || a.log - b.log || a.node - b.node)
   return (
     <>

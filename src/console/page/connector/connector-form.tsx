@@ -5,7 +5,7 @@ import { useRef, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import { indented } from '../../api/exact-json.ts'
 import type { Connector, ConnectorType, Preview } from '../../api/types.ts'
-import type { Acting } from '../../part/act.ts'
+import type { ActionRunner } from '../../part/act.ts'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { readSettings, type Settings, SettingsFields } from './settings-fields.tsx'
 
@@ -14,17 +14,17 @@ interface ConnectorFormProps {
   readonly types: readonly ConnectorType[]
   /** Names of all existing connectors. */
   readonly names: readonly string[]
-  readonly acting: Acting
+  readonly actions: ActionRunner
   readonly text: string
   /** The connector being edited; absent when creating one. */
-  readonly before?: Connector
+  readonly existing?: Connector
 }
 
-export function ConnectorForm({ api, types, names, acting, text, before }: ConnectorFormProps) {
-  const [chosen, setChosen] = useState(before?.type ?? '')
+export function ConnectorForm({ api, types, names, actions, text, existing }: ConnectorFormProps) {
+  const [chosen, setChosen] = useState(existing?.type ?? '')
   const type = types.find((one) => one.type === chosen)
   const settingsIn = (fields: FormData): Settings => ({
-    ...keptOf(before, type),
+    ...preservedSettings(existing, type),
     type: chosen,
     ...(textIn(fields, 'filter') !== undefined && { filter: filtersIn(fields) }),
     ...(textIn(fields, 'where') !== undefined && { where: textIn(fields, 'where') }),
@@ -32,37 +32,37 @@ export function ConnectorForm({ api, types, names, acting, text, before }: Conne
     ...readSettings(fields, type),
   })
   const send = (fields: FormData): Promise<unknown> => {
-    const name = before?.name ?? textIn(fields, 'name') ?? ''
+    const name = existing?.name ?? textIn(fields, 'name') ?? ''
     const sent = api.send('PUT', `/connectors/${segmentOf(name)}`, { settings: settingsIn(fields) })
-    return acting.send(sent, before === undefined ? `${name} was added.` : `${name} was updated.`)
+    return actions.send(sent, existing === undefined ? `${name} was added.` : `${name} was updated.`)
   }
   return (
-    <DialogForm text={text} send={before === undefined ? 'Add' : 'Change'} isMain={before === undefined} onSend={send}>
-      {before === undefined && <TypeField types={types} chosen={chosen} onChosen={setChosen} />}
+    <DialogForm text={text} submitLabel={existing === undefined ? 'Add' : 'Change'} isPrimary={existing === undefined} onSend={send}>
+      {existing === undefined && <TypeField types={types} chosen={chosen} onChosen={setChosen} />}
       {type !== undefined && (
         <>
-          {before === undefined && <Field key={chosen} name="name" label="Name" value={freeName(chosen, names)} isRequired />}
+          {existing === undefined && <Field key={chosen} name="name" label="Name" value={unusedName(chosen, names)} isRequired />}
           {type.settings.properties?.['filter'] === undefined && (
             <Field
               name="filter"
               label="Topics"
               placeholder="plant/#"
               note={`Comma-separated topic filters${type.direction === 'in' ? '. Empty: all remote topics' : ''}`}
-              value={filtersText(before)}
+              value={filtersText(existing)}
               isRequired={type.direction !== 'in'}
             />
           )}
-          <SettingsFields key={`settings ${chosen}`} type={type} values={before?.settings ?? {}}>
+          <SettingsFields key={`settings ${chosen}`} type={type} values={existing?.settings ?? {}}>
             <Field
               name="where"
               label="Condition"
               placeholder="payload.temp > 30"
               note="A CEL expression. Empty: all messages"
-              value={settingText(before?.settings['where'])}
+              value={settingText(existing?.settings['where'])}
             />
-            {before === undefined && type.direction === 'out' && <SelectField name="start" label="Start from" options={STARTS} />}
+            {existing === undefined && type.direction === 'out' && <SelectField name="start" label="Start from" options={STARTS} />}
           </SettingsFields>
-          <Try api={api} settingsIn={settingsIn} />
+          <PreviewPanel api={api} settingsIn={settingsIn} />
         </>
       )}
     </DialogForm>
@@ -108,23 +108,27 @@ function TypeField({ types, chosen, onChosen }: TypeFieldProps) {
 }
 
 /** Suggests the type as the connector's name, with a numeric suffix if that is taken. */
-function freeName(type: string, names: readonly string[]): string {
+function unusedName(type: string, names: readonly string[]): string {
   let name = type
   for (let number = 2; names.includes(name); number++) name = `${type}-${number}`
   return name
 }
 
 /** Previews the output for a sample message without contacting the sink. */
-function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn: (fields: FormData) => Settings }) {
-  const place = useRef<HTMLFieldSetElement>(null)
+function PreviewPanel({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn: (fields: FormData) => Settings }) {
+  const fieldset = useRef<HTMLFieldSetElement>(null)
   const [outcome, setOutcome] = useState('')
   const show = async (): Promise<void> => {
-    const form = place.current?.form
+    const form = fieldset.current?.form
     if (form === null || form === undefined) return
     try {
       const fields = new FormData(form)
-      const asked = { settings: settingsIn(fields), topic: textIn(fields, 'tryTopic') ?? 'test', payload: String(fields.get('tryPayload')) }
-      const { isCarried, result } = await api.send<Preview>('POST', '/connector-preview', asked)
+      const request = {
+        settings: settingsIn(fields),
+        topic: textIn(fields, 'tryTopic') ?? 'test',
+        payload: String(fields.get('tryPayload')),
+      }
+      const { isCarried, result } = await api.send<Preview>('POST', '/connector-preview', request)
       setOutcome(isCarried ? indented(result ?? '') : 'This message is filtered out.')
     } catch (failure) {
       setOutcome((failure as Error).message)
@@ -133,7 +137,7 @@ function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn:
   return (
     <details>
       <summary>Test with a sample message</summary>
-      <fieldset ref={place} class="fields">
+      <fieldset ref={fieldset} class="fields">
         <Field name="tryTopic" label="Sample topic" placeholder="plant/line1" />
         <Field name="tryPayload" label="Sample payload" placeholder='{"temp": 31.5}' />
         <button type="button" onClick={() => void show()}>
@@ -146,9 +150,9 @@ function Try({ api, settingsIn }: { readonly api: AdminApi; readonly settingsIn:
 }
 
 /** Existing settings that have no form field, which an edit must preserve. */
-const keptOf = (before: Connector | undefined, type: ConnectorType | undefined): Settings =>
+const preservedSettings = (existing: Connector | undefined, type: ConnectorType | undefined): Settings =>
   Object.fromEntries(
-    Object.entries(before?.settings ?? {}).filter(([name]) => name !== 'where' && !Object.hasOwn(type?.settings.properties ?? {}, name)),
+    Object.entries(existing?.settings ?? {}).filter(([name]) => name !== 'where' && !Object.hasOwn(type?.settings.properties ?? {}, name)),
   )
 
 const filtersIn = (fields: FormData): string | readonly string[] => {
@@ -156,6 +160,6 @@ const filtersIn = (fields: FormData): string | readonly string[] => {
   return filters.length === 1 ? (filters[0] ?? '') : filters
 }
 
-const filtersText = (before: Connector | undefined): string => [before?.settings['filter'] ?? []].flat().join(', ')
+const filtersText = (existing: Connector | undefined): string => [existing?.settings['filter'] ?? []].flat().join(', ')
 
 const settingText = (value: unknown): string => (value === undefined ? '' : String(value))

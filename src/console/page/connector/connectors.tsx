@@ -2,48 +2,48 @@
 // Lists connectors with their state, lag and last error, and lets operators manage them.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { Connector, ConnectorType, ListAnswer } from '../../api/types.ts'
-import { type Acting, useActing } from '../../part/act.ts'
+import type { Connector, ConnectorType, ListResponse } from '../../api/types.ts'
+import { type ActionRunner, useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatCount, formatTime } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome, Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { ConnectorForm } from './connector-form.tsx'
 
-const TROUBLE: readonly Connector['state'][] = ['blocked', 'retrying']
+const FAILING_STATES: readonly Connector['state'][] = ['blocked', 'retrying']
 
 export function ConnectorsPage({ api, role }: PageProps) {
-  const connectors = usePolled('connectors', 2_000, () => api.get<ListAnswer<Connector>>('/connectors'))
-  const types = usePolled('connector-types', 3_600_000, () => api.get<ListAnswer<ConnectorType>>('/connector-types'))
-  const acting = useActing(() => connectors.askNow())
+  const connectors = usePolled('connectors', 2_000, () => api.get<ListResponse<Connector>>('/connectors'))
+  const types = usePolled('connector-types', 3_600_000, () => api.get<ListResponse<ConnectorType>>('/connector-types'))
+  const actions = useActionRunner(() => connectors.refresh())
   const all = connectors.value?.data ?? []
   const names = all.map(({ name }) => name)
   const columns: readonly Column<Connector>[] = [
-    { title: 'Connector', kind: 'text', show: ({ name, type }) => nameText(name, type) },
-    { title: 'State', kind: 'text', show: stateText },
-    { title: 'Lag', kind: 'number', isWide: true, show: ({ lag }) => (lag === undefined ? '' : formatCount(lag.records)) },
-    { title: 'Rate /s', kind: 'number', isWide: true, show: ({ rate }) => (rate === undefined ? '' : formatCount(rate)) },
-    { title: 'Sent', kind: 'number', isWide: true, show: ({ written }) => formatCount(written) },
-    { title: 'Dead letters', kind: 'number', isWide: true, show: refusedText },
+    { title: 'Connector', kind: 'text', render: ({ name, type }) => nameText(name, type) },
+    { title: 'State', kind: 'text', render: stateText },
+    { title: 'Lag', kind: 'number', isWide: true, render: ({ lag }) => (lag === undefined ? '' : formatCount(lag.records)) },
+    { title: 'Rate /s', kind: 'number', isWide: true, render: ({ rate }) => (rate === undefined ? '' : formatCount(rate)) },
+    { title: 'Sent', kind: 'number', isWide: true, render: ({ written }) => formatCount(written) },
+    { title: 'Dead letters', kind: 'number', isWide: true, render: deadLettersText },
     {
       title: '',
-      show: (connector) => (
+      render: (connector) => (
         <div class="actions">
-          {may(role, 'operator') && <StateButtons api={api} acting={acting} connector={connector} />}
-          {may(role, 'admin') && types.value && (
-            <ConnectorForm api={api} types={types.value.data} names={names} acting={acting} text="Change" before={connector} />
+          {hasRole(role, 'operator') && <StateButtons api={api} actions={actions} connector={connector} />}
+          {hasRole(role, 'admin') && types.value && (
+            <ConnectorForm api={api} types={types.value.data} names={names} actions={actions} text="Change" existing={connector} />
           )}
-          {may(role, 'admin') && (
+          {hasRole(role, 'admin') && (
             <ConfirmedButton
               text="Delete"
               question={`Delete the connector ${connector.name}?`}
               explanation="Messages in its backlog will not be forwarded."
               onConfirmed={() =>
-                void acting.act(() => api.remove(`/connectors/${segmentOf(connector.name)}`), `${connector.name} was deleted.`)
+                void actions.run(() => api.remove(`/connectors/${segmentOf(connector.name)}`), `${connector.name} was deleted.`)
               }
             />
           )}
@@ -54,11 +54,11 @@ export function ConnectorsPage({ api, role }: PageProps) {
   return (
     <>
       <Title text="Connectors" note="Forward messages to and from other systems">
-        {may(role, 'admin') && types.value && connectors.value && (
-          <ConnectorForm api={api} types={types.value.data} names={names} acting={acting} text="Add a connector" />
+        {hasRole(role, 'admin') && types.value && connectors.value && (
+          <ConnectorForm api={api} types={types.value.data} names={names} actions={actions} text="Add a connector" />
         )}
       </Title>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={connectors.failure ?? types.failure} />
       <MissingNodes nodes={connectors.value?.meta?.missingNodes} />
       {all.length > 0 && (
@@ -67,7 +67,7 @@ export function ConnectorsPage({ api, role }: PageProps) {
           entries={all}
           keyOf={({ name }) => name}
           columns={columns}
-          isMarked={({ state }) => TROUBLE.includes(state)}
+          isHighlighted={({ state }) => FAILING_STATES.includes(state)}
         />
       )}
       {connectors.value && all.length === 0 && <p class="empty">There are no connectors.</p>}
@@ -77,16 +77,16 @@ export function ConnectorsPage({ api, role }: PageProps) {
 
 interface StateButtonsProps {
   readonly api: AdminApi
-  readonly acting: Acting
+  readonly actions: ActionRunner
   readonly connector: Connector
 }
 
-function StateButtons({ api, acting, connector: { name, state } }: StateButtonsProps) {
+function StateButtons({ api, actions, connector: { name, state } }: StateButtonsProps) {
   const act = (verb: 'pause' | 'resume', notice: string): void =>
-    void acting.act(() => api.send('POST', `/connectors/${segmentOf(name)}/${verb}`), `${name} ${notice}.`)
+    void actions.run(() => api.send('POST', `/connectors/${segmentOf(name)}/${verb}`), `${name} ${notice}.`)
   return (
     <>
-      {TROUBLE.includes(state) && (
+      {FAILING_STATES.includes(state) && (
         <button type="button" onClick={() => act('resume', 'is retrying')}>
           Try again
         </button>
@@ -112,7 +112,7 @@ const nameText = (name: string, type: string) => (
 
 const stateText = ({ state, node, lastError }: Connector) => (
   <>
-    <span class={TROUBLE.includes(state) ? 'bad' : undefined}>{state}</span>
+    <span class={FAILING_STATES.includes(state) ? 'bad' : undefined}>{state}</span>
     {node !== undefined && <span class="muted"> on node {node}</span>}
     {lastError !== undefined && (
       <div class="muted">
@@ -123,7 +123,7 @@ const stateText = ({ state, node, lastError }: Connector) => (
   </>
 )
 
-const refusedText = ({ name, deadLetters, lost }: Connector) => (
+const deadLettersText = ({ name, deadLetters, lost }: Connector) => (
   <>
     {deadLetters > 0 ? <a href={linkTo(['connectors', name])}>{formatCount(deadLetters)}</a> : 0}
     {lost > 0 && <div class="bad">{formatCount(lost)} lost</div>}

@@ -2,29 +2,29 @@
 // Lists a connector's dead letters and lets operators replay them.
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { DeadLetter, ListAnswer } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { DeadLetter, ListResponse } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatTime } from '../../part/format.ts'
 import { PayloadLine } from '../../part/payload.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome, Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 
 export function DeadLettersPage({ api, role, name }: PageProps & { readonly name: string }) {
   const path = `/connectors/${segmentOf(name)}`
-  const letters = usePolled(`dead-letters ${name}`, 2_000, () => api.get<ListAnswer<DeadLetter>>(`${path}/dead-letters`))
-  const acting = useActing(() => letters.askNow())
+  const deadLetters = usePolled(`dead-letters ${name}`, 2_000, () => api.get<ListResponse<DeadLetter>>(`${path}/dead-letters`))
+  const actions = useActionRunner(() => deadLetters.refresh())
   const replay = (id?: string): void =>
-    void acting.act(() => api.send('POST', `${path}/replay`, { id }), 'Replay started. Messages that fail again will reappear here.')
+    void actions.run(() => api.send('POST', `${path}/replay`, { id }), 'Replay started. Messages that fail again will reappear here.')
   const columns: readonly Column<DeadLetter>[] = [
-    { title: 'Topic', kind: 'text', show: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
-    { title: 'Payload', kind: 'text', show: (letter) => <PayloadLine of={letter} /> },
+    { title: 'Topic', kind: 'text', render: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
+    { title: 'Payload', kind: 'text', render: (deadLetter) => <PayloadLine of={deadLetter} /> },
     {
       title: 'Reason',
       kind: 'text',
-      show: ({ refusedAt, reason }) => (
+      render: ({ refusedAt, reason }) => (
         <>
           {reason}
           <div class="muted">{formatTime(refusedAt)}</div>
@@ -33,8 +33,8 @@ export function DeadLettersPage({ api, role, name }: PageProps & { readonly name
     },
     {
       title: '',
-      show: ({ id }) =>
-        may(role, 'operator') && (
+      render: ({ id }) =>
+        hasRole(role, 'operator') && (
           <div class="actions">
             <button type="button" onClick={() => replay(id)}>
               Replay
@@ -43,23 +43,23 @@ export function DeadLettersPage({ api, role, name }: PageProps & { readonly name
         ),
     },
   ]
-  const all = letters.value?.data ?? []
+  const all = deadLetters.value?.data ?? []
   return (
     <>
       <p class="way">
         <a href={linkTo(['connectors'])}>Connectors</a>
       </p>
       <Title text={name} note="Dead letters, newest first">
-        {may(role, 'operator') && all.length > 0 && (
+        {hasRole(role, 'operator') && all.length > 0 && (
           <button type="button" onClick={() => replay()}>
             Replay all
           </button>
         )}
       </Title>
-      <Outcome of={acting} />
-      <Failure of={letters.failure} />
+      <Outcome of={actions} />
+      <Failure of={deadLetters.failure} />
       {all.length > 0 && <Table label="Dead letters" entries={all} keyOf={({ id }) => id} columns={columns} />}
-      {letters.value && all.length === 0 && <p class="empty">There are no dead letters.</p>}
+      {deadLetters.value && all.length === 0 && <p class="empty">There are no dead letters.</p>}
     </>
   )
 }

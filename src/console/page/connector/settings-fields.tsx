@@ -54,7 +54,7 @@ function SettingField({ name, schema, value, isRequired }: SettingFieldProps) {
       <SelectField
         name={fieldOf(name)}
         label={name}
-        options={[['', usual(schema)], ...options.map((option) => [String(option), String(option)] as const)]}
+        options={[['', defaultLabel(schema)], ...options.map((option) => [String(option), String(option)] as const)]}
         value={given}
       />
     )
@@ -88,6 +88,6 @@ function readValue(text: string, { type }: Schema): unknown {
   }
 }
 
-const usual = ({ default: value }: Schema): string => (value === undefined ? 'default' : `${textOf(value)} (default)`)
+const defaultLabel = ({ default: value }: Schema): string => (value === undefined ? 'default' : `${textOf(value)} (default)`)
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))

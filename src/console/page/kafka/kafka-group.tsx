@@ -3,53 +3,53 @@
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { KafkaGroup, KafkaGroupOffset, KafkaMember, PageAnswer } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { KafkaGroup, KafkaGroupOffset, KafkaMember, PageResponse } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatCount, formatSince } from '../../part/format.ts'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome, Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { STATE_WORDS } from './kafka-groups.tsx'
+import { STATE_LABELS } from './kafka-groups.tsx'
 
-const EVERY_MS = 3_000
+const POLL_INTERVAL_MS = 3_000
 
 const MEMBER_COLUMNS: readonly Column<KafkaMember>[] = [
-  { title: 'Client', show: ({ clientId, instanceId, memberId }) => <span title={memberId}>{instanceId ?? clientId}</span> },
-  { title: 'Address', show: ({ address }) => address },
+  { title: 'Client', render: ({ clientId, instanceId, memberId }) => <span title={memberId}>{instanceId ?? clientId}</span> },
+  { title: 'Address', render: ({ address }) => address },
   {
     title: 'Partitions',
     kind: 'text',
-    show: ({ assignment }) => assignment.map(({ topic, partitions }) => `${topic}: ${partitions.join(', ')}`).join('; '),
+    render: ({ assignment }) => assignment.map(({ topic, partitions }) => `${topic}: ${partitions.join(', ')}`).join('; '),
   },
 ]
 
 const OFFSET_COLUMNS: readonly Column<KafkaGroupOffset>[] = [
-  { title: 'Topic', kind: 'name', show: ({ topic }) => <a href={linkTo(['kafka-topics', topic])}>{topic}</a> },
-  { title: 'Partition', kind: 'number', show: ({ partition }) => partition },
+  { title: 'Topic', kind: 'name', render: ({ topic }) => <a href={linkTo(['kafka-topics', topic])}>{topic}</a> },
+  { title: 'Partition', kind: 'number', render: ({ partition }) => partition },
   {
     title: 'Committed',
     isWide: true,
-    show: ({ committedAt }) => (committedAt === undefined ? 'never' : `${formatSince(committedAt)} ago`),
+    render: ({ committedAt }) => (committedAt === undefined ? 'never' : `${formatSince(committedAt)} ago`),
   },
-  { title: 'Offset', kind: 'number', isWide: true, show: ({ offset }) => offset !== undefined && formatCount(offset) },
-  { title: 'End offset', kind: 'number', isWide: true, show: ({ endOffset }) => formatCount(endOffset) },
-  { title: 'Lag', kind: 'number', show: ({ lag }) => lag !== undefined && <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
+  { title: 'Offset', kind: 'number', isWide: true, render: ({ offset }) => offset !== undefined && formatCount(offset) },
+  { title: 'End offset', kind: 'number', isWide: true, render: ({ endOffset }) => formatCount(endOffset) },
+  { title: 'Lag', kind: 'number', render: ({ lag }) => lag !== undefined && <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
 ]
 
 export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name: string }) {
   const path = `/kafka/groups/${segmentOf(name)}`
-  const polled = usePolled(`kafka group ${name}`, EVERY_MS, async () => {
-    const [group, offsets] = await Promise.all([api.find<KafkaGroup>(path), api.find<PageAnswer<KafkaGroupOffset>>(`${path}/offsets`)])
+  const polled = usePolled(`kafka group ${name}`, POLL_INTERVAL_MS, async () => {
+    const [group, offsets] = await Promise.all([api.find<KafkaGroup>(path), api.find<PageResponse<KafkaGroupOffset>>(`${path}/offsets`)])
     return group === undefined || offsets === undefined ? null : { ...group, offsets: offsets.data }
   })
-  const acting = useActing(() => polled.askNow())
+  const actions = useActionRunner(() => polled.refresh())
   const group = polled.value
   const reset = (fields: FormData): Promise<void> =>
-    acting.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: targetIn(fields) }), 'The offsets were reset.')
+    actions.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: targetIn(fields) }), 'The offsets were reset.')
   return (
     <>
       <p class="way">
@@ -57,11 +57,11 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
       </p>
       <Title
         text={name}
-        note={group && `${STATE_WORDS[group.state]}, lag ${formatCount(group.lag)}, coordinated by node ${group.coordinator}`}
+        note={group && `${STATE_LABELS[group.state]}, lag ${formatCount(group.lag)}, coordinated by node ${group.coordinator}`}
       >
-        {group?.memberCount === 0 && may(role, 'operator') && (
+        {group?.memberCount === 0 && hasRole(role, 'operator') && (
           <>
-            <DialogForm text="Reset offsets" send="Reset" onSend={reset}>
+            <DialogForm text="Reset offsets" submitLabel="Reset" onSend={reset}>
               <SelectField name="topic" label="Topic" options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]} />
               <TargetFields />
             </DialogForm>
@@ -69,12 +69,12 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
               text="Delete"
               question={`Delete the group ${name}?`}
               explanation="Its committed offsets will be deleted. Returning consumers fall back to auto.offset.reset."
-              onConfirmed={() => void acting.act(() => api.remove(path), 'The group was deleted.')}
+              onConfirmed={() => void actions.run(() => api.remove(path), 'The group was deleted.')}
             />
           </>
         )}
       </Title>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={polled.failure} />
       {group === null && <p class="empty">There is no consumer group with this name.</p>}
       {group?.offsets.length === 0 && <p class="empty">The group has no committed offsets.</p>}

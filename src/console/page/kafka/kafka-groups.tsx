@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists Kafka consumer groups with their state and lag.
 
-import { useListed } from '../../api/listed.ts'
+import { usePagedList } from '../../api/listed.ts'
 import type { KafkaGroupSummary } from '../../api/types.ts'
 import { formatCount } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
@@ -10,7 +10,7 @@ import { Title } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 
-export const STATE_WORDS: Readonly<Record<KafkaGroupSummary['state'], string>> = {
+export const STATE_LABELS: Readonly<Record<KafkaGroupSummary['state'], string>> = {
   Empty: 'no members',
   PreparingRebalance: 'rebalancing',
   CompletingRebalance: 'rebalancing',
@@ -21,31 +21,31 @@ export const STATE_WORDS: Readonly<Record<KafkaGroupSummary['state'], string>> =
 const TOPICS_SHOWN = 3
 
 const COLUMNS: readonly Column<KafkaGroupSummary>[] = [
-  { title: 'Group', kind: 'name', show: ({ name }) => <a href={linkTo(['kafka-groups', name])}>{name}</a> },
+  { title: 'Group', kind: 'name', render: ({ name }) => <a href={linkTo(['kafka-groups', name])}>{name}</a> },
   {
     title: 'Topics',
     isWide: true,
-    show: ({ topics }) =>
+    render: ({ topics }) =>
       topics.slice(0, TOPICS_SHOWN).join(', ') + (topics.length > TOPICS_SHOWN ? ` and ${topics.length - TOPICS_SHOWN} more` : ''),
   },
   {
     title: 'State',
-    show: ({ state }) => <span class={state === 'Empty' ? 'muted' : state === 'Stable' ? '' : 'warn'}>{STATE_WORDS[state]}</span>,
+    render: ({ state }) => <span class={state === 'Empty' ? 'muted' : state === 'Stable' ? '' : 'warn'}>{STATE_LABELS[state]}</span>,
   },
-  { title: 'Members', kind: 'number', isWide: true, show: ({ memberCount }) => formatCount(memberCount) },
-  { title: 'Lag', kind: 'number', show: ({ lag }) => <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
+  { title: 'Members', kind: 'number', isWide: true, render: ({ memberCount }) => formatCount(memberCount) },
+  { title: 'Lag', kind: 'number', render: ({ lag }) => <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
 ]
 
-export const KafkaGroupsPage = ({ api, place }: PageProps) => (
+export const KafkaGroupsPage = ({ api, route }: PageProps) => (
   <>
     <Title text="Consumer groups" note="Lag is the end offset minus the committed offset, summed over partitions" />
-    <KafkaGroupList api={api} place={place} />
+    <KafkaGroupList api={api} route={route} />
   </>
 )
 
 /** With `topic`, lists only the groups that have committed offsets for that topic. */
-export function KafkaGroupList({ api, place: { path, query }, topic }: Pick<PageProps, 'api' | 'place'> & { readonly topic?: string }) {
-  const page = useListed<KafkaGroupSummary>(api, '/kafka/groups', { topic }, query)
+export function KafkaGroupList({ api, route: { path, query }, topic }: Pick<PageProps, 'api' | 'route'> & { readonly topic?: string }) {
+  const page = usePagedList<KafkaGroupSummary>(api, '/kafka/groups', { topic }, query)
   const empty = topic === undefined ? 'There are no consumer groups.' : 'No consumer group has offsets in this topic.'
-  return <List label="Consumer groups" page={page} keyOf={({ name }) => name} columns={COLUMNS} empty={empty} path={path} place={query} />
+  return <List label="Consumer groups" page={page} keyOf={({ name }) => name} columns={COLUMNS} empty={empty} path={path} params={query} />
 }

@@ -2,22 +2,22 @@
 // Detail page of a Kafka topic: partitions, messages, consumer groups and settings.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { KafkaPartition, KafkaTopic, KafkaTopicSetting, PageAnswer } from '../../api/types.ts'
-import { type Acting, useActing } from '../../part/act.ts'
+import type { KafkaPartition, KafkaTopic, KafkaTopicSetting, PageResponse } from '../../api/types.ts'
+import { type ActionRunner, useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, Field, LongField } from '../../part/dialog-form.tsx'
+import { DialogForm, Field, TextAreaField } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
 import { MessageBrowser } from '../message/message-browser.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { KafkaGroupList } from './kafka-groups.tsx'
 import { SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn, settingsText } from './settings-text.ts'
 
-const EVERY_MS = 5_000
+const POLL_INTERVAL_MS = 5_000
 const TABS = [
   ['partitions', 'Partitions'],
   ['messages', 'Messages'],
@@ -26,10 +26,10 @@ const TABS = [
 ] as const
 
 const PARTITION_COLUMNS: readonly Column<KafkaPartition>[] = [
-  { title: 'Partition', show: ({ partition }) => partition },
+  { title: 'Partition', render: ({ partition }) => partition },
   {
     title: 'Leader',
-    show: ({ leader, replicas }) =>
+    render: ({ leader, replicas }) =>
       leader !== undefined ? (
         `node ${leader}`
       ) : replicas.length > 0 ? (
@@ -38,49 +38,49 @@ const PARTITION_COLUMNS: readonly Column<KafkaPartition>[] = [
         <span class="muted">not used yet</span>
       ),
   },
-  { title: 'Replicas', isWide: true, show: ({ replicas }) => replicas.join(', ') },
-  { title: 'First offset', kind: 'number', isWide: true, show: ({ firstOffset }) => formatCount(firstOffset) },
-  { title: 'End offset', kind: 'number', show: ({ endOffset }) => formatCount(endOffset) },
+  { title: 'Replicas', isWide: true, render: ({ replicas }) => replicas.join(', ') },
+  { title: 'First offset', kind: 'number', isWide: true, render: ({ firstOffset }) => formatCount(firstOffset) },
+  { title: 'End offset', kind: 'number', render: ({ endOffset }) => formatCount(endOffset) },
 ]
-const SIZE_COLUMN: Column<KafkaPartition> = { title: 'Size', kind: 'number', show: ({ bytes = 0 }) => formatBytes(bytes) }
+const SIZE_COLUMN: Column<KafkaPartition> = { title: 'Size', kind: 'number', render: ({ bytes = 0 }) => formatBytes(bytes) }
 
 const SETTING_COLUMNS: readonly Column<KafkaTopicSetting>[] = [
-  { title: 'Setting', show: ({ name }) => <code>{name}</code> },
-  { title: 'Value', show: ({ value, isSet }) => (isSet ? <b>{value}</b> : <span class="muted">{value}</span>) },
+  { title: 'Setting', render: ({ name }) => <code>{name}</code> },
+  { title: 'Value', render: ({ value, isSet }) => (isSet ? <b>{value}</b> : <span class="muted">{value}</span>) },
   {
     title: 'Effect',
     kind: 'text',
-    show: ({ effect }) => effect ?? <span class="muted">None. Stored for compatibility with Kafka tools.</span>,
+    render: ({ effect }) => effect ?? <span class="muted">None. Stored for compatibility with Kafka tools.</span>,
   },
 ]
 
 const pathOf = (name: string): string => `/kafka/topics/${segmentOf(name)}`
 
-export function KafkaTopicPage({ api, role, place, name }: PageProps & { readonly name: string }) {
-  const polled = usePolled(`kafka topic ${name}`, EVERY_MS, async () => (await api.find<KafkaTopic>(pathOf(name))) ?? null)
-  const acting = useActing(() => polled.askNow())
+export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonly name: string }) {
+  const polled = usePolled(`kafka topic ${name}`, POLL_INTERVAL_MS, async () => (await api.find<KafkaTopic>(pathOf(name))) ?? null)
+  const actions = useActionRunner(() => polled.refresh())
   const topic = polled.value
   const isView = topic?.filter !== undefined
   const tabs = TABS.filter(([tab]) => !isView || tab !== 'settings')
-  const tab = tabIn(place.query, tabs)
+  const tab = tabIn(route.query, tabs)
   return (
     <>
       <p class="way">
         <a href={linkTo(['kafka-topics'])}>Kafka topics</a>
       </p>
       <Title text={name} note={topic && noteOf(topic)}>
-        {topic && !isView && may(role, 'operator') && <Actions api={api} topic={topic} acting={acting} />}
+        {topic && !isView && hasRole(role, 'operator') && <Actions api={api} topic={topic} actions={actions} />}
       </Title>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={polled.failure} />
       {topic === null && <p class="empty">There is no Kafka topic with this name.</p>}
       {topic && (
         <>
-          <Tabs section="kafka-topics" name={name} place={place.query} tabs={tabs} />
+          <Tabs section="kafka-topics" name={name} params={route.query} tabs={tabs} />
           {tab === 'partitions' && <Partitions api={api} topic={topic} />}
           {tab === 'settings' && <Settings api={api} topic={topic} />}
-          {tab === 'groups' && <KafkaGroupList api={api} place={place} topic={name} />}
-          {tab === 'messages' && <MessageBrowser api={api} topic={topic.filter ?? name} place={place} />}
+          {tab === 'groups' && <KafkaGroupList api={api} route={route} topic={name} />}
+          {tab === 'messages' && <MessageBrowser api={api} topic={topic.filter ?? name} route={route} />}
         </>
       )}
     </>
@@ -95,17 +95,17 @@ interface TopicProps {
   readonly topic: KafkaTopic
 }
 
-function Actions({ api, topic: { name, partitions, settings }, acting }: TopicProps & { readonly acting: Acting }) {
+function Actions({ api, topic: { name, partitions, settings }, actions }: TopicProps & { readonly actions: ActionRunner }) {
   const alter = (fields: FormData): Promise<void> => {
     const unset = Object.fromEntries(Object.keys(settings).map((setting) => [setting, null]))
-    return acting.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings were saved.')
+    return actions.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings were saved.')
   }
   const grow = (fields: FormData): Promise<void> =>
-    acting.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions were added.')
+    actions.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions were added.')
   return (
     <>
-      <DialogForm text="Change settings" send="Change" onSend={alter}>
-        <LongField
+      <DialogForm text="Change settings" submitLabel="Change" onSend={alter}>
+        <TextAreaField
           name="settings"
           label="Settings"
           rows={6}
@@ -114,7 +114,7 @@ function Actions({ api, topic: { name, partitions, settings }, acting }: TopicPr
           placeholder={SETTINGS_EXAMPLE}
         />
       </DialogForm>
-      <DialogForm text="Add partitions" send="Add" onSend={grow}>
+      <DialogForm text="Add partitions" submitLabel="Add" onSend={grow}>
         <Field
           name="partitions"
           label="Total partitions"
@@ -128,7 +128,7 @@ function Actions({ api, topic: { name, partitions, settings }, acting }: TopicPr
         text="Delete"
         question={`Delete the topic ${name}?`}
         explanation="All its messages and committed consumer offsets will be deleted."
-        onConfirmed={() => void acting.act(() => api.remove(pathOf(name)), 'The topic was deleted.')}
+        onConfirmed={() => void actions.run(() => api.remove(pathOf(name)), 'The topic was deleted.')}
       />
     </>
   )
@@ -136,7 +136,7 @@ function Actions({ api, topic: { name, partitions, settings }, acting }: TopicPr
 
 function Partitions({ api, topic: { name, partitions, filter } }: TopicProps) {
   const path = `${pathOf(name)}/partitions`
-  const { value, failure } = usePolled(`${path} ${partitions}`, EVERY_MS, () => api.get<PageAnswer<KafkaPartition>>(path))
+  const { value, failure } = usePolled(`${path} ${partitions}`, POLL_INTERVAL_MS, () => api.get<PageResponse<KafkaPartition>>(path))
   const columns = filter === undefined ? [...PARTITION_COLUMNS, SIZE_COLUMN] : PARTITION_COLUMNS
   return (
     <>
@@ -149,7 +149,9 @@ function Partitions({ api, topic: { name, partitions, filter } }: TopicProps) {
 
 function Settings({ api, topic: { name, settings } }: TopicProps) {
   const path = `${pathOf(name)}/settings`
-  const { value, failure } = usePolled(`${path} ${settingsText(settings)}`, EVERY_MS, () => api.get<PageAnswer<KafkaTopicSetting>>(path))
+  const { value, failure } = usePolled(`${path} ${settingsText(settings)}`, POLL_INTERVAL_MS, () =>
+    api.get<PageResponse<KafkaTopicSetting>>(path),
+  )
   return (
     <>
       <Failure of={failure} />

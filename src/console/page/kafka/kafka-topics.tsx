@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // All Kafka topics, and the views that show MQTT messages to Kafka clients.
 
-import { useListed } from '../../api/listed.ts'
+import { usePagedList } from '../../api/listed.ts'
 import type { KafkaTopic } from '../../api/types.ts'
-import { DialogForm, Field, LongField, textIn } from '../../part/dialog-form.tsx'
+import { DialogForm, Field, TextAreaField, textIn } from '../../part/dialog-form.tsx'
 import { formatBytes, formatCount } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
-import { Search, searched } from '../../part/search.tsx'
+import { Search, searchTextOf } from '../../part/search.tsx'
 import type { Column } from '../../part/table.tsx'
 import { Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn } from './settings-text.ts'
 
@@ -18,7 +18,7 @@ const COLUMNS: readonly Column<KafkaTopic>[] = [
   {
     title: 'Topic',
     kind: 'name',
-    show: ({ name, filter, settings }) => (
+    render: ({ name, filter, settings }) => (
       <>
         <a href={linkTo([...PATH, name])}>{name}</a>{' '}
         <span class="muted">
@@ -28,15 +28,15 @@ const COLUMNS: readonly Column<KafkaTopic>[] = [
       </>
     ),
   },
-  { title: 'Partitions', kind: 'number', show: ({ partitions }) => formatCount(partitions) },
-  { title: 'Replicas', kind: 'number', isWide: true, show: ({ replicas }) => replicas },
-  { title: 'Messages', kind: 'number', show: ({ messages }) => messages !== undefined && formatCount(messages) },
-  { title: 'Size', kind: 'number', isWide: true, show: ({ bytes }) => bytes !== undefined && formatBytes(bytes) },
+  { title: 'Partitions', kind: 'number', render: ({ partitions }) => formatCount(partitions) },
+  { title: 'Replicas', kind: 'number', isWide: true, render: ({ replicas }) => replicas },
+  { title: 'Messages', kind: 'number', render: ({ messages }) => messages !== undefined && formatCount(messages) },
+  { title: 'Size', kind: 'number', isWide: true, render: ({ bytes }) => bytes !== undefined && formatBytes(bytes) },
 ]
 
-export function KafkaTopicsPage({ api, role, place: { query } }: PageProps) {
-  const contains = searched(query, 'name', true)
-  const page = useListed<KafkaTopic>(api, '/kafka/topics', { contains }, query)
+export function KafkaTopicsPage({ api, role, route: { query } }: PageProps) {
+  const contains = searchTextOf(query, 'name', true)
+  const page = usePagedList<KafkaTopic>(api, '/kafka/topics', { contains }, query)
   const create = async (fields: FormData): Promise<void> => {
     const partitions = textIn(fields, 'partitions')
     const wanted = { name: textIn(fields, 'name'), ...(partitions && { partitions: Number(partitions) }), settings: settingsIn(fields) }
@@ -46,15 +46,15 @@ export function KafkaTopicsPage({ api, role, place: { query } }: PageProps) {
   return (
     <>
       <Title text="Kafka topics" note="Views show stored MQTT messages to Kafka clients">
-        {may(role, 'operator') && (
-          <DialogForm text="Create a topic" send="Create" isMain onSend={create}>
+        {hasRole(role, 'operator') && (
+          <DialogForm text="Create a topic" submitLabel="Create" isPrimary onSend={create}>
             <Field name="name" label="Name" placeholder="orders" isRequired />
             <Field name="partitions" label="Partitions" type="number" note="Can be increased later, but not decreased" />
-            <LongField name="settings" label="Settings" rows={3} note={SETTINGS_NOTE} placeholder={SETTINGS_EXAMPLE} />
+            <TextAreaField name="settings" label="Settings" rows={3} note={SETTINGS_NOTE} placeholder={SETTINGS_EXAMPLE} />
           </DialogForm>
         )}
       </Title>
-      <Search path={PATH} place={query} by={[['name', 'Name']]} />
+      <Search path={PATH} params={query} by={[['name', 'Name']]} />
       <List
         label="Kafka topics"
         page={page}
@@ -62,7 +62,7 @@ export function KafkaTopicsPage({ api, role, place: { query } }: PageProps) {
         columns={COLUMNS}
         empty={contains === undefined ? 'There are no Kafka topics. Clients can connect once kafka.port is set.' : 'No matching topics.'}
         path={PATH}
-        place={query}
+        params={query}
       />
     </>
   )

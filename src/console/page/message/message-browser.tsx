@@ -7,36 +7,36 @@ import { usePolled } from '../../api/polled.ts'
 import type { Message, MessagePage } from '../../api/types.ts'
 import { Failure } from '../../part/failure.tsx'
 import { formatCount, formatTime } from '../../part/format.ts'
-import { PAYLOAD_FORMS, PayloadBlock, PayloadLine } from '../../part/payload.tsx'
-import { linkTo, type Place, replacePlace } from '../route.ts'
+import { PAYLOAD_ENCODINGS, PayloadBlock, PayloadLine } from '../../part/payload.tsx'
+import { linkTo, type PageRoute, replaceRoute } from '../route.ts'
 
 interface BrowserProps {
   readonly api: AdminApi
   readonly topic: string
-  readonly place: Place
+  readonly route: PageRoute
 }
 
 const PAGE_SIZE = 50
 
-export function MessageBrowser({ api, topic, place: { path: here, query } }: BrowserProps) {
+export function MessageBrowser({ api, topic, route: { path: here, query } }: BrowserProps) {
   const [start, form] = [query.get('from') ?? 'newest', query.get('payload') ?? 'auto']
   const isLive = start === 'newest'
   /** The cursor after each page visited so far. */
-  const [behind, setBehind] = useState<readonly string[]>([])
-  useEffect(() => setBehind([]), [start])
-  const after = behind.at(-1)
+  const [cursors, setCursors] = useState<readonly string[]>([])
+  useEffect(() => setCursors([]), [start])
+  const after = cursors.at(-1)
   const path = `/messages${queryOf({ topic, payload: form, limit: PAGE_SIZE, ...(after === undefined ? { from: start } : { after }) })}`
   const page = usePolled(path, isLive ? 2000 : 10_000, () => api.get<MessagePage>(path))
   const messages = isLive ? (page.value?.data.toReversed() ?? []) : (page.value?.data ?? [])
   const change = (values: Readonly<Record<string, string>>): void =>
-    replacePlace(linkTo(here, new URLSearchParams({ ...Object.fromEntries(query), ...values })))
+    replaceRoute(linkTo(here, new URLSearchParams({ ...Object.fromEntries(query), ...values })))
 
   return (
     <>
       <div class="line">
-        <Start start={start} onChosen={(from) => change({ from })} />
+        <StartSelector start={start} onChosen={(from) => change({ from })} />
         <select aria-label="Payloads" value={form} onChange={({ currentTarget: { value } }) => change({ payload: value })}>
-          {PAYLOAD_FORMS.map(([value, text]) => (
+          {PAYLOAD_ENCODINGS.map(([value, text]) => (
             <option key={value} value={value}>
               {text}
             </option>
@@ -55,13 +55,13 @@ export function MessageBrowser({ api, topic, place: { path: here, query } }: Bro
       )}
       {!isLive && (
         <nav class="pager" aria-label="Pages">
-          {behind.length > 0 && (
-            <button type="button" onClick={() => setBehind(behind.slice(0, -1))}>
+          {cursors.length > 0 && (
+            <button type="button" onClick={() => setCursors(cursors.slice(0, -1))}>
               Earlier
             </button>
           )}
           {page.value && messages.length === PAGE_SIZE && (
-            <button type="button" onClick={() => setBehind([...behind, page.value?.meta.next ?? ''])}>
+            <button type="button" onClick={() => setCursors([...cursors, page.value?.meta.next ?? ''])}>
               Later
             </button>
           )}
@@ -94,8 +94,8 @@ export function MessageList({ messages, topic }: { readonly messages: readonly M
 const keyOf = ({ topic, partition, offset }: Message): string => `${offset} ${partition} ${topic}`
 
 /** Shows the message's topic if it differs from the requested one, otherwise its partition or QoS. */
-const originOf = ({ topic, partition, qos }: Message, asked: string): string =>
-  topic !== asked ? topic : partition === undefined ? `QoS ${qos}` : `partition ${partition}`
+const originOf = ({ topic, partition, qos }: Message, requested: string): string =>
+  topic !== requested ? topic : partition === undefined ? `QoS ${qos}` : `partition ${partition}`
 
 const STARTS = [
   ['newest', 'Latest'],
@@ -105,7 +105,7 @@ const STARTS = [
 ] as const
 
 /** `start` is 'newest', 'earliest', an offset or an RFC 3339 time. */
-function Start({ start, onChosen }: { readonly start: string; readonly onChosen: (start: string) => void }) {
+function StartSelector({ start, onChosen }: { readonly start: string; readonly onChosen: (start: string) => void }) {
   const kindNow = start === 'newest' || start === 'earliest' ? start : /^\d+$/.test(start) ? 'offset' : 'time'
   const [kind, setKind] = useState<string>(kindNow)
   useEffect(() => setKind(kindNow), [kindNow])

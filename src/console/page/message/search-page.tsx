@@ -4,7 +4,7 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
-import { linesOf, type Searched, useSearched } from '../../api/searched.ts'
+import { linesOf, type SearchState, useSearch } from '../../api/searched.ts'
 import type { MessagePage, SeriesPart } from '../../api/types.ts'
 import { Field, SelectField } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
@@ -28,7 +28,7 @@ const GROUPINGS = [
 ] as const
 
 /** The criteria live in the URL, so a link reproduces the search. */
-function questionIn(query: URLSearchParams) {
+function criteriaIn(query: URLSearchParams) {
   const text = (name: string, otherwise = ''): string => query.get(name) ?? otherwise
   return {
     messages: { topic: text('topic'), from: text('from', 'now-1h'), to: text('to', 'now'), where: text('where') },
@@ -38,20 +38,20 @@ function questionIn(query: URLSearchParams) {
 
 interface ResultProps {
   readonly api: AdminApi
-  readonly question: ReturnType<typeof questionIn>
+  readonly criteria: ReturnType<typeof criteriaIn>
 }
 
-export function SearchPage({ api, place: { path, query } }: PageProps) {
+export function SearchPage({ api, route: { path, query } }: PageProps) {
   /** Forces a rerun when the same criteria are resubmitted, because "now" has moved. */
   const [repeats, setRepeats] = useState(0)
-  const question = questionIn(query)
-  const { messages, chart } = question
+  const criteria = criteriaIn(query)
+  const { messages, chart } = criteria
   const send = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const given = [...new FormData(event.currentTarget)].map(([name, value]) => [name, String(value)]).filter(([, value]) => value !== '')
-    const asked = new URLSearchParams(given)
-    if (String(asked) === String(query)) setRepeats(repeats + 1)
-    else location.hash = linkTo(path, asked)
+    const params = new URLSearchParams(given)
+    if (String(params) === String(query)) setRepeats(repeats + 1)
+    else location.hash = linkTo(path, params)
   }
   return (
     <>
@@ -72,66 +72,66 @@ export function SearchPage({ api, place: { path, query } }: PageProps) {
           </button>
         </div>
       </form>
-      {messages.topic !== '' && <Chart key={`chart ${repeats} ${query}`} api={api} question={question} />}
-      {messages.topic !== '' && <Found key={`found ${repeats} ${query}`} api={api} question={question} />}
+      {messages.topic !== '' && <Chart key={`chart ${repeats} ${query}`} api={api} criteria={criteria} />}
+      {messages.topic !== '' && <Results key={`found ${repeats} ${query}`} api={api} criteria={criteria} />}
     </>
   )
 }
 
-function Chart({ api, question: { messages, chart } }: ResultProps) {
+function Chart({ api, criteria: { messages, chart } }: ResultProps) {
   const isCount = chart.value.trim() === ''
-  const searched = useSearched<SeriesPart>(api, '/series', { ...messages, ...chart, ...(isCount && { fn: 'count' }), partial: true })
-  const lines = useMemo(() => [...linesOf(searched.answers)], [searched.answers])
-  const meta = searched.answers[0]?.meta
-  const what = isCount ? 'Messages' : `${AGGREGATES.find(([fn]) => fn === chart.fn)?.[1] ?? chart.fn} of ${chart.value}`
+  const search = useSearch<SeriesPart>(api, '/series', { ...messages, ...chart, ...(isCount && { fn: 'count' }), partial: true })
+  const lines = useMemo(() => [...linesOf(search.responses)], [search.responses])
+  const meta = search.responses[0]?.meta
+  const heading = isCount ? 'Messages' : `${AGGREGATES.find(([fn]) => fn === chart.fn)?.[1] ?? chart.fn} of ${chart.value}`
   return (
     <section class="panel fields" aria-label="Chart">
       <h2>
-        {what} {meta !== undefined && <span class="muted">by {formatDuration(meta.everyMs / 1000)}</span>}
+        {heading} {meta !== undefined && <span class="muted">by {formatDuration(meta.everyMs / 1000)}</span>}
       </h2>
       {/* Partial aggregates would look like final values, so only complete series are plotted. */}
-      {meta !== undefined && !searched.hasMore && lines.length > 0 && (
+      {meta !== undefined && !search.hasMore && lines.length > 0 && (
         <SeriesChart lines={lines.slice(0, LINES_MAX).map(([topic, rows]) => [topic || messages.topic, rows])} meta={meta} />
       )}
-      {!searched.hasMore && lines.length === 0 && <p class="muted">There is nothing to plot.</p>}
-      {!searched.hasMore && lines.length > LINES_MAX && (
+      {!search.hasMore && lines.length === 0 && <p class="muted">There is nothing to plot.</p>}
+      {!search.hasMore && lines.length > LINES_MAX && (
         <p class="muted">
           The first {LINES_MAX} of {lines.length} topics are plotted.
         </p>
       )}
-      <Progress of={searched} more="Continue" />
+      <Progress of={search} more="Continue" />
     </section>
   )
 }
 
-function Found({ api, question: { messages: asked } }: ResultProps) {
-  const searched = useSearched<MessagePage>(api, '/messages', { ...asked, order: 'newest', limit: PAGE_SIZE }, PAGE_SIZE)
-  const messages = searched.answers.flatMap(({ data }) => data)
+function Results({ api, criteria: { messages: params } }: ResultProps) {
+  const search = useSearch<MessagePage>(api, '/messages', { ...params, order: 'newest', limit: PAGE_SIZE }, PAGE_SIZE)
+  const messages = search.responses.flatMap(({ data }) => data)
   return (
     <section class="fields" aria-label="Results">
-      <MessageList messages={messages} topic={asked.topic} />
-      {messages.length === 0 && !searched.hasMore && (
+      <MessageList messages={messages} topic={params.topic} />
+      {messages.length === 0 && !search.hasMore && (
         <p class="empty">No matching messages. QoS 0 messages are delivered without being stored.</p>
       )}
-      <Progress of={searched} more="More" />
+      <Progress of={search} more="More" />
     </section>
   )
 }
 
-function Progress({ of: searched, more }: { readonly of: Searched<unknown>; readonly more: string }) {
-  const { scanned, skipped, isBusy, hasMore, failure, answers } = searched
+function Progress({ of: search, more }: { readonly of: SearchState<unknown>; readonly more: string }) {
+  const { scanned, skipped, isBusy, hasMore, failure, responses } = search
   return (
     <div>
       <Failure of={failure} />
       <p class="line">
         {hasMore && (
-          <button type="button" onClick={isBusy ? searched.stop : searched.goOn}>
+          <button type="button" onClick={isBusy ? search.stop : search.resume}>
             {isBusy ? 'Stop' : failure === undefined ? more : 'Try again'}
           </button>
         )}
         <span class="muted" role="status">
           {isBusy && 'Searching… '}
-          {answers.length > 0 && `Scanned ${formatCount(scanned)} messages${hasMore ? ' so far' : ''}.`}
+          {responses.length > 0 && `Scanned ${formatCount(scanned)} messages${hasMore ? ' so far' : ''}.`}
           {skipped > 0 && ` Skipped ${formatCount(skipped)} that could not be evaluated (not JSON, or a missing field).`}
         </span>
       </p>

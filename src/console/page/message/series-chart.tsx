@@ -20,21 +20,21 @@ const formatScale = (value: number): string => value.toLocaleString('en', { nota
 
 export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesChartProps) {
   /** Start time of the hovered interval. */
-  const [pointedMs, setPointedMs] = useState<number>()
+  const [hoveredMs, setHoveredMs] = useState<number>()
   const firstMs = Math.floor(Date.parse(from) / everyMs) * everyMs
   const steps = Math.max(1, Math.ceil((Date.parse(to) - firstMs) / everyMs) - 1)
   const values = lines.flatMap(([, rows]) => rows.map(({ value }) => value))
   const [bottom, top] = scaleOf(fn === 'count' || fn === 'sum' ? [0, ...values] : values)
   const xOf = (timeMs: number): number => ((timeMs - firstMs) / everyMs / steps) * WIDTH
-  const placeOf = ({ time, value }: SeriesRow): string =>
+  const coordinatesOf = ({ time, value }: SeriesRow): string =>
     `${xOf(Date.parse(time)).toFixed(1)},${(((top - value) / (top - bottom)) * HEIGHT).toFixed(1)}`
-  const point = (event: TargetedPointerEvent<SVGSVGElement>): void => {
+  const hover = (event: TargetedPointerEvent<SVGSVGElement>): void => {
     const { left, width } = event.currentTarget.getBoundingClientRect()
-    setPointedMs(firstMs + everyMs * Math.max(0, Math.min(steps, Math.round(((event.clientX - left) / width) * steps))))
+    setHoveredMs(firstMs + everyMs * Math.max(0, Math.min(steps, Math.round(((event.clientX - left) / width) * steps))))
   }
-  const pointed = pointedMs === undefined ? undefined : new Date(pointedMs).toISOString()
+  const hovered = hoveredMs === undefined ? undefined : new Date(hoveredMs).toISOString()
   const shownOf = (rows: readonly SeriesRow[]): string => {
-    const row = pointed === undefined ? rows.at(-1) : rows.find(({ time }) => time === pointed)
+    const row = hovered === undefined ? rows.at(-1) : rows.find(({ time }) => time === hovered)
     return row === undefined ? '–' : formatValue(row.value)
   }
   return (
@@ -45,20 +45,20 @@ export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesCh
           preserveAspectRatio="none"
           role="img"
           aria-label={`Values from ${formatValue(Math.min(...values))} to ${formatValue(Math.max(...values))}`}
-          onPointerMove={point}
-          onPointerLeave={() => setPointedMs(undefined)}
+          onPointerMove={hover}
+          onPointerLeave={() => setHoveredMs(undefined)}
         >
           {[0, HEIGHT / 2, HEIGHT].map((y) => (
             <line key={y} class="grid" x1="0" x2={WIDTH} y1={y} y2={y} />
           ))}
           {lines.map(([name, rows], at) => (
             <g key={name} class={`colour-${at}`}>
-              <polyline points={rows.map(placeOf).join(' ')} />
+              <polyline points={rows.map(coordinatesOf).join(' ')} />
               {/* Lines bridge empty intervals, so dots mark the actual values. */}
-              {fn !== 'count' && <path d={rows.map((row) => `M${placeOf(row)}h0`).join('')} />}
+              {fn !== 'count' && <path d={rows.map((row) => `M${coordinatesOf(row)}h0`).join('')} />}
             </g>
           ))}
-          {pointedMs !== undefined && <line class="pointed" x1={xOf(pointedMs)} x2={xOf(pointedMs)} y1="0" y2={HEIGHT} />}
+          {hoveredMs !== undefined && <line class="pointed" x1={xOf(hoveredMs)} x2={xOf(hoveredMs)} y1="0" y2={HEIGHT} />}
         </svg>
         <span class="top">{formatScale(top)}</span>
         <span class="half">{formatScale((top + bottom) / 2)}</span>
@@ -66,7 +66,7 @@ export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesCh
       </div>
       <figcaption>
         <span>{formatTime(from)}</span>
-        {pointed !== undefined && <b>{formatTime(pointed)}</b>}
+        {hovered !== undefined && <b>{formatTime(hovered)}</b>}
         <span>{formatTime(to)}</span>
       </figcaption>
       <p class="legend">

@@ -2,19 +2,19 @@
 // Lists and edits runtime topic settings: retention, storage type and archive.
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, TopicSettings } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { ListResponse, TopicSettings } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Outcome } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 
 export function TopicSettingsList({ api, role }: PageProps) {
-  const all = usePolled('topic-settings', 10_000, () => api.get<ListAnswer<TopicSettings>>('/topic-settings'))
-  const acting = useActing(() => all.askNow())
-  const isAllowed = may(role, 'operator')
+  const all = usePolled('topic-settings', 10_000, () => api.get<ListResponse<TopicSettings>>('/topic-settings'))
+  const actions = useActionRunner(() => all.refresh())
+  const isAllowed = hasRole(role, 'operator')
   const set = (fields: FormData): Promise<unknown> => {
     const settings = {
       filter: textIn(fields, 'filter'),
@@ -26,22 +26,22 @@ export function TopicSettingsList({ api, role }: PageProps) {
     }
     const name = segmentOf(textIn(fields, 'name') ?? '')
     const order = Number(textIn(fields, 'order') ?? 0)
-    return acting.send(api.send('PUT', `/topic-settings/${name}`, { order, settings }), 'The settings were saved.')
+    return actions.send(api.send('PUT', `/topic-settings/${name}`, { order, settings }), 'The settings were saved.')
   }
   const columns: readonly Column<TopicSettings>[] = [
-    { title: 'Name', show: ({ name }) => name },
-    { title: 'Order', kind: 'number', isWide: true, show: ({ order }) => order },
-    { title: 'Settings', kind: 'text', show: ({ settings }) => <code>{settingsText(settings)}</code> },
+    { title: 'Name', render: ({ name }) => name },
+    { title: 'Order', kind: 'number', isWide: true, render: ({ order }) => order },
+    { title: 'Settings', kind: 'text', render: ({ settings }) => <code>{settingsText(settings)}</code> },
     ...(isAllowed
       ? [
           {
             title: '',
-            show: ({ name }: TopicSettings) => (
+            render: ({ name }: TopicSettings) => (
               <ConfirmedButton
                 text="Remove"
                 question={`Remove the settings ${name}?`}
                 explanation="Affected topics fall back to the next matching entry or to the configuration file."
-                onConfirmed={() => void acting.act(() => api.remove(`/topic-settings/${segmentOf(name)}`), `${name} was removed.`)}
+                onConfirmed={() => void actions.run(() => api.remove(`/topic-settings/${segmentOf(name)}`), `${name} was removed.`)}
               />
             ),
           },
@@ -52,7 +52,7 @@ export function TopicSettingsList({ api, role }: PageProps) {
     <>
       <div class="line">
         {isAllowed && (
-          <DialogForm text="Add settings" send="Save" isMain onSend={set}>
+          <DialogForm text="Add settings" submitLabel="Save" isPrimary onSend={set}>
             <Field name="name" label="Name" isRequired note="Replaces an existing entry with this name" />
             <Field name="filter" label="Topic filter" placeholder="plant/#" isRequired />
             <Field name="max_age" label="Retention time" placeholder="1h" note="Leave empty for the default" />
@@ -65,7 +65,7 @@ export function TopicSettingsList({ api, role }: PageProps) {
         )}
         <span class="muted">The first matching entry applies. These take precedence over the configuration file.</span>
       </div>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={all.failure} />
       {all.value && all.value.data.length > 0 && (
         <Table label="Topic settings" entries={all.value.data} keyOf={({ name }) => name} columns={columns} />

@@ -2,21 +2,21 @@
 // Detail page of a topic: storage use, a message browser and a publish form.
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, MeasuredTopic } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { ListResponse, MeasuredTopic } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { CheckField, DialogForm, Field, LongField, SelectField, textIn } from '../../part/dialog-form.tsx'
+import { CheckField, DialogForm, Field, SelectField, TextAreaField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
-import { formatBytes, formatWaiting } from '../../part/format.ts'
+import { formatBytes, formatCappedCount } from '../../part/format.ts'
 import { Outcome } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { MessageBrowser } from './message-browser.tsx'
 
-export function TopicPage({ api, role, place, name: topic }: PageProps & { readonly name: string }) {
+export function TopicPage({ api, role, route, name: topic }: PageProps & { readonly name: string }) {
   const name = segmentOf(topic)
-  const measured = usePolled(`topic ${name}`, 5000, async () => (await api.find<ListAnswer<MeasuredTopic>>(`/topics/${name}`)) ?? null)
-  const acting = useActing(() => measured.askNow())
+  const measured = usePolled(`topic ${name}`, 5000, async () => (await api.find<ListResponse<MeasuredTopic>>(`/topics/${name}`)) ?? null)
+  const actions = useActionRunner(() => measured.refresh())
   const stored = measured.value?.data ?? []
   const publish = (fields: FormData): Promise<unknown> => {
     const message = {
@@ -26,7 +26,7 @@ export function TopicPage({ api, role, place, name: topic }: PageProps & { reado
       retain: fields.has('retain'),
       ...(textIn(fields, 'expiry') !== undefined && { expiry: Number(textIn(fields, 'expiry')) }),
     }
-    return acting.send(api.send('POST', '/publish', message), 'The message was published.')
+    return actions.send(api.send('POST', '/publish', message), 'The message was published.')
   }
   return (
     <>
@@ -40,7 +40,7 @@ export function TopicPage({ api, role, place, name: topic }: PageProps & { reado
             ? stored
                 .map(
                   ({ stored: { messages, isMore, bytes }, storage }) =>
-                    `${formatWaiting({ messages, isMore })} messages, ${formatBytes(bytes)}, in ${storage}`,
+                    `${formatCappedCount({ messages, isMore })} messages, ${formatBytes(bytes)}, in ${storage}`,
                 )
                 .join('; ')
             : measured.value === null && 'Nothing is stored'}
@@ -49,10 +49,10 @@ export function TopicPage({ api, role, place, name: topic }: PageProps & { reado
           <a class="button" href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>
             Subscribers
           </a>
-          {may(role, 'operator') && (
+          {hasRole(role, 'operator') && (
             <>
-              <DialogForm text="Publish" send="Publish" isMain onSend={publish}>
-                <LongField name="payload" label="Payload" rows={5} />
+              <DialogForm text="Publish" submitLabel="Publish" isPrimary onSend={publish}>
+                <TextAreaField name="payload" label="Payload" rows={5} />
                 <SelectField name="qos" label="QoS" value="1" options={QOS} />
                 <Field name="expiry" label="Message expiry (seconds)" type="number" />
                 <CheckField name="retain" label="Retain" />
@@ -62,16 +62,16 @@ export function TopicPage({ api, role, place, name: topic }: PageProps & { reado
                   text="Delete messages"
                   question={`Delete all stored messages of ${topic}?`}
                   explanation="Undelivered messages will be lost. The retained message is kept."
-                  onConfirmed={() => void acting.act(() => api.remove(`/topics/${name}`), 'The messages were deleted.')}
+                  onConfirmed={() => void actions.run(() => api.remove(`/topics/${name}`), 'The messages were deleted.')}
                 />
               )}
             </>
           )}
         </div>
       </div>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={measured.failure} />
-      <MessageBrowser api={api} topic={topic} place={place} />
+      <MessageBrowser api={api} topic={topic} route={route} />
     </>
   )
 }

@@ -2,14 +2,14 @@
 // The Topics page, with tabs for stored topics, busiest topics and topic settings.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
-import { useListed } from '../../api/listed.ts'
-import type { ListAnswer, Topic, TopicFlow } from '../../api/types.ts'
+import { usePagedList } from '../../api/listed.ts'
+import type { ListResponse, Topic, TopicMetrics } from '../../api/types.ts'
 import { DialogForm, Field } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount, formatRate } from '../../part/format.ts'
 import { List } from '../../part/list.tsx'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
-import { Search, searched } from '../../part/search.tsx'
+import { Search, searchTextOf } from '../../part/search.tsx'
 import { type Column, Table } from '../../part/table.tsx'
 import { Tabs, Title, tabIn } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
@@ -24,14 +24,14 @@ const TABS = [
 ] as const
 
 export function TopicsPage(props: PageProps) {
-  const { query } = props.place
+  const { query } = props.route
   const tab = tabIn(query, TABS)
   return (
     <>
       <Title text="Topics">
         <DialogForm
           text="Open a topic"
-          send="Open"
+          submitLabel="Open"
           onSend={async (fields) => {
             location.hash = linkTo(['topics', String(fields.get('topic')).trim()])
           }}
@@ -39,7 +39,7 @@ export function TopicsPage(props: PageProps) {
           <Field name="topic" label="Topic" placeholder="plant/line1" isRequired />
         </DialogForm>
       </Title>
-      <Tabs section="topics" place={query} tabs={TABS} />
+      <Tabs section="topics" params={query} tabs={TABS} />
       {tab === 'busiest' ? <Busiest {...props} /> : tab === 'settings' ? <TopicSettingsList {...props} /> : <Stored {...props} />}
     </>
   )
@@ -56,17 +56,17 @@ export const filterOf = (text: string | undefined): string | undefined =>
   text === undefined || /[+#]/.test(text) ? text : `${text.replace(/\/$/, '')}/#`
 
 const COLUMNS: readonly Column<Topic>[] = [
-  { title: 'Topic', kind: 'name', show: ({ topic }) => <TopicLink topic={topic} /> },
-  { title: 'Storage', isWide: true, show: ({ storage }) => storage },
-  { title: 'Log', kind: 'number', isWide: true, show: ({ log, model }) => `${log}${model === 'independent' ? ', dedicated' : ''}` },
-  { title: 'Last offset', kind: 'number', show: ({ lastOffset }) => formatCount(lastOffset) },
+  { title: 'Topic', kind: 'name', render: ({ topic }) => <TopicLink topic={topic} /> },
+  { title: 'Storage', isWide: true, render: ({ storage }) => storage },
+  { title: 'Log', kind: 'number', isWide: true, render: ({ log, model }) => `${log}${model === 'independent' ? ', dedicated' : ''}` },
+  { title: 'Last offset', kind: 'number', render: ({ lastOffset }) => formatCount(lastOffset) },
 ]
 
-function Stored({ api, place: { query } }: PageProps) {
-  const page = useListed<Topic>(api, '/topics', { filter: filterOf(searched(query, 'filter', true)) }, query)
+function Stored({ api, route: { query } }: PageProps) {
+  const page = usePagedList<Topic>(api, '/topics', { filter: filterOf(searchTextOf(query, 'filter', true)) }, query)
   return (
     <>
-      <Search path={PATH} place={query} by={[['filter', 'Topic or filter']]} placeholder="plant, or plant/+/power" />
+      <Search path={PATH} params={query} by={[['filter', 'Topic or filter']]} placeholder="plant, or plant/+/power" />
       <List
         label="Topics"
         page={page}
@@ -76,30 +76,30 @@ function Stored({ api, place: { query } }: PageProps) {
           query.has('text') ? 'No matching topics.' : 'There are no stored messages. QoS 0 messages are delivered without being stored.'
         }
         path={PATH}
-        place={query}
+        params={query}
       />
     </>
   )
 }
 
-const FLOW_COLUMNS: readonly Column<TopicFlow>[] = [
-  { title: 'Topic', kind: 'name', show: ({ topic }) => <TopicLink topic={topic} /> },
-  { title: 'Messages /s', kind: 'number', show: ({ messages }) => formatRate(messages.receivedRate) },
-  { title: 'Data /s', kind: 'number', show: ({ bytes }) => formatBytes(bytes.receivedRate) },
+const TRAFFIC_COLUMNS: readonly Column<TopicMetrics>[] = [
+  { title: 'Topic', kind: 'name', render: ({ topic }) => <TopicLink topic={topic} /> },
+  { title: 'Messages /s', kind: 'number', render: ({ messages }) => formatRate(messages.receivedRate) },
+  { title: 'Data /s', kind: 'number', render: ({ bytes }) => formatBytes(bytes.receivedRate) },
 ]
 const SECONDS = 3
 const SHOWN_MAX = 50
 
 /** Measures only on request, because the broker inspects every message during a measurement. */
 function Busiest({ api }: PageProps) {
-  const [found, setFound] = useState<ListAnswer<TopicFlow>>()
+  const [found, setFound] = useState<ListResponse<TopicMetrics>>()
   const [failure, setFailure] = useState<Error>()
   const [isBusy, setBusy] = useState(false)
   const measure = async (): Promise<void> => {
     setBusy(true)
     setFailure(undefined)
     try {
-      setFound(await api.get<ListAnswer<TopicFlow>>(`/topic-metrics${queryOf({ seconds: SECONDS, limit: SHOWN_MAX })}`))
+      setFound(await api.get<ListResponse<TopicMetrics>>(`/topic-metrics${queryOf({ seconds: SECONDS, limit: SHOWN_MAX })}`))
     } catch (problem) {
       setFailure(problem as Error)
     }
@@ -116,7 +116,7 @@ function Busiest({ api }: PageProps) {
       <Failure of={failure} />
       <MissingNodes nodes={found?.meta?.missingNodes} />
       {found && found.data.length > 0 && (
-        <Table label="Busiest topics" entries={found.data} keyOf={({ topic }) => topic} columns={FLOW_COLUMNS} />
+        <Table label="Busiest topics" entries={found.data} keyOf={({ topic }) => topic} columns={TRAFFIC_COLUMNS} />
       )}
       {found?.data.length === 0 && <p class="empty">Nothing was published in these {SECONDS} seconds.</p>}
     </>

@@ -2,10 +2,10 @@
 // Live stream of client and session events.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
-import { useFollowed } from '../../api/followed.ts'
+import { useEventStream } from '../../api/followed.ts'
 import type { BrokerEvent } from '../../api/types.ts'
 import { formatClock, formatCount } from '../../part/format.ts'
-import { Choice, Search, searched } from '../../part/search.tsx'
+import { FilterSelect, Search, searchTextOf } from '../../part/search.tsx'
 import { Title } from '../../part/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
@@ -29,18 +29,18 @@ const COLOURS: Readonly<Record<string, string>> = {
   alarm_raised: 'bad',
 }
 
-export function EventsPage({ api, place: { query } }: PageProps) {
+export function EventsPage({ api, route: { query } }: PageProps) {
   const [isPaused, setPaused] = useState(false)
-  const path = `/events${queryOf({ clientId: searched(query, 'clientId', true), kind: query.get('kind') ?? undefined })}`
-  const events = useFollowed<BrokerEvent>(api, path, true)
+  const path = `/events${queryOf({ clientId: searchTextOf(query, 'clientId', true), kind: query.get('kind') ?? undefined })}`
+  const events = useEventStream<BrokerEvent>(api, path, true)
   return (
     <>
       <Title text="Events" note={`${formatCount(events.count)} since this page was opened`} />
-      <Search path={PATH} place={query} by={[['clientId', 'Client id is']]} placeholder="Filter by client id">
-        <Choice path={PATH} place={query} name="kind" label="Kind" options={KINDS} />
+      <Search path={PATH} params={query} by={[['clientId', 'Client id is']]} placeholder="Filter by client id">
+        <FilterSelect path={PATH} params={query} name="kind" label="Kind" options={KINDS} />
       </Search>
       <Stream
-        followed={events}
+        stream={events}
         isPaused={isPaused}
         onPause={() => setPaused(!isPaused)}
         empty="No events yet. New events appear here."

@@ -6,14 +6,14 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
 import { connectMqtt } from '../../api/mqtt-connection.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { NodeAnswer, Payload } from '../../api/types.ts'
-import { CheckField, Field, LongField, SelectField, textIn } from '../../part/dialog-form.tsx'
+import type { NodeStatus, Payload } from '../../api/types.ts'
+import { CheckField, Field, SelectField, TextAreaField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatClock } from '../../part/format.ts'
 import { PayloadLine } from '../../part/payload.tsx'
 import { Title } from '../../part/title.tsx'
 import { QOS } from '../message/topic.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 
 interface Received extends Pick<IPublishPacket, 'topic' | 'qos' | 'retain'> {
   readonly payload: Payload
@@ -24,9 +24,9 @@ interface Received extends Pick<IPublishPacket, 'topic' | 'qos' | 'retain'> {
 const SHOWN_MAX = 200
 
 export function MqttClientPage({ api, role }: PageProps) {
-  const node = usePolled('node', 60_000, () => api.get<NodeAnswer>('/node'))
+  const node = usePolled('node', 60_000, () => api.get<NodeStatus>('/node'))
   const client = useMqttClient(api)
-  if (!may(role, 'operator')) return <p class="empty">The MQTT client requires the operator role.</p>
+  if (!hasRole(role, 'operator')) return <p class="empty">The MQTT client requires the operator role.</p>
   if (node.value && !node.value.addresses.some((address) => address.startsWith('ws ')))
     return (
       <>
@@ -48,7 +48,7 @@ export function MqttClientPage({ api, role }: PageProps) {
           </button>
         )}
       </Title>
-      <Failure of={client.problem ?? node.failure} />
+      <Failure of={client.error ?? node.failure} />
       {isOpen ? (
         <div class="columns">
           <SubscribeForm client={client} />
@@ -65,7 +65,7 @@ export function MqttClientPage({ api, role }: PageProps) {
 
 interface Client {
   readonly state: 'closed' | 'connecting' | 'open'
-  readonly problem: Error | undefined
+  readonly error: Error | undefined
   /** The newest first. */
   readonly received: readonly Received[]
   /** The active subscriptions. */
@@ -79,7 +79,7 @@ interface Client {
 
 function useMqttClient(api: AdminApi): Client {
   const [state, setState] = useState<Client['state']>('closed')
-  const [problem, setProblem] = useState<Error>()
+  const [error, setError] = useState<Error>()
   const [received, setReceived] = useState<readonly Received[]>([])
   const [filters, setFilters] = useState<readonly string[]>([])
   const connection = useRef<MqttClient | undefined>(undefined)
@@ -93,22 +93,22 @@ function useMqttClient(api: AdminApi): Client {
     })
   /** Runs an action and shows its error, if any, above the forms. */
   const attempt = async (action: () => Promise<unknown> | undefined): Promise<void> => {
-    setProblem(undefined)
+    setError(undefined)
     try {
       await action()
-    } catch (refusal) {
+    } catch (thrown) {
       // If the broker disconnected, its reason says more than the failure of the pending request.
-      setProblem((shown) => shown ?? (refusal as Error))
+      setError((shown) => shown ?? (thrown as Error))
     }
   }
   const onClosed = (cause: Error | undefined): void => {
     setState('closed')
     setFilters([])
-    setProblem(cause)
+    setError(cause)
   }
   const connect = async (fields: FormData): Promise<void> => {
     setState('connecting')
-    setProblem(undefined)
+    setError(undefined)
     const field = (name: string): string => String(fields.get(name))
     const credentials = { clientId: field('clientId'), username: field('username'), password: field('password') }
     const listener = { onConnected: () => setState('open'), onMessage, onClosed }
@@ -119,19 +119,19 @@ function useMqttClient(api: AdminApi): Client {
       onClosed(cause as Error)
     }
   }
-  const others = (filter: string) => (before: readonly string[]) => before.filter((known) => known !== filter)
+  const without = (filter: string) => (before: readonly string[]) => before.filter((known) => known !== filter)
   return {
-    ...{ state, problem, received, filters, connect, disconnect },
+    ...{ state, error, received, filters, connect, disconnect },
     subscribe: (fields) =>
       attempt(async () => {
         const filter = textIn(fields, 'filter') ?? ''
         await connection.current?.subscribeAsync(filter, { qos: qosIn(fields) })
-        setFilters((before) => [...others(filter)(before), filter])
+        setFilters((before) => [...without(filter)(before), filter])
       }),
     unsubscribe: (filter) =>
       attempt(async () => {
         await connection.current?.unsubscribeAsync(filter)
-        setFilters(others(filter))
+        setFilters(without(filter))
       }),
     publish: (fields) =>
       attempt(() =>
@@ -146,7 +146,7 @@ function useMqttClient(api: AdminApi): Client {
 const qosIn = (fields: FormData) => Number(fields.get('qos')) as IPublishPacket['qos']
 
 /** A submit handler that leaves the form filled in, so it can be resubmitted. */
-const sendsTo =
+const submitHandler =
   (action: (fields: FormData) => Promise<void>) =>
   (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
@@ -156,7 +156,7 @@ const sendsTo =
 const ConnectForm = ({ client }: { readonly client: Client }) => {
   const [clientId] = useState(() => `console-${Math.random().toString(36).slice(2, 8)}`)
   return (
-    <form class="panel question" onSubmit={sendsTo(client.connect)}>
+    <form class="panel question" onSubmit={submitHandler(client.connect)}>
       <Field name="clientId" label="Client id" value={clientId} isRequired />
       <Field name="username" label="User name" placeholder="none" />
       <Field name="password" label="Password" type="password" />
@@ -168,7 +168,7 @@ const ConnectForm = ({ client }: { readonly client: Client }) => {
 }
 
 const SubscribeForm = ({ client }: { readonly client: Client }) => (
-  <form class="panel fields" onSubmit={sendsTo(client.subscribe)}>
+  <form class="panel fields" onSubmit={submitHandler(client.subscribe)}>
     <h2>Subscribe</h2>
     <Field name="filter" label="Topic filter" placeholder="plant/#" isRequired />
     <SelectField name="qos" label="QoS" value="1" options={QOS} />
@@ -191,10 +191,10 @@ const SubscribeForm = ({ client }: { readonly client: Client }) => (
 )
 
 const PublishForm = ({ client }: { readonly client: Client }) => (
-  <form class="panel fields" onSubmit={sendsTo(client.publish)}>
+  <form class="panel fields" onSubmit={submitHandler(client.publish)}>
     <h2>Publish</h2>
     <Field name="topic" label="Topic" placeholder="plant/line1" isRequired />
-    <LongField name="payload" label="Payload" rows={3} />
+    <TextAreaField name="payload" label="Payload" rows={3} />
     <SelectField name="qos" label="QoS" value="1" options={QOS} />
     <CheckField name="retain" label="Retain" />
     <div class="choices">

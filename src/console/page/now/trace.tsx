@@ -3,27 +3,27 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
-import { useFollowed } from '../../api/followed.ts'
+import { useEventStream } from '../../api/followed.ts'
 import type { Payload, TracedPacket } from '../../api/types.ts'
 import { textIn } from '../../part/dialog-form.tsx'
 import { formatClock } from '../../part/format.ts'
 import { PayloadLine } from '../../part/payload.tsx'
 import { Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { Stream } from './stream.tsx'
 
-export function TracePage({ api, role, place: { query } }: PageProps) {
+export function TracePage({ api, role, route: { query } }: PageProps) {
   const [isPaused, setPaused] = useState(false)
-  const asked = {
+  const filter = {
     clientId: query.get('clientId') ?? undefined,
     address: query.get('address') ?? undefined,
     topic: query.get('topic') ?? undefined,
   }
-  const isAsked = Object.values(asked).some((value) => value !== undefined)
-  const isAllowed = may(role, 'operator')
-  const packets = useFollowed<TracedPacket>(api, isAsked && isAllowed ? `/trace${queryOf(asked)}` : undefined, false)
-  const begin = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
+  const hasFilter = Object.values(filter).some((value) => value !== undefined)
+  const isAllowed = hasRole(role, 'operator')
+  const packets = useEventStream<TracedPacket>(api, hasFilter && isAllowed ? `/trace${queryOf(filter)}` : undefined, false)
+  const start = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
     const given = ['clientId', 'address', 'topic'].flatMap((name) => {
@@ -36,17 +36,17 @@ export function TracePage({ api, role, place: { query } }: PageProps) {
   return (
     <>
       <Title text="Trace" note="Shows live packets for 5 minutes. Passwords and will messages are omitted" />
-      <form key={String(query)} class="panel question" onSubmit={begin}>
-        <TraceField name="clientId" label="Client id" value={asked.clientId} />
-        <TraceField name="address" label="Address" value={asked.address} />
-        <TraceField name="topic" label="Topic or filter" value={asked.topic} />
+      <form key={String(query)} class="panel question" onSubmit={start}>
+        <TraceField name="clientId" label="Client id" value={filter.clientId} />
+        <TraceField name="address" label="Address" value={filter.address} />
+        <TraceField name="topic" label="Topic or filter" value={filter.topic} />
         <button type="submit" class="main">
           Trace
         </button>
       </form>
-      {isAsked && (
+      {hasFilter && (
         <Stream
-          followed={packets}
+          stream={packets}
           isPaused={isPaused}
           onPause={() => setPaused(!isPaused)}
           empty="No packets yet. A connected client appears with its next packet."

@@ -4,8 +4,8 @@
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ApiKey, CreatedApiKey, ListAnswer } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { ApiKey, CreatedApiKey, ListResponse } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
@@ -16,8 +16,8 @@ import type { PageProps } from '../page.ts'
 import { RoleField } from './role-field.tsx'
 
 export function ApiKeys({ api }: PageProps) {
-  const keys = usePolled('api-keys', 10_000, () => api.get<ListAnswer<ApiKey>>('/api-keys'))
-  const acting = useActing(() => keys.askNow())
+  const keys = usePolled('api-keys', 10_000, () => api.get<ListResponse<ApiKey>>('/api-keys'))
+  const actions = useActionRunner(() => keys.refresh())
   /** The credential of the key just created. The node cannot show it again. */
   const [secret, setSecret] = useState('')
   const create = async (fields: FormData): Promise<void> => {
@@ -28,23 +28,23 @@ export function ApiKeys({ api }: PageProps) {
       description: textIn(fields, 'description') ?? '',
       ...(expires !== undefined && { expiresAt: new Date(expires).toISOString() }),
     }
-    const made = api.send<CreatedApiKey>('POST', '/api-keys', key)
-    await acting.send(made, `The key ${key.name} was created. Copy the secret now: it is shown only once.`)
-    setSecret(`${key.name}:${(await made).secret}`)
+    const created = api.send<CreatedApiKey>('POST', '/api-keys', key)
+    await actions.send(created, `The key ${key.name} was created. Copy the secret now: it is shown only once.`)
+    setSecret(`${key.name}:${(await created).secret}`)
   }
   const remove = (name: string): void => {
     setSecret('')
-    void acting.act(() => api.remove(`/api-keys/${segmentOf(name)}`), `The key ${name} was deleted.`)
+    void actions.run(() => api.remove(`/api-keys/${segmentOf(name)}`), `The key ${name} was deleted.`)
   }
   const columns: readonly Column<ApiKey>[] = [
-    { title: 'Key', kind: 'text', show: ({ name }) => name },
-    { title: 'Role', show: ({ role }) => role },
-    { title: 'Expires', show: ({ expiresAt }) => (expiresAt === undefined ? 'never' : formatTime(expiresAt)) },
-    { title: 'Description', kind: 'text', isWide: true, show: ({ description }) => description },
-    { title: 'Created', isWide: true, show: ({ createdAt }) => formatTime(createdAt) },
+    { title: 'Key', kind: 'text', render: ({ name }) => name },
+    { title: 'Role', render: ({ role }) => role },
+    { title: 'Expires', render: ({ expiresAt }) => (expiresAt === undefined ? 'never' : formatTime(expiresAt)) },
+    { title: 'Description', kind: 'text', isWide: true, render: ({ description }) => description },
+    { title: 'Created', isWide: true, render: ({ createdAt }) => formatTime(createdAt) },
     {
       title: '',
-      show: ({ name }) => (
+      render: ({ name }) => (
         <ConfirmedButton
           text="Delete"
           question={`Delete the key ${name}?`}
@@ -57,15 +57,15 @@ export function ApiKeys({ api }: PageProps) {
   return (
     <>
       <div class="line">
-        <DialogForm text="Create key" send="Create" isMain onSend={create}>
+        <DialogForm text="Create key" submitLabel="Create" isPrimary onSend={create}>
           <Field name="name" label="Name" isRequired placeholder="grafana" />
-          <RoleField isOfKey />
+          <RoleField isForApiKey />
           <Field name="description" label="Description" />
           <Field name="expires" label="Expires" type="datetime-local" note="Leave empty for no expiry" />
         </DialogForm>
         <span class="muted">Credentials for scripts and applications.</span>
       </div>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       {secret !== '' && <pre class="payload">Authorization: Bearer {secret}</pre>}
       <Failure of={keys.failure} />
       {keys.value && keys.value.data.length > 0 && (

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Operators page: accounts and API keys for the console and the admin API.
-import { useActing } from '../../part/act.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { DialogForm, Field, PasswordOwner } from '../../part/dialog-form.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { ApiKeys } from './api-keys.tsx'
 import { Operators } from './operators.tsx'
 
@@ -13,26 +13,26 @@ const TABS = [
 ] as const
 
 export function OperatorsPage(props: PageProps) {
-  const { api, username, role, place } = props
-  const acting = useActing(() => undefined)
+  const { api, username, role, route } = props
+  const actions = useActionRunner(() => undefined)
   const changePassword = (fields: FormData): Promise<unknown> => {
     const passwords = { oldPassword: fields.get('old'), newPassword: fields.get('new') }
-    return acting.send(api.send('PUT', '/me/password', passwords), 'Your password was changed.')
+    return actions.send(api.send('PUT', '/me/password', passwords), 'Your password was changed.')
   }
   return (
     <>
       <Title text="Operators" note="Accounts for the console and the admin API">
-        <DialogForm text="Change my password" send="Change" onSend={changePassword}>
+        <DialogForm text="Change my password" submitLabel="Change" onSend={changePassword}>
           <PasswordOwner name={username} />
           <Field name="old" label="Old password" type="password" isRequired />
           <Field name="new" label="New password" type="password" isRequired note="At least 8 characters. You will need to log in again" />
         </DialogForm>
       </Title>
-      <Outcome of={acting} />
-      {may(role, 'admin') ? (
+      <Outcome of={actions} />
+      {hasRole(role, 'admin') ? (
         <>
-          <Tabs section="operators" place={place.query} tabs={TABS} />
-          {tabIn(place.query, TABS) === 'api-keys' ? <ApiKeys {...props} /> : <Operators {...props} />}
+          <Tabs section="operators" params={route.query} tabs={TABS} />
+          {tabIn(route.query, TABS) === 'api-keys' ? <ApiKeys {...props} /> : <Operators {...props} />}
         </>
       ) : (
         <p class="empty">Viewing operators and API keys requires the admin role.</p>

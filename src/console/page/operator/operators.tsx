@@ -2,8 +2,8 @@
 // Lists and edits operator accounts.
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, Operator } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { ListResponse, Operator } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, PasswordOwner, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
@@ -14,26 +14,26 @@ import type { PageProps } from '../page.ts'
 import { RoleField } from './role-field.tsx'
 
 export function Operators({ api }: PageProps) {
-  const operators = usePolled('operators', 10_000, () => api.get<ListAnswer<Operator>>('/operators'))
-  const acting = useActing(() => operators.askNow())
+  const operators = usePolled('operators', 10_000, () => api.get<ListResponse<Operator>>('/operators'))
+  const actions = useActionRunner(() => operators.refresh())
   const create = (fields: FormData): Promise<unknown> => {
     const operator = { username: textIn(fields, 'username') ?? '', password: fields.get('password'), role: fields.get('role') }
-    return acting.send(api.send('POST', '/operators', operator), `${operator.username} was created.`)
+    return actions.send(api.send('POST', '/operators', operator), `${operator.username} was created.`)
   }
   const change = (username: string, fields: FormData): Promise<unknown> => {
     const password = fields.get('password')
     const changed = { role: fields.get('role'), ...(password !== '' && { password }) }
-    return acting.send(api.send('PUT', `/operators/${segmentOf(username)}`, changed), `${username} was updated.`)
+    return actions.send(api.send('PUT', `/operators/${segmentOf(username)}`, changed), `${username} was updated.`)
   }
   const columns: readonly Column<Operator>[] = [
-    { title: 'Operator', kind: 'text', show: ({ username }) => username },
-    { title: 'Role', show: ({ role }) => role },
-    { title: 'Created', isWide: true, show: ({ createdAt }) => formatTime(createdAt) },
+    { title: 'Operator', kind: 'text', render: ({ username }) => username },
+    { title: 'Role', render: ({ role }) => role },
+    { title: 'Created', isWide: true, render: ({ createdAt }) => formatTime(createdAt) },
     {
       title: '',
-      show: ({ username, role }) => (
+      render: ({ username, role }) => (
         <span class="line">
-          <DialogForm text="Change" send="Change" onSend={(fields) => change(username, fields)}>
+          <DialogForm text="Change" submitLabel="Change" onSend={(fields) => change(username, fields)}>
             <p>{username}</p>
             <PasswordOwner name={username} />
             <RoleField value={role} />
@@ -43,7 +43,7 @@ export function Operators({ api }: PageProps) {
             text="Delete"
             question={`Delete the operator ${username}?`}
             explanation="They will be logged out immediately."
-            onConfirmed={() => void acting.act(() => api.remove(`/operators/${segmentOf(username)}`), `${username} was deleted.`)}
+            onConfirmed={() => void actions.run(() => api.remove(`/operators/${segmentOf(username)}`), `${username} was deleted.`)}
           />
         </span>
       ),
@@ -52,14 +52,14 @@ export function Operators({ api }: PageProps) {
   return (
     <>
       <div class="line">
-        <DialogForm text="Create operator" send="Create" isMain onSend={create}>
+        <DialogForm text="Create operator" submitLabel="Create" isPrimary onSend={create}>
           <Field name="username" label="User name" isRequired />
           <Field name="password" label="Password" type="password" isRequired note="At least 8 characters" />
           <RoleField />
         </DialogForm>
         <span class="muted">Operators are separate from MQTT and Kafka users.</span>
       </div>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={operators.failure} />
       {operators.value && <Table label="Operators" entries={operators.value.data} keyOf={({ username }) => username} columns={columns} />}
     </>

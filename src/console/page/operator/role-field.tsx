@@ -11,6 +11,6 @@ const ROLES: readonly (readonly [Role, string])[] = [
 
 const INGEST = ['ingest', 'ingest: only publishes over HTTP'] as const
 
-export const RoleField = ({ value = 'viewer', isOfKey = false }: { readonly value?: Role; readonly isOfKey?: boolean }) => (
-  <SelectField name="role" label="Role" options={isOfKey ? [INGEST, ...ROLES] : ROLES} value={value} />
+export const RoleField = ({ value = 'viewer', isForApiKey = false }: { readonly value?: Role; readonly isForApiKey?: boolean }) => (
+  <SelectField name="role" label="Role" options={isForApiKey ? [INGEST, ...ROLES] : ROLES} value={value} />
 )

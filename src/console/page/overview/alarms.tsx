@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // One list of all alarms, readiness failures and warnings in the cluster, most severe first.
-import type { Alarm, MemberAnswer } from '../../api/types.ts'
+import type { Alarm, ClusterMember } from '../../api/types.ts'
 import { formatSince, formatTime } from '../../part/format.ts'
 
-interface ConcernsProps {
+interface AlertsProps {
   readonly alarms: readonly Alarm[]
-  readonly nodes: readonly MemberAnswer[]
+  readonly nodes: readonly ClusterMember[]
 }
 
-interface Concern {
+interface Alert {
   readonly node: number
   readonly colour: 'bad' | 'warn'
   readonly text: string
   readonly since?: string
 }
 
-export function Concerns({ alarms, nodes }: ConcernsProps) {
-  const concerns = [...alarms.map(concernOf), ...nodes.flatMap((node) => concernsOf(node, alarms))]
-  if (concerns.length === 0) return null
+export function Alerts({ alarms, nodes }: AlertsProps) {
+  const alerts = [...alarms.map(alertOfAlarm), ...nodes.flatMap((node) => alertsOfNode(node, alarms))]
+  if (alerts.length === 0) return null
   return (
     <ul class="concerns" aria-label="Warnings">
-      {concerns
+      {alerts
         .sort((a, b) => Number(b.colour === 'bad') - Number(a.colour === 'bad'))
         .map(({ node, colour, text, since }) => (
           <li key={`${node} ${text}`} class={colour}>
@@ -36,7 +36,7 @@ export function Concerns({ alarms, nodes }: ConcernsProps) {
   )
 }
 
-const concernOf = ({ node, severity, message, raisedAt }: Alarm): Concern => ({
+const alertOfAlarm = ({ node, severity, message, raisedAt }: Alarm): Alert => ({
   node,
   colour: severity === 'critical' ? 'bad' : 'warn',
   text: message,
@@ -44,7 +44,7 @@ const concernOf = ({ node, severity, message, raisedAt }: Alarm): Concern => ({
 })
 
 /** A node repeats its alarms as warnings, prefixed with a component name; those duplicates are skipped. */
-function concernsOf({ nodeId: node, answers, reasons = [], warnings = [] }: MemberAnswer, alarms: readonly Alarm[]): readonly Concern[] {
+function alertsOfNode({ nodeId: node, answers, reasons = [], warnings = [] }: ClusterMember, alarms: readonly Alarm[]): readonly Alert[] {
   if (!answers) return [{ node, colour: 'bad', text: 'is unreachable' }]
   const isAlarm = (warning: string): boolean =>
     alarms.some((alarm) => alarm.node === node && alarm.message.includes(warning.replace(/^[^:]*: /, '')))

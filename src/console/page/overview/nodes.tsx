@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A status card for each node of the cluster.
-import type { MemberAnswer } from '../../api/types.ts'
+import type { ClusterMember } from '../../api/types.ts'
 import { formatCount, formatSince } from '../../part/format.ts'
 
-export const NodeCards = ({ nodes }: { readonly nodes: readonly MemberAnswer[] }) => (
+export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] }) => (
   <ul class="nodes" aria-label="Nodes">
     {nodes.map((node) => (
       <li key={node.nodeId} class="panel">
@@ -13,10 +13,10 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly MemberAnswer[] }
         </div>
         {node.answers && (
           <dl>
-            <Figure name="Connections" value={formatCount(node.connections ?? 0)} />
-            <Figure name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
-            <Figure name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />
-            <Figure name="Version" value={node.version ?? '–'} />
+            <Stat name="Connections" value={formatCount(node.connections ?? 0)} />
+            <Stat name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
+            <Stat name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />
+            <Stat name="Version" value={node.version ?? '–'} />
           </dl>
         )}
       </li>
@@ -24,14 +24,14 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly MemberAnswer[] }
   </ul>
 )
 
-const Figure = ({ name, value }: { readonly name: string; readonly value: string }) => (
+const Stat = ({ name, value }: { readonly name: string; readonly value: string }) => (
   <div>
     <dt>{name}</dt>
     <dd>{value}</dd>
   </div>
 )
 
-export function State({ node: { answers, ready, reasons = [], warnings = [] } }: { readonly node: Partial<MemberAnswer> }) {
+export function State({ node: { answers, ready, reasons = [], warnings = [] } }: { readonly node: Partial<ClusterMember> }) {
   if (answers === false) return <span class="pill bad">Unreachable</span>
   if (ready !== true)
     return (

@@ -3,15 +3,15 @@
 import type { ComponentChildren } from 'preact'
 import type { AdminApi } from '../../api/admin-api.ts'
 import { type Polled, usePolled } from '../../api/polled.ts'
-import { TRAFFIC_EVERY_MS, type Traffic } from '../../api/traffic.ts'
-import type { Alarm, Latency, ListAnswer, MemberAnswer, NodeAnswer, StatsAnswer } from '../../api/types.ts'
-import { Facts } from '../../part/facts.tsx'
+import { TRAFFIC_INTERVAL_MS, type Traffic } from '../../api/traffic.ts'
+import type { Alarm, ClusterMember, Latency, ListResponse, NodeStatus, Stats } from '../../api/types.ts'
+import { PropertyList } from '../../part/facts.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatBytes, formatCount, formatRate, formatSince, formatTime } from '../../part/format.ts'
 import { MissingNodes } from '../../part/missing-nodes.tsx'
 import { RateChart } from '../../part/rate-chart.tsx'
 import { linkTo } from '../route.ts'
-import { Concerns } from './alarms.tsx'
+import { Alerts } from './alarms.tsx'
 import { NodeCards } from './nodes.tsx'
 
 interface OverviewProps {
@@ -22,9 +22,9 @@ interface OverviewProps {
 const NO_ALARMS: readonly Alarm[] = []
 
 export function OverviewPage({ api, traffic }: OverviewProps) {
-  const node = usePolled('node', 5000, () => api.get<NodeAnswer>('/node'))
-  const nodes = usePolled('nodes', 5000, () => api.get<ListAnswer<MemberAnswer>>('/nodes'))
-  const alarms = usePolled('alarms', 5000, async () => (await api.find<ListAnswer<Alarm>>('/alarms'))?.data ?? NO_ALARMS)
+  const node = usePolled('node', 5000, () => api.get<NodeStatus>('/node'))
+  const nodes = usePolled('nodes', 5000, () => api.get<ListResponse<ClusterMember>>('/nodes'))
+  const alarms = usePolled('alarms', 5000, async () => (await api.find<ListResponse<Alarm>>('/alarms'))?.data ?? NO_ALARMS)
   const members = nodes.value?.data ?? []
   return (
     <>
@@ -39,18 +39,18 @@ export function OverviewPage({ api, traffic }: OverviewProps) {
       </div>
       <Failure of={node.failure ?? nodes.failure ?? traffic.failure} />
       <MissingNodes nodes={traffic.value?.stats.meta?.missingNodes} />
-      <Concerns alarms={alarms.value ?? NO_ALARMS} nodes={members} />
-      {traffic.value && <Flow {...traffic.value} />}
+      <Alerts alarms={alarms.value ?? NO_ALARMS} nodes={members} />
+      {traffic.value && <TrafficPanels {...traffic.value} />}
       {members.length > 1 && <NodeCards nodes={members} />}
       <div class="columns">
-        {node.value && <AboutNode node={node.value} isOneOfSeveral={members.length > 1} />}
-        {traffic.value && <Counts stats={traffic.value.stats} />}
+        {node.value && <NodeInfo node={node.value} isClustered={members.length > 1} />}
+        {traffic.value && <Totals stats={traffic.value.stats} />}
       </div>
     </>
   )
 }
 
-function Health({ nodes, alarms }: { readonly nodes: readonly MemberAnswer[]; readonly alarms: readonly Alarm[] }) {
+function Health({ nodes, alarms }: { readonly nodes: readonly ClusterMember[]; readonly alarms: readonly Alarm[] }) {
   const unready = nodes.filter(({ ready }) => ready !== true)
   if (unready.length > 0) {
     const text = nodes.length === 1 ? 'Not ready' : `${nodes.length - unready.length} of ${nodes.length} nodes ready`
@@ -61,19 +61,19 @@ function Health({ nodes, alarms }: { readonly nodes: readonly MemberAnswer[]; re
   return <span class="pill good">{nodes.length === 1 ? 'Ready' : `All ${nodes.length} nodes ready`}</span>
 }
 
-function Flow({ stats, rates }: Traffic) {
+function TrafficPanels({ stats, rates }: Traffic) {
   const now = rates.at(-1)
   return (
     <>
       <dl class="figures">
-        <Figure name="Clients" value={<a href={linkTo(['clients'])}>{formatCount(stats.clients)}</a>} />
-        <Figure name="Messages in" value={now && formatRate(now.messagesIn)} unit="/s" />
-        <Figure name="Messages out" value={now && formatRate(now.messagesOut)} unit="/s" />
-        <Figure name="Dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
+        <Stat name="Clients" value={<a href={linkTo(['clients'])}>{formatCount(stats.clients)}</a>} />
+        <Stat name="Messages in" value={now && formatRate(now.messagesIn)} unit="/s" />
+        <Stat name="Messages out" value={now && formatRate(now.messagesOut)} unit="/s" />
+        <Stat name="Dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
         {stats.latency && (
           <>
-            <LatencyFigure name="Ack latency" latency={stats.latency.acknowledged} />
-            <LatencyFigure name="Delivery latency" latency={stats.latency.delivered} />
+            <LatencyStat name="Ack latency" latency={stats.latency.acknowledged} />
+            <LatencyStat name="Delivery latency" latency={stats.latency.delivered} />
           </>
         )}
       </dl>
@@ -81,7 +81,7 @@ function Flow({ stats, rates }: Traffic) {
         <section class="panel">
           <h2>Messages per second</h2>
           <RateChart
-            everyMs={TRAFFIC_EVERY_MS}
+            intervalMs={TRAFFIC_INTERVAL_MS}
             format={formatRate}
             lines={[
               { name: 'in', values: rates.map(({ messagesIn }) => messagesIn) },
@@ -92,9 +92,9 @@ function Flow({ stats, rates }: Traffic) {
         <section class="panel">
           <h2>Data per second</h2>
           <RateChart
-            everyMs={TRAFFIC_EVERY_MS}
+            intervalMs={TRAFFIC_INTERVAL_MS}
             format={formatBytes}
-            thousand={1024}
+            unitBase={1024}
             lines={[
               { name: 'in', values: rates.map(({ bytesIn }) => bytesIn) },
               { name: 'out', values: rates.map(({ bytesOut }) => bytesOut) },
@@ -106,7 +106,7 @@ function Flow({ stats, rates }: Traffic) {
   )
 }
 
-interface FigureProps {
+interface StatProps {
   readonly name: string
   /** Undefined until the first measurement. */
   readonly value: ComponentChildren
@@ -115,7 +115,7 @@ interface FigureProps {
   readonly isBad?: boolean
 }
 
-const Figure = ({ name, value, unit, note, isBad = false }: FigureProps) => (
+const Stat = ({ name, value, unit, note, isBad = false }: StatProps) => (
   <div title={note}>
     <dt>{name}</dt>
     <dd class={isBad ? 'bad' : undefined}>
@@ -126,16 +126,16 @@ const Figure = ({ name, value, unit, note, isBad = false }: FigureProps) => (
 )
 
 /** Shows the 95th percentile, with the others in a tooltip. */
-function LatencyFigure({ name, latency: { p50Ms, p95Ms, p99Ms } }: { readonly name: string; readonly latency: Latency }) {
-  if (p95Ms === undefined) return <Figure name={name} value={undefined} note="No messages in the last minute" />
+function LatencyStat({ name, latency: { p50Ms, p95Ms, p99Ms } }: { readonly name: string; readonly latency: Latency }) {
+  if (p95Ms === undefined) return <Stat name={name} value={undefined} note="No messages in the last minute" />
   const note = `Last minute: p50 ${p50Ms} ms, p95 ${p95Ms} ms, p99 ${p99Ms} ms`
-  return <Figure name={name} value={p95Ms < 10 ? p95Ms.toFixed(1) : formatCount(Math.round(p95Ms))} unit="ms p95" note={note} />
+  return <Stat name={name} value={p95Ms < 10 ? p95Ms.toFixed(1) : formatCount(Math.round(p95Ms))} unit="ms p95" note={note} />
 }
 
-const Counts = ({ stats }: { readonly stats: StatsAnswer }) => (
+const Totals = ({ stats }: { readonly stats: Stats }) => (
   <section class="panel">
     <h2>Totals</h2>
-    <Facts
+    <PropertyList
       rows={[
         ['Sessions', formatCount(stats.sessions), 'including offline sessions'],
         ['Subscriptions', formatCount(stats.subscriptions), 'of connected clients'],
@@ -148,10 +148,10 @@ const Counts = ({ stats }: { readonly stats: StatsAnswer }) => (
   </section>
 )
 
-const AboutNode = ({ node, isOneOfSeveral }: { readonly node: NodeAnswer; readonly isOneOfSeveral: boolean }) => (
+const NodeInfo = ({ node, isClustered }: { readonly node: NodeStatus; readonly isClustered: boolean }) => (
   <section class="panel">
-    <h2>{isOneOfSeveral ? 'This node' : 'Node'}</h2>
-    <Facts
+    <h2>{isClustered ? 'This node' : 'Node'}</h2>
+    <PropertyList
       rows={[
         ['Version', node.version],
         ['Node', String(node.nodeId)],

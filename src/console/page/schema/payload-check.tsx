@@ -4,8 +4,8 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
-import type { Verdict } from '../../api/types.ts'
-import { LongField } from '../../part/dialog-form.tsx'
+import type { ValidationResult } from '../../api/types.ts'
+import { TextAreaField } from '../../part/dialog-form.tsx'
 
 interface PayloadCheckProps {
   readonly api: AdminApi
@@ -15,15 +15,15 @@ interface PayloadCheckProps {
 }
 
 export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
-  const [verdict, setVerdict] = useState<Verdict>()
+  const [verdict, setVerdict] = useState<ValidationResult>()
   /** Avro and Protobuf payloads are binary and are entered as base64. */
   const isText = type === 'json'
   const check = async (event: TargetedSubmitEvent<HTMLFormElement>): Promise<void> => {
     event.preventDefault()
     const payload = String(new FormData(event.currentTarget).get('payload'))
-    const asked = isText ? { payload } : { payload: payload.replace(/\s/g, ''), payloadEncoding: 'base64' }
+    const request = isText ? { payload } : { payload: payload.replace(/\s/g, ''), payloadEncoding: 'base64' }
     try {
-      setVerdict(await api.send<Verdict>('POST', `${path}/check`, asked))
+      setVerdict(await api.send<ValidationResult>('POST', `${path}/check`, request))
     } catch (failure) {
       setVerdict({ fits: false, problem: (failure as Error).message })
     }
@@ -31,7 +31,7 @@ export function PayloadCheck({ api, path, type }: PayloadCheckProps) {
   return (
     <form class="panel fields" onSubmit={(event) => void check(event)}>
       <h2>Validate a payload</h2>
-      <LongField
+      <TextAreaField
         name="payload"
         label={isText ? 'Payload' : 'Payload in base64'}
         rows={4}

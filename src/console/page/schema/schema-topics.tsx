@@ -2,38 +2,40 @@
 // Lists and edits a schema's topic bindings. A binding is part of a topic settings entry, which can hold other settings too.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { ListAnswer, Role, SchemaTopics, TopicSettings } from '../../api/types.ts'
-import type { Acting } from '../../part/act.ts'
+import type { ListResponse, Role, SchemaBinding, TopicSettings } from '../../api/types.ts'
+import type { ActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
-import { may } from '../page.ts'
+import { hasRole } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { ON_INVALID, wordsOf } from './words.ts'
+import { labelOf, ON_INVALID } from './words.ts'
 
 interface SchemaTopicsPanelProps {
   readonly api: AdminApi
   readonly role: Role
   readonly schema: string
-  readonly topics: readonly SchemaTopics[]
-  readonly acting: Acting
+  readonly topics: readonly SchemaBinding[]
+  readonly actions: ActionRunner
 }
 
-export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaTopicsPanelProps) {
+export function SchemaTopicsPanel({ api, role, schema, topics, actions }: SchemaTopicsPanelProps) {
   // The key includes the bindings, so a change triggers a reload.
-  const settings = usePolled(`schema-topics ${JSON.stringify(topics)}`, 10_000, () => api.get<ListAnswer<TopicSettings>>('/topic-settings'))
+  const settings = usePolled(`schema-topics ${JSON.stringify(topics)}`, 10_000, () =>
+    api.get<ListResponse<TopicSettings>>('/topic-settings'),
+  )
   const all = settings.value?.data ?? []
   const change = ({ name, order }: Pick<TopicSettings, 'name' | 'order'>, values: object): Promise<unknown> =>
     api.send('PUT', `/topic-settings/${segmentOf(name)}`, { order, settings: values })
   const bind = (fields: FormData): Promise<unknown> => {
     const filter = textIn(fields, 'filter')
     const known = all.find((one) => one.settings['filter'] === filter)
-    const place = known ?? { name: freeName(schema, all), order: 0 }
+    const entry = known ?? { name: unusedName(schema, all), order: 0 }
     const values = { ...known?.settings, filter, schema, on_invalid: fields.get('onInvalid') }
-    return acting.send(change(place, values), `Messages on ${filter} are now validated.`)
+    return actions.send(change(entry, values), `Messages on ${filter} are now validated.`)
   }
   /** Removes the binding but keeps the entry's other settings. */
-  const release = (one: TopicSettings): Promise<unknown> => {
+  const unbind = (one: TopicSettings): Promise<unknown> => {
     const { schema: _, on_invalid: __, ...rest } = one.settings
     return Object.keys(rest).length > 1 ? change(one, rest) : api.remove(`/topic-settings/${segmentOf(one.name)}`)
   }
@@ -49,12 +51,12 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
               <li key={one.filter}>
                 <TopicsText schema={schema} topics={one} />
                 {own === undefined && settings.value && <span class="muted small">in the configuration file</span>}
-                {own !== undefined && may(role, 'operator') && (
+                {own !== undefined && hasRole(role, 'operator') && (
                   <ConfirmedButton
                     text="Remove"
                     question={`Stop validating messages on ${one.filter}?`}
                     explanation="Any payload will be accepted. The schema is kept."
-                    onConfirmed={() => void acting.act(() => release(own), `Messages on ${one.filter} are no longer validated.`)}
+                    onConfirmed={() => void actions.run(() => unbind(own), `Messages on ${one.filter} are no longer validated.`)}
                   />
                 )}
               </li>
@@ -63,9 +65,9 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
         </ul>
       )}
       <Failure of={settings.failure} />
-      {may(role, 'operator') && settings.value && (
+      {hasRole(role, 'operator') && settings.value && (
         <div class="choices">
-          <DialogForm text="Use for topics" send="Use" isMain={topics.length === 0} onSend={bind}>
+          <DialogForm text="Use for topics" submitLabel="Use" isPrimary={topics.length === 0} onSend={bind}>
             <Field
               name="filter"
               label="Topics"
@@ -83,23 +85,23 @@ export function SchemaTopicsPanel({ api, role, schema, topics, acting }: SchemaT
 
 interface TopicsTextProps {
   readonly schema: string
-  readonly topics: SchemaTopics
+  readonly topics: SchemaBinding
 }
 
 function TopicsText({ schema, topics: { filter, onInvalid } }: TopicsTextProps) {
-  const fate = wordsOf(onInvalid, ON_INVALID)
+  const policy = labelOf(onInvalid, ON_INVALID)
   return (
     <div>
       <code>{filter}</code>
       <div class="muted small">
-        An invalid message {onInvalid === 'dead-letter' ? <a href={linkTo(['topics', `$dlq/schema/${schema}`])}>{fate}</a> : fate}
+        An invalid message {onInvalid === 'dead-letter' ? <a href={linkTo(['topics', `$dlq/schema/${schema}`])}>{policy}</a> : policy}
       </div>
     </div>
   )
 }
 
 /** Names a new topic settings entry after the schema, with a numeric suffix if that is taken. */
-function freeName(schema: string, all: readonly TopicSettings[]): string {
+function unusedName(schema: string, all: readonly TopicSettings[]): string {
   const base = schema.slice(0, 120)
   const names = [base, ...all.map((_, at) => `${base}-${at + 2}`)]
   return names.find((name) => !all.some((one) => one.name === name)) ?? base

@@ -3,59 +3,59 @@
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
 import { usePolled } from '../../api/polled.ts'
-import type { SchemaAnswer, SchemaVersion } from '../../api/types.ts'
-import { useActing } from '../../part/act.ts'
+import type { SchemaDetail, SchemaVersion } from '../../api/types.ts'
+import { useActionRunner } from '../../part/act.ts'
 import { ConfirmedButton } from '../../part/confirmed-button.tsx'
 import { DialogForm, SelectField } from '../../part/dialog-form.tsx'
 import { Failure } from '../../part/failure.tsx'
 import { formatTime } from '../../part/format.ts'
 import { Outcome, Title } from '../../part/title.tsx'
-import { may, type PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { PayloadCheck } from './payload-check.tsx'
 import { SchemaForm } from './schema-form.tsx'
 import { SchemaTopicsPanel } from './schema-topics.tsx'
-import { COMPATIBILITIES, readable, SCHEMA_TYPES, wordsOf } from './words.ts'
+import { COMPATIBILITIES, labelOf, prettyPrint, SCHEMA_TYPES } from './words.ts'
 
 export function SchemaPage({ api, role, name }: PageProps & { readonly name: string }) {
   const path = `/schemas/${segmentOf(name)}`
-  const schema = usePolled(`schema ${name}`, 2_000, async () => (await api.find<SchemaAnswer>(path)) ?? null)
-  const acting = useActing(() => schema.askNow())
-  const isAdmin = may(role, 'admin')
+  const schema = usePolled(`schema ${name}`, 2_000, async () => (await api.find<SchemaDetail>(path)) ?? null)
+  const actions = useActionRunner(() => schema.refresh())
+  const isAdmin = hasRole(role, 'admin')
   const { data: versions = [], meta } = schema.value ?? {}
   const [newest] = versions
-  const setRule = (fields: FormData): Promise<unknown> =>
-    acting.send(
+  const setCompatibility = (fields: FormData): Promise<unknown> =>
+    actions.send(
       api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }),
       'The compatibility level was saved.',
     )
   const remove = (version: number): void =>
-    void acting.act(() => api.remove(`${path}/versions/${version}`), `Version ${version} was deleted.`)
+    void actions.run(() => api.remove(`${path}/versions/${version}`), `Version ${version} was deleted.`)
   return (
     <>
       <p class="way">
         <a href={linkTo(['schemas'])}>Schemas</a>
       </p>
-      <Title text={name} note={newest && wordsOf(newest.type, SCHEMA_TYPES)}>
-        {isAdmin && newest && <SchemaForm key={newest.version} api={api} acting={acting} text="Add a version" before={newest} />}
+      <Title text={name} note={newest && labelOf(newest.type, SCHEMA_TYPES)}>
+        {isAdmin && newest && <SchemaForm key={newest.version} api={api} actions={actions} text="Add a version" latest={newest} />}
       </Title>
-      <Outcome of={acting} />
+      <Outcome of={actions} />
       <Failure of={schema.failure} />
       {schema.value === null && <p class="empty">There is no schema with this name.</p>}
       {meta?.problem !== undefined && <p class="notice warn">Payloads are not validated: {meta.problem}</p>}
       {meta && newest && (
         <>
           <div class="columns">
-            <SchemaTopicsPanel api={api} role={role} schema={name} topics={meta.topics} acting={acting} />
+            <SchemaTopicsPanel api={api} role={role} schema={name} topics={meta.topics} actions={actions} />
             <PayloadCheck key={newest.type} api={api} path={path} type={newest.type} />
           </div>
           <div class="line">
             <h2>Versions</h2>
             <span class="muted">
-              A payload must match at least one version. New versions {wordsOf(meta.compatibility, COMPATIBILITIES)}.
+              A payload must match at least one version. New versions {labelOf(meta.compatibility, COMPATIBILITIES)}.
             </span>
             {isAdmin && (
-              <DialogForm text="Change compatibility" send="Change" onSend={setRule}>
+              <DialogForm text="Change compatibility" submitLabel="Change" onSend={setCompatibility}>
                 <SelectField name="compatibility" label="New versions" options={COMPATIBILITIES} value={meta.compatibility} />
               </DialogForm>
             )}
@@ -89,7 +89,7 @@ function Versions({ versions, onRemove }: VersionsProps) {
           </button>
           {version === open && (
             <div class="body">
-              <pre class="payload">{readable(schema)}</pre>
+              <pre class="payload">{prettyPrint(schema)}</pre>
               {onRemove !== undefined && versions.length > 1 && (
                 <ConfirmedButton
                   text="Delete"

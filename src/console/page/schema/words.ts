@@ -9,7 +9,7 @@ export const SCHEMA_TYPES = [
 ] as const
 
 /** Input hint for each format. */
-export const FORMS: Readonly<Record<string, string>> = {
+export const FORMAT_HINTS: Readonly<Record<string, string>> = {
   json: 'Draft 6, draft 7, 2019-09 or 2020-12',
   avro: 'An Avro schema in JSON',
   protobuf: 'A .proto file. Its first message is the payload',
@@ -41,8 +41,8 @@ export const COMPATIBILITIES = [
 ] as const
 
 /** Falls back to the raw value if it has no label. */
-export const wordsOf = (value: string, all: readonly (readonly [value: string, words: string])[]): string =>
+export const labelOf = (value: string, all: readonly (readonly [value: string, words: string])[]): string =>
   all.find(([one]) => one === value)?.[1] ?? value
 
 /** Pretty-prints single-line JSON and leaves other text unchanged. */
-export const readable = (schema: string): string => (!schema.includes('\n') && isJson(schema) ? indented(schema) : schema)
+export const prettyPrint = (schema: string): string => (!schema.includes('\n') && isJson(schema) ? indented(schema) : schema)

@@ -4,7 +4,7 @@
 import type { BrokerIdentity } from '../../record/session.ts'
 
 /** Callbacks are synchronous and must not throw. */
-export interface StandingFollower {
+export interface LivenessListener {
   /** Broker incarnations were fenced, possibly including this one. */
   fenced(): void
   /**
@@ -14,16 +14,16 @@ export interface StandingFollower {
   cutOff(): void
 }
 
-export interface ClusterStanding {
+export interface ClusterLiveness {
   /** False when the metadata could not be reached for five seconds, or the node was removed: no session can be opened here. */
   readonly hasMetadata: boolean
   /** No quorum has answered for six seconds, and `cluster.disconnect_without_quorum` is on: no client may stay connected. */
   readonly isIsolated: boolean
   /** This broker's current incarnation. */
-  readonly life: BrokerIdentity
+  readonly incarnation: BrokerIdentity
   /** Registers a new incarnation after fencing. Retries until it succeeds. */
   renew(): Promise<BrokerIdentity>
   /** Fencing an incarnation also fences the node's earlier ones. */
-  isFenced(life: BrokerIdentity): boolean
-  follow(follower: StandingFollower): void
+  isFenced(incarnation: BrokerIdentity): boolean
+  watch(listener: LivenessListener): void
 }

@@ -14,11 +14,11 @@ export interface ClusterTable<Entry> {
   /** Resolves when `entries` has the entry of this name, if the cluster had it when this was called. */
   refresh(name: string): Promise<void>
   /** Reports the changed names after each update of `entries`. Resolves after the first call, which lists all names. */
-  follow(follower: (changed: readonly string[]) => void): Promise<void>
+  watch(listener: (changed: readonly string[]) => void): Promise<void>
 }
 
 /** A table with optimistic concurrency control, for interdependent entries or concurrent writers. */
-export interface SerialTable<Entry> extends Pick<ClusterTable<Entry>, 'entries' | 'follow'> {
+export interface SerialTable<Entry> extends Pick<ClusterTable<Entry>, 'entries' | 'watch'> {
   /** False if some entries are unreadable by this version, in which case a missing entry proves nothing. */
   readonly isComplete: boolean
   /**

@@ -5,7 +5,7 @@
  * The names of all queryable services. A node that knows a name but does not run the service contributes nothing; one that does not
  * know the name runs another version. Rename a service whenever its requests or responses change.
  */
-export const NODE_PARTS = Object.freeze([
+export const QUERY_SERVICES = Object.freeze([
   'reports',
   'routes',
   'stats',
@@ -31,21 +31,21 @@ export const NODE_PARTS = Object.freeze([
   'kafkaPartitions',
   'archives',
 ] as const)
-export type NodePart = (typeof NODE_PARTS)[number]
+export type QueryServiceName = (typeof QUERY_SERVICES)[number]
 
 /** A parameter or a whole response may be undefined, but not null. */
-export type Questions = Readonly<Record<string, (...parameters: never[]) => Promise<unknown>>>
+export type QueryHandlers = Readonly<Record<string, (...parameters: never[]) => Promise<unknown>>>
 
-type AnswerTo<Q extends Questions, N extends keyof Q> = Awaited<ReturnType<Q[N]>>
+type ResponseOf<Q extends QueryHandlers, N extends keyof Q> = Awaited<ReturnType<Q[N]>>
 
-export interface Answers<T> {
+export interface NodeResponses<T> {
   /** The local node's response comes first. */
   readonly answers: readonly { readonly node: number; readonly value: T }[]
   /** Nodes that timed out or run an incompatible version. */
   readonly missing: readonly number[]
 }
 
-export interface AskOptions {
+export interface NodeQueryOptions {
   /** Queries only this node. Rejects with invalid if it is not a member. */
   readonly node?: number | undefined
   /** Timeout per node; one second by default. */
@@ -53,19 +53,23 @@ export interface AskOptions {
 }
 
 /** A client for one service on all nodes. */
-export interface PartOfNodes<Q extends Questions> {
+export interface ClusterQueryClient<Q extends QueryHandlers> {
   /** Queries all nodes concurrently. Rejects if any responds with an error. */
-  all<N extends keyof Q & string>(question: N, parameters: Parameters<Q[N]>, options?: AskOptions): Promise<Answers<AnswerTo<Q, N>>>
+  all<N extends keyof Q & string>(
+    method: N,
+    parameters: Parameters<Q[N]>,
+    options?: NodeQueryOptions,
+  ): Promise<NodeResponses<ResponseOf<Q, N>>>
   /**
    * Queries one node; undefined if it does not run the service. Rejects with the node's error, or with unreachable, outcomeUnknown or
    * notReady.
    */
   at<N extends keyof Q & string>(
     node: number,
-    question: N,
+    method: N,
     parameters: Parameters<Q[N]>,
     withinMs?: number,
-  ): Promise<AnswerTo<Q, N> | undefined>
+  ): Promise<ResponseOf<Q, N> | undefined>
 }
 
 /** A node's live event stream. */
@@ -79,12 +83,12 @@ export interface Feed<R, T> {
 }
 
 /** Merges the feeds of all nodes, or opens only that of `node`. Ends with the local or the named feed. */
-export type FeedOfNodes<R, T> = (request: R, node: number | undefined) => Promise<AsyncIterableIterator<T>>
+export type ClusterFeed<R, T> = (request: R, node: number | undefined) => Promise<AsyncIterableIterator<T>>
 
-export interface EveryNode {
+export interface ClusterQueries {
   /** This node. */
   readonly self: number
   /** Registers a local service, once per name. */
-  share<Q extends Questions>(part: NodePart, questions: Q): PartOfNodes<Q>
-  shareFeed<R, T>(part: NodePart, feed: Feed<R, T>): FeedOfNodes<R, T>
+  share<Q extends QueryHandlers>(service: QueryServiceName, handlers: Q): ClusterQueryClient<Q>
+  shareFeed<R, T>(service: QueryServiceName, feed: Feed<R, T>): ClusterFeed<R, T>
 }

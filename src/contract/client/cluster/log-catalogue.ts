@@ -40,7 +40,7 @@ export type LogCreation =
   | { readonly kind: 'taken'; readonly nextId: LogId }
 
 /** Callbacks are synchronous and must not throw. */
-export interface LogFollower {
+export interface CatalogueListener {
   /** Ids ascend within and across calls. */
   added(logs: readonly CataloguedLog[]): void
   removed(id: LogId): void
@@ -49,11 +49,11 @@ export interface LogFollower {
 /** The catalogue as the nodes of a cluster use it. */
 export interface LogDirectory {
   /** Adds a log unless the topic has one of that type. Resolves after the local listener was notified. */
-  enter(log: LogEntry): Promise<void>
+  addLog(log: LogEntry): Promise<void>
   /** Like `MetaClient.removeLog`, but resolves after the local listener was notified. */
-  strike(log: CataloguedLog): Promise<void>
+  removeLog(log: CataloguedLog): Promise<void>
   /** Resolves with the current catalogue and reports later changes. Call once. */
-  follow(follower: LogFollower): Promise<LogCatalogue>
+  watch(listener: CatalogueListener): Promise<LogCatalogue>
   /** Resolves once the listener has seen everything committed before the call. Rejects while the metadata has no leader. */
   upToDate(): Promise<void>
 }

@@ -4,9 +4,9 @@ import type { Session, SessionKey } from '../../record/session.ts'
 import type { DelayedEntry, DelayedKey } from '../delayed-client.ts'
 
 /** Callbacks are synchronous and must not throw. */
-export interface StateFollower<Key, Value> {
+export interface StateListener<Key, Value> {
   /** The current value, or undefined if deleted. May repeat. `isFresh` distinguishes a change just applied from replayed state. */
-  changed(key: Key, value: Value | undefined, isNews: boolean): void
+  changed(key: Key, value: Value | undefined, isFresh: boolean): void
   /** A snapshot replaced the group and all its entries were reported. Known keys that fail `exists` were deleted without notification. */
   complete(group: number, exists: (key: Key) => boolean): void
 }
@@ -19,9 +19,9 @@ export interface StateWatch<Key, Value> {
   /** Resolves once listeners have seen everything committed before the call. Rejects while the group has no leader. */
   upToDate(group: number): Promise<void>
   /** Resolves after the existing local state has been reported. */
-  follow(follower: StateFollower<Key, Value>): Promise<void>
+  watch(listener: StateListener<Key, Value>): Promise<void>
   /** Reports all state to all listeners again, spread over event-loop turns. */
-  retell(): void
+  replay(): void
 }
 
 export type SessionWatch = StateWatch<SessionKey, Session>

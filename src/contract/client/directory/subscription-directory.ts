@@ -20,7 +20,7 @@ export interface SubscriptionFilter {
 }
 
 /** A paging cursor. Online sessions sort before offline ones, then by client id and filter. */
-export interface SubscriptionPlace {
+export interface SubscriptionPageCursor {
   readonly isAway: boolean
   readonly clientId: string
   /** Undefined means after all of the client's subscriptions. */
@@ -31,11 +31,11 @@ export interface SubscriptionPage {
   /** A page may be short even if more follow. */
   readonly subscriptions: readonly ClientSubscription[]
   /** The `after` value for the next page; undefined on the last. */
-  readonly next: SubscriptionPlace | undefined
+  readonly next: SubscriptionPageCursor | undefined
   /** Unresponsive nodes, whose clients are omitted. */
   readonly missing?: readonly number[]
 }
 
 export interface SubscriptionDirectory {
-  page(after: SubscriptionPlace | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage>
+  page(after: SubscriptionPageCursor | undefined, limit: number, filter: SubscriptionFilter): Promise<SubscriptionPage>
 }

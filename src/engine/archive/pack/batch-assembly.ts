@@ -46,7 +46,7 @@ export class BatchAssembly {
   }
 
   /** Whether a record with this append time may join the batch. */
-  takes(timeMs: number): boolean {
+  accepts(timeMs: number): boolean {
     if (this.#count === 0) return true
     return timeMs === this.#timeMs && this.#count < RECORDS_MAX && this.#recordsBytes + this.#namesBytesMax < STEP_BYTES
   }

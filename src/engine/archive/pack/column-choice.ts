@@ -11,7 +11,7 @@ import { STEP_ITEMS, type Steps } from './steps.ts'
 export function* chooseColumns({ columns, bloom }: PackDirectory, filters: FilterSet): Steps<number[]> {
   if (filters.all) return [...columns.keys()]
   const chosen = new Set<number>()
-  let looked = 0
+  let scanned = 0
   const chooseTopic = (topic: string): void => {
     if (!bloom.mayHave(topic)) return
     const bound = boundOf(topic)
@@ -19,7 +19,7 @@ export function* chooseColumns({ columns, bloom }: PackDirectory, filters: Filte
   }
   for (const topic of filters.exact) {
     chooseTopic(topic)
-    if (++looked % STEP_ITEMS === 0) yield
+    if (++scanned % STEP_ITEMS === 0) yield
   }
   for (const filter of filters.wildcards) {
     const prefix = literalPrefix(filter)
@@ -30,9 +30,9 @@ export function* chooseColumns({ columns, bloom }: PackDirectory, filters: Filte
       const column = columns[at] as ColumnBounds
       if (column.first > bound && !column.first.startsWith(bound)) break
       if (!chosen.has(at) && mayMatch(filter, column)) chosen.add(at)
-      if (++looked % STEP_ITEMS === 0) yield
+      if (++scanned % STEP_ITEMS === 0) yield
     }
-    if (++looked % STEP_ITEMS === 0) yield
+    if (++scanned % STEP_ITEMS === 0) yield
   }
   return [...chosen].sort((a, b) => a - b)
 }

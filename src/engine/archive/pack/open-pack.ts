@@ -20,9 +20,9 @@ const MIB = 1024 * 1024
 /** Size of a prefetch window, which covers a whole pack of the default size. */
 const WINDOW_BYTES = 20 * MIB
 /** The next window is requested when less than this is cached ahead of the reader. */
-const LEAD_BYTES = 8 * MIB
+const READ_AHEAD_BYTES = 8 * MIB
 /** Share of the prefetch budget for packs that nobody reads yet. The rest is reserved for active readers. */
-const EXPECTED_PART = 2 / 3
+const UNREAD_PACKS_FRACTION = 2 / 3
 
 export class OpenPack {
   readonly source: PackSource
@@ -43,7 +43,7 @@ export class OpenPack {
   }
 
   /** The longest prefix of the area that fits in `bytesMax`, but at least one band. */
-  beginningOf(area: Area, bytesMax: number): Area & { readonly bytes: number } {
+  prefixOf(area: Area, bytesMax: number): Area & { readonly bytes: number } {
     const { directory } = this
     let [to, bytes] = [area.from, 0]
     for (; to < area.to; to++) {
@@ -78,10 +78,12 @@ export class OpenPack {
   }
 
   /** Prefetches the area's first window. False if the cache is full or there is more urgent work. */
-  async fetchAhead(area: Area): Promise<boolean> {
-    const window = this.beginningOf(area, WINDOW_BYTES)
-    if (window.bytes > this.#extents.roomAhead(EXPECTED_PART)) return false
-    return await this.source.lane.guess(window.bytes, () => this.#extents.request(this.source, this.directory, this.#missingOf(window)))
+  async prefetch(area: Area): Promise<boolean> {
+    const window = this.prefixOf(area, WINDOW_BYTES)
+    if (window.bytes > this.#extents.prefetchBudget(UNREAD_PACKS_FRACTION)) return false
+    return await this.source.lane.tryPrefetch(window.bytes, () =>
+      this.#extents.request(this.source, this.directory, this.#missingOf(window)),
+    )
   }
 
   async marks(index: number): Promise<Marks> {
@@ -90,11 +92,11 @@ export class OpenPack {
 
   /** Requests a window within the prefetch budget, unless enough is already cached ahead of the reader. */
   #request(needed: Area, rest: Area): void {
-    if (this.#missingOf(this.beginningOf(rest, LEAD_BYTES)).length === 0) return
-    const window = this.beginningOf(rest, WINDOW_BYTES)
-    const roomBytes = this.#extents.roomAhead()
+    if (this.#missingOf(this.prefixOf(rest, READ_AHEAD_BYTES)).length === 0) return
+    const window = this.prefixOf(rest, WINDOW_BYTES)
+    const budgetBytes = this.#extents.prefetchBudget()
     let missing = this.#missingOf(window)
-    if (bytesOf(missing) > roomBytes) missing = this.#missingOf({ ...rest, to: Math.max(needed.to, this.beginningOf(rest, roomBytes).to) })
+    if (bytesOf(missing) > budgetBytes) missing = this.#missingOf({ ...rest, to: Math.max(needed.to, this.prefixOf(rest, budgetBytes).to) })
     void this.#extents.request(this.source, this.directory, missing)
   }
 

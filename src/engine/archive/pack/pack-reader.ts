@@ -19,12 +19,12 @@ import { Lru } from './cache/lru.ts'
 import { PieceCache } from './cache/piece-cache.ts'
 import { StoreLane } from './cache/store-lane.ts'
 import { chooseColumns } from './column-choice.ts'
-import { CRC_BYTES, damagedPack, PackDirectory, type Piece, readTrailer } from './format/pack-directory.ts'
+import { CRC_BYTES, corruptPack, PackDirectory, type Piece, readTrailer } from './format/pack-directory.ts'
 import { lastUpTo } from './format/piece-codec.ts'
 import { hashOf } from './format/topic-bloom.ts'
 import { OpenPack } from './open-pack.ts'
 import { type PackMetrics, packMetrics } from './pack-metrics.ts'
-import type { PackReads, Page, PageRequest, PlacedPack } from './pack-reads.ts'
+import type { LocatedPack, PackReads, Page, PageRequest } from './pack-reads.ts'
 import { type LoadedBand, PageBuilder } from './page-builder.ts'
 import { checksumOf, runSteps, type Steps } from './steps.ts'
 
@@ -46,10 +46,10 @@ const PACKS_MAX = 32_768
 /** Size of a pack's key range, which exceeds its number of pieces. */
 const PACK_KEYS = 2 ** 24
 /** Duplicate prefetch hints are ignored for this long, because readers repeat them with every page. */
-const EXPECTED_MS = 10_000
+const HINT_TTL_MS = 10_000
 /** Delay before a refused prefetch may be retried. */
 const POSTPONED_MS = 100
-const EXPECTED_MAX = 8192
+const HINTS_MAX = 8192
 /** The memory cache is cleared after this long without a read. */
 const IDLE_MS = 60_000
 
@@ -66,7 +66,7 @@ export class PackReader implements PackReads {
   readonly #lanes = new Map<PackStore, StoreLane>()
   readonly #keyBases = new Lru<string, number>(PACKS_MAX, () => 1)
   /** The time until which each prefetch hint is ignored. */
-  readonly #expected = new Lru<string, number>(EXPECTED_MAX, () => 1)
+  readonly #hints = new Lru<string, number>(HINTS_MAX, () => 1)
   #packCount = 0
   #state: 'new' | 'started' | 'stopped' = 'new'
   #idleTimer: Timer | undefined
@@ -106,13 +106,13 @@ export class PackReader implements PackReads {
     await this.#files?.drop()
   }
 
-  async read(placed: PlacedPack, request: PageRequest): Promise<Page> {
-    const pack = await this.#open(placed)
+  async read(located: LocatedPack, request: PageRequest): Promise<Page> {
+    const pack = await this.#open(located)
     const { directory } = pack
     const columns = await runSteps(this.#share, chooseColumns(directory, request.filters))
     if (columns.length === 0) return { batches: [], next: request.to }
     const rest = pack.areaOf(columns, request)
-    const needed = pack.beginningOf(rest, PAGE_CELLS_BYTES)
+    const needed = pack.prefixOf(rest, PAGE_CELLS_BYTES)
     const end = needed.to < rest.to ? directory.band(needed.to).position : request.to
     return await pack.source.lane.admitRead(needed.bytes, async () => {
       await this.#share.enter()
@@ -120,24 +120,24 @@ export class PackReader implements PackReads {
     })
   }
 
-  expect(placed: PlacedPack, filters: FilterSet): void {
+  prefetch(located: LocatedPack, filters: FilterSet): void {
     if (this.#state === 'stopped') return
-    const { lane, keyBase } = this.#sourceOf(placed)
+    const { lane, keyBase } = this.#sourceOf(located)
     if (lane.isBusy) return
     const key = `${keyBase} ${fingerprintOf(filters)}`
     const nowMs = this.#clock.monotonic()
-    if (nowMs < (this.#expected.get(key) ?? nowMs)) return
-    this.#expected.set(key, nowMs + EXPECTED_MS)
+    if (nowMs < (this.#hints.get(key) ?? nowMs)) return
+    this.#hints.set(key, nowMs + HINT_TTL_MS)
     const fetch = async (): Promise<void> => {
-      const pack = await this.#open(placed)
+      const pack = await this.#open(located)
       const columns = await runSteps(this.#share, chooseColumns(pack.directory, filters))
-      if (!(await pack.fetchAhead(pack.areaOf(columns, placed.pack)))) this.#expected.set(key, this.#clock.monotonic() + POSTPONED_MS)
+      if (!(await pack.prefetch(pack.areaOf(columns, located.pack)))) this.#hints.set(key, this.#clock.monotonic() + POSTPONED_MS)
     }
-    lane.admitExpected(fetch).catch(ignoreFailure)
+    lane.admitPrefetch(fetch).catch(ignoreFailure)
   }
 
-  async fetch(placed: PlacedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
-    const pack = await this.#open(placed)
+  async fetch(located: LocatedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]> {
+    const pack = await this.#open(located)
     const { directory } = pack
     const page = new PageBuilder(directory.base)
     for (let first = 0; first < positions.length; ) {
@@ -146,7 +146,7 @@ export class PackReader implements PackReads {
       const inBand = positions.slice(first, end)
       const places = await pack.marks(directory.numbers.places(band))
       const columns = new Set(inBand.flatMap((position) => places.values[lastUpTo(places.positions, position)] ?? []))
-      const area = pack.beginningOf({ columns: [...columns], from: band, to: band + 1 }, 0)
+      const area = pack.prefixOf({ columns: [...columns], from: band, to: band + 1 }, 0)
       await pack.source.lane.admitRead(area.bytes, async () => {
         for (const loaded of await pack.load(area, area)) await runSteps(this.#share, page.pick(loaded, inBand))
       })
@@ -155,28 +155,28 @@ export class PackReader implements PackReads {
     return await runSteps(this.#share, page.finish())
   }
 
-  async positionAt(placed: PlacedPack, timeMs: number): Promise<Position> {
-    const { from, to, oldestMs, newestMs } = placed.pack
+  async positionAt(located: LocatedPack, timeMs: number): Promise<Position> {
+    const { from, to, oldestMs, newestMs } = located.pack
     if (timeMs <= oldestMs) return from
     if (timeMs > newestMs) return to
-    const pack = await this.#open(placed)
+    const pack = await this.#open(located)
     const band = pack.directory.bands.findIndex((each) => each.newestMs >= timeMs)
     const { positions, values } = await pack.marks(pack.directory.numbers.times(band))
     return Math.max(from, positions[values.findIndex((markMs) => markMs >= timeMs)] as Position)
   }
 
-  async confirm({ store, pack }: PlacedPack): Promise<void> {
+  async confirm({ store, pack }: LocatedPack): Promise<void> {
     const { offset, length, crc } = directoryOf(pack)
     const bytes = await this.#laneOf(store).requestUrgently(pack.name, { offset, length: pack.directoryBytes })
     const found = await runSteps(this.#share, checksumOf(bytes.subarray(0, length)))
     if (found !== crc || readTrailer(pack.name, bytes).directoryCrc !== crc)
-      throw damagedPack(pack.name, 'the CRC of its directory does not match')
+      throw corruptPack(pack.name, 'the CRC of its directory does not match')
   }
 
-  async #open(placed: PlacedPack): Promise<OpenPack> {
-    const source = this.#sourceOf(placed)
-    this.#noteUse()
-    const { directory } = await this.#directories.get(source, directoryOf(placed.pack), function* (bytes) {
+  async #open(located: LocatedPack): Promise<OpenPack> {
+    const source = this.#sourceOf(located)
+    this.#touch()
+    const { directory } = await this.#directories.get(source, directoryOf(located.pack), function* (bytes) {
       yield
       const directory = PackDirectory.decode(source.name, bytes)
       return { directory, weightBytes: bytes.length + directory.tablesBytes }
@@ -184,7 +184,7 @@ export class PackReader implements PackReads {
     return new OpenPack(this.#extents, this.#pieces, source, directory)
   }
 
-  #sourceOf({ store, pack }: PlacedPack): PackSource {
+  #sourceOf({ store, pack }: LocatedPack): PackSource {
     const identity = `${pack.directoryCrc} ${pack.name}`
     let keyBase = this.#keyBases.get(identity)
     if (keyBase === undefined) {
@@ -201,7 +201,7 @@ export class PackReader implements PackReads {
     return lane
   }
 
-  #noteUse(): void {
+  #touch(): void {
     this.#usedMs = this.#clock.monotonic()
     if (this.#state === 'started') this.#idleTimer ??= this.#clock.after(IDLE_MS, this.#checkIdle)
   }

@@ -6,7 +6,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
 import type { FilterSet } from '../../log/read/filter-set.ts'
 
-export interface PlacedPack {
+export interface LocatedPack {
   readonly store: PackStore
   readonly pack: Pack
 }
@@ -31,13 +31,13 @@ export interface Page {
 /** Methods reject like `PackStore.read`, or with a dataDamaged error that names the corrupt object. */
 export interface PackReads {
   /** `from` and `to` lie within the pack. */
-  read(placed: PlacedPack, request: PageRequest): Promise<Page>
+  read(located: LocatedPack, request: PageRequest): Promise<Page>
   /** Hints that a reader with these filters will reach the pack soon. Best effort: failures surface in the later read. */
-  expect(placed: PlacedPack, filters: FilterSet): void
+  prefetch(located: LocatedPack, filters: FilterSet): void
   /** Reads the records at the given ascending positions. */
-  fetch(placed: PlacedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]>
+  fetch(located: LocatedPack, positions: readonly Position[]): Promise<readonly RecordBatch[]>
   /** Where to begin in order to miss no record appended at or after `timeMs`; up to a tenth of a second of earlier records may come first. */
-  positionAt(placed: PlacedPack, timeMs: number): Promise<Position>
+  positionAt(located: LocatedPack, timeMs: number): Promise<Position>
   /** Verifies the pack's directory in the archive, bypassing the cache. */
-  confirm(placed: PlacedPack): Promise<void>
+  confirm(located: LocatedPack): Promise<void>
 }

@@ -5,10 +5,18 @@ import { writeVarint, zigzag } from '#base/binary/varint'
 import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import type { PackFacts } from '../../log/archived/pack.ts'
+import type { PackMetadata } from '../../log/archived/pack.ts'
 import { encodeNames } from './format/column-names.ts'
 import { boundOf, PackDirectory, PieceNumbers, readTrailer } from './format/pack-directory.ts'
-import { type BandPlan, cutColumns, type PackShape, type Survey, survey, type TopicPlace, USUAL_SHAPE } from './format/pack-layout.ts'
+import {
+  assignColumns,
+  type BandPlan,
+  DEFAULT_SHAPE,
+  type PackShape,
+  type RecordScan,
+  scanRecords,
+  type TopicSlot,
+} from './format/pack-layout.ts'
 import { MarksWriter, RECORD_AT } from './format/piece-codec.ts'
 import type { PackHead, StoredHead } from './pack-head.ts'
 import { checksumOf, copyInSteps, runSteps, STEP_BYTES, STEP_ITEMS, type Steps } from './steps.ts'
@@ -17,18 +25,18 @@ export type { PackHead }
 
 export interface WrittenPack {
   readonly parts: readonly Buffer[]
-  readonly facts: PackFacts
+  readonly facts: PackMetadata
 }
 
 /** The records of `batches` ascend, and there is at least one. The same input gives the same bytes. */
-export function writePack(clock: Clock, head: PackHead, batches: readonly RecordBatch[], shape = USUAL_SHAPE): Promise<WrittenPack> {
+export function writePack(clock: Clock, head: PackHead, batches: readonly RecordBatch[], shape = DEFAULT_SHAPE): Promise<WrittenPack> {
   return runSteps(new LoopShare(clock), write(head, batches, shape))
 }
 
 function* write(head: PackHead, batches: readonly RecordBatch[], shape: PackShape): Steps<WrittenPack> {
-  const records = yield* survey(batches, shape)
+  const records = yield* scanRecords(batches, shape)
   const { bands, oldestMs, newestPackedMs } = records
-  const { columns: topics, bloom } = yield* cutColumns(records, shape)
+  const { columns: topics, bloom } = yield* assignColumns(records, shape)
   const columns = topics.map((names) => ({ first: boundOf(names[0] as string), last: boundOf(names.at(-1) as string) }))
   const numbers = new PieceNumbers({ bands, columns })
   const facts: StoredHead['facts'] = {
@@ -65,7 +73,7 @@ function* write(head: PackHead, batches: readonly RecordBatch[], shape: PackShap
 }
 
 /** Sets the lengths of the cells, and returns the pieces `places`. */
-function* measureCells(records: Survey, numbers: PieceNumbers, lengths: Float64Array): Steps<Map<number, Buffer>> {
+function* measureCells(records: RecordScan, numbers: PieceNumbers, lengths: Float64Array): Steps<Map<number, Buffer>> {
   const { bands, topicOf, bytesOf, deltaOf } = records
   const base = (bands[0] as BandPlan).position
   const pieces = new Map<number, Buffer>()
@@ -74,7 +82,7 @@ function* measureCells(records: Survey, numbers: PieceNumbers, lengths: Float64A
     const places = new MarksWriter()
     let before = -1
     for (const end = record + recordCount; record < end; record++) {
-      const { column } = topicOf[record] as TopicPlace
+      const { column } = topicOf[record] as TopicSlot
       const cell = numbers.cell(column, band)
       lengths[cell] = (lengths[cell] as number) + (bytesOf[record] as number)
       if (column !== before) places.add(base + (deltaOf[record] as number), column)
@@ -89,7 +97,7 @@ function* measureCells(records: Survey, numbers: PieceNumbers, lengths: Float64A
 /** `ends` holds the write offset of each piece. */
 function* fillCells(
   batches: readonly RecordBatch[],
-  records: Survey,
+  records: RecordScan,
   numbers: PieceNumbers,
   body: Buffer,
   ends: Float64Array,
@@ -101,7 +109,7 @@ function* fillCells(
     const timeMs = batch.appendTimeMs
     for (cursor.reset(batch); cursor.next(); record++) {
       if (cursor.position === bands[band + 1]?.position) band++
-      const { column, index } = topicOf[record] as TopicPlace
+      const { column, index } = topicOf[record] as TopicSlot
       const cell = numbers.cell(column, band)
       const at = writeVarint(body, zigzag(timeMs - (bands[band] as BandPlan).timeMs), ends[cell] as number)
       const length = cursor.end - cursor.start

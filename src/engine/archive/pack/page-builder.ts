@@ -57,7 +57,7 @@ export class PageBuilder {
       if (this.#base + delta <= position) {
         const start = source.cell.starts[index] as number
         const timeMs = band.timeMs + (source.cell.timesMs[index] as number)
-        if (!this.#assembly.takes(timeMs)) yield* this.#closeBatch()
+        if (!this.#assembly.accepts(timeMs)) yield* this.#closeBatch()
         this.#assembly.add(source, start, timeMs)
         takenTo = this.#base + delta + positionsAt(source.cell.view, start)
       }
@@ -81,7 +81,7 @@ export class PageBuilder {
       if (!filters.matches(names.topic(cell.view.getUint16(start + RECORD_AT.topic)))) continue
       if (this.#positionCount > 0 && (this.#bytes >= bytesMax || this.#positionCount >= recordsMax)) return 'page-full'
       const timeMs = band.timeMs + (cell.timesMs[index] as number)
-      if (!this.#assembly.takes(timeMs)) return 'batch-full'
+      if (!this.#assembly.accepts(timeMs)) return 'batch-full'
       this.#bytes += this.#assembly.add(source, start, timeMs)
       this.#positionCount += positionsAt(cell.view, start)
     }

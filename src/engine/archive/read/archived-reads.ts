@@ -14,7 +14,7 @@ import { RecordSelection } from '../../log/read/record-selection.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
-import { type LeftOut, mergeRecords } from '../merge-records.ts'
+import { type Exclusion, mergeRecords } from '../merge-records.ts'
 import type { Page, PageRequest } from '../pack/pack-reads.ts'
 
 /** Packs to prefetch beyond the current one. */
@@ -52,9 +52,9 @@ export class ArchivedReads {
     const { from, bytesMax, recordsMax, asStored = false } = request
     if (!isArchived(machine, filters, from)) {
       const result = await machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, asStored)
-      if (!isArchived(machine, filters, from)) return withoutKeptLoss(machine, filters, from, result)
+      if (!isArchived(machine, filters, from)) return withoutFalseLoss(machine, filters, from, result)
     }
-    return withoutKeptLoss(machine, filters, from, await machine.replacement.read(() => this.#readMerged(machine, filters, request)))
+    return withoutFalseLoss(machine, filters, from, await machine.replacement.read(() => this.#readMerged(machine, filters, request)))
   }
 
   /** Packs have no key index, so this scans the topic's records. */
@@ -84,7 +84,7 @@ export class ArchivedReads {
   async #readMerged(machine: StripeMachine, filters: FilterSet, request: Request): Promise<ReadResult> {
     const { from, asStored = false } = request
     const limits = { bytesMax: Math.max(request.bytesMax, 1), recordsMax: Math.max(request.recordsMax ?? ALL, 1) }
-    machine.requireHeld(from)
+    machine.requireLocal(from)
     const { start } = machine
     const known = seriesFor(machine, filters, from)
     const first = Math.max(from, Math.min(start, ...known.map(({ progress }) => progress.start)))
@@ -103,7 +103,7 @@ export class ArchivedReads {
     const { batches, next = end } = isPacked
       ? await this.#unpacker.page(machine.log, merged.batches, first, limits)
       : { ...merged, next: end }
-    const removed = merged.leftOut + removedOfOthers(machine, filters, first, next)
+    const removed = merged.leftOut + removedUnarchived(machine, filters, first, next)
     this.#context.probe.reached(local === undefined ? 'engine.archive.read' : 'engine.archive.read-merged')
     return {
       batches,
@@ -120,10 +120,10 @@ export class ArchivedReads {
     const [pack, ...later] = await this.#packsAfter(machine, series, Math.max(wanted.from, series.progress.start))
     if (pack === undefined || pack.from >= wanted.to) return { batches: [], next: wanted.to }
     const within = { ...wanted, from: Math.max(wanted.from, pack.from), to: Math.min(wanted.to, pack.to) }
-    const reading = access.read(machine.log, series, pack, (placed) => packs.read(placed, within))
+    const reading = access.read(machine.log, series, pack, (located) => packs.read(located, within))
     const store = archives.get(series.archive)?.store
     const neededTo = localFrom(machine, [series])
-    if (store !== undefined) for (const next of later) if (next.from < neededTo) packs.expect({ store, pack: next }, wanted.filters)
+    if (store !== undefined) for (const next of later) if (next.from < neededTo) packs.prefetch({ store, pack: next }, wanted.filters)
     const page = await reading
     return page.next < pack.to ? page : { batches: page.batches, next: Math.min(wanted.to, later[0]?.from ?? wanted.to) }
   }
@@ -151,14 +151,14 @@ export class ArchivedReads {
       const within = left.filter((position) => position >= pack.from && position < pack.to)
       left = left.filter((position) => position >= pack.to)
       if (within.length === 0) continue
-      for (const batch of await access.read(machine.log, series, pack, (placed) => packs.fetch(placed, within)))
+      for (const batch of await access.read(machine.log, series, pack, (located) => packs.fetch(located, within)))
         batches.push(...(batch.hasPacked ? await this.#unpacker.pick(machine.log, batch, new Set(within)) : [batch]))
     }
     return batches
   }
 
   /** Hides expired records and those of deleted topics, which remain until their whole pack is dropped. */
-  #hiddenIn({ archive }: StripeMachine): LeftOut {
+  #hiddenIn({ archive }: StripeMachine): Exclusion {
     const plan = this.#context.plan()
     const nowMs = this.#context.clock.realtime()
     return ({ topics, appendTimeMs }) => {
@@ -180,15 +180,15 @@ const isArchived = (machine: StripeMachine, filters: FilterSet, from: Position):
  * Clears a false loss report. A restarted replica does not know which topics were trimmed from its log and reports a loss to every
  * reader, but archived topics have lost nothing.
  */
-function withoutKeptLoss({ archive }: StripeMachine, filters: FilterSet, from: Position, result: ReadResult): ReadResult {
+function withoutFalseLoss({ archive }: StripeMachine, filters: FilterSet, from: Position, result: ReadResult): ReadResult {
   if (result.from <= from || !archive.keeps(filters, from, result.from)) return result
   const { lost: _, ...rest } = result
   return { ...rest, from }
 }
 
 /** Counts the known retention losses of matching topics that are not archived. */
-function removedOfOthers({ stored, archive }: StripeMachine, filters: FilterSet, from: Position, to: Position): number {
-  const others = { matches: (topic: string) => filters.matches(topic) && !archive.takes(topic) }
+function removedUnarchived({ stored, archive }: StripeMachine, filters: FilterSet, from: Position, to: Position): number {
+  const others = { matches: (topic: string) => filters.matches(topic) && !archive.includes(topic) }
   return must(stored, 'a log with archives is stored').removed.count(others, from, to)
 }
 

@@ -61,10 +61,10 @@ export class ArchivedSearches {
     let wantedMs = timeMs
     if (timeMs === NEWEST) {
       wantedMs = -1
-      for await (const { pack } of this.#packsGone(machine)) wantedMs = Math.max(wantedMs, pack.newestPackedMs ?? -1)
+      for await (const { pack } of this.#evictedPacks(machine)) wantedMs = Math.max(wantedMs, pack.newestPackedMs ?? -1)
       if (wantedMs < 0 || (await local(wantedMs + 1)) !== undefined) return await local(NEWEST)
     }
-    for await (const { series, pack } of this.#packsGone(machine)) {
+    for await (const { series, pack } of this.#evictedPacks(machine)) {
       const found = (pack.newestPackedMs ?? -1) < wantedMs ? undefined : await this.#packedIn(machine, series, pack, wantedMs)
       if (found !== undefined) return Math.max(found, machine.oldest)
     }
@@ -78,11 +78,11 @@ export class ArchivedSearches {
     const pack = await list.since(series.id, timeMs, series.progress.start, to)
     if (pack === undefined) return to
     if (pack.oldestMs >= timeMs || pack.from >= to) return pack.from
-    return await access.read(machine.log, series, pack, (placed) => packs.positionAt(placed, timeMs))
+    return await access.read(machine.log, series, pack, (located) => packs.positionAt(located, timeMs))
   }
 
   /** Yields the packs that hold evicted records. Only for a dedicated log, whose series are consecutive. */
-  async *#packsGone(machine: StripeMachine): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
+  async *#evictedPacks(machine: StripeMachine): AsyncGenerator<{ readonly series: Series; readonly pack: Pack }, void> {
     const list = new PackList(this.#context.kv, machine)
     for (const series of seriesFor(machine, EVERYTHING, machine.oldest))
       for await (const pack of list.each(series.id, Math.max(machine.oldest, series.progress.start))) {
@@ -97,7 +97,7 @@ export class ArchivedSearches {
     const cursor = new RecordCursor()
     for (let from = Math.max(pack.from, machine.oldest); from < pack.to; ) {
       const wanted = { filters: EVERYTHING, from, to: pack.to, bytesMax: READ_BYTES, recordsMax: Number.POSITIVE_INFINITY }
-      const { batches, next } = await access.read(machine.log, series, pack, (placed) => packs.read(placed, wanted))
+      const { batches, next } = await access.read(machine.log, series, pack, (located) => packs.read(located, wanted))
       for (const batch of batches) {
         cursor.reset(batch)
         while (cursor.next()) if ((cursor.packed?.newestMs ?? -1) >= timeMs) return cursor.position

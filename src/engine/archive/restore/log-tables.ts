@@ -19,21 +19,21 @@ import { parsePackName } from '../pack-name.ts'
 /** Catching up costs a heartbeat round and a synced write per log, and there may be thousands of logs. */
 const LOGS_AT_ONCE = 32
 
-export interface KnownSeries {
+export interface SnapshotSeries {
   readonly definition: SeriesDefinition
   progress: SeriesProgress
   packs: Pack[]
 }
 
 /** One log's state, decoded from a snapshot. */
-export class KnownLog {
+export class SnapshotLog {
   readonly log: LogId
   readonly keys: LogKeys
   readonly archiveKeys: ArchiveKeys
   end: Position = 0
   trim: Position = 0
   nextSeries = 0
-  readonly series = new Map<number, KnownSeries>()
+  readonly series = new Map<number, SnapshotSeries>()
   /** Table rows that are restored unchanged. */
   readonly rows: KvPair[] = []
   /** Topics that had local records. */
@@ -60,8 +60,8 @@ export async function* logTablePairs(
 }
 
 /** Decodes the output of `logTablePairs`, which must arrive in order. */
-export class KnownLogs {
-  readonly logs = new Map<LogId, KnownLog>()
+export class SnapshotLogs {
+  readonly logs = new Map<LogId, SnapshotLog>()
   /** The clusters that have made the packs. */
   readonly owners = new Set<string>()
   readonly #range = keysFromLog(0)
@@ -79,18 +79,18 @@ export class KnownLogs {
   }
 
   /** A log that the snapshot lacks is empty. */
-  of(log: LogId): KnownLog {
-    const known = this.logs.get(log) ?? new KnownLog(log)
+  of(log: LogId): SnapshotLog {
+    const known = this.logs.get(log) ?? new SnapshotLog(log)
     this.logs.set(log, known)
     return known
   }
 
-  #takeArchived(known: KnownLog, pair: KvPair): void {
+  #takeArchived(known: SnapshotLog, pair: KvPair): void {
     const { key, value } = pair
     const part = partOf(key)
     if (part === PART.head) known.nextSeries = parseJson<{ readonly nextSeries: number }>(value).nextSeries
     else if (part === PART.hidden) known.rows.push(copyOf(pair))
-    else if (part === PART.definition) known.series.set(seriesOf(key), beginSeries(parseJson(value)))
+    else if (part === PART.definition) known.series.set(seriesOf(key), emptySeries(parseJson(value)))
     else if (part === PART.progress) this.#series(known, key).progress = parseJson(value)
     else if (part === PART.pack) {
       const pack = parseJson<Pack>(value)
@@ -100,14 +100,14 @@ export class KnownLogs {
     }
   }
 
-  #series({ log, series }: KnownLog, key: Buffer): KnownSeries {
+  #series({ log, series }: SnapshotLog, key: Buffer): SnapshotSeries {
     const found = series.get(seriesOf(key))
     if (found === undefined) throw new PlatformError(ERROR_CODES.dataDamaged, `series ${seriesOf(key)} of log ${log} has no definition`)
     return found
   }
 }
 
-export const beginSeries = (definition: SeriesDefinition): KnownSeries => ({
+export const emptySeries = (definition: SeriesDefinition): SnapshotSeries => ({
   definition,
   progress: new Series(0, definition).progress,
   packs: [],

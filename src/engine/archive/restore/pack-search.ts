@@ -3,19 +3,19 @@
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
-import { objectsBelow } from '#contract/client/pack-listing'
+import { listAllObjects } from '#contract/client/pack-listing'
 import type { Archive, PackStore } from '#contract/client/pack-store'
 import type { Pack } from '../../log/archived/pack.ts'
 import type { SelectionRule } from '../../log/archived/selection.ts'
 import { readPackHead } from '../pack/pack-head.ts'
-import { packsOf, parsePackName } from '../pack-name.ts'
-import { beginSeries, type KnownLog, type KnownLogs } from './log-tables.ts'
-import { followChain, type ListedPack, type PackChain, type Stretch } from './pack-chain.ts'
+import { packPrefixOf, parsePackName } from '../pack-name.ts'
+import { emptySeries, type SnapshotLog, type SnapshotLogs } from './log-tables.ts'
+import { followChain, type ListedPack, type PackChain, type PositionRange } from './pack-chain.ts'
 
-type Place = Pick<Archive, 'name' | 'store'>
+type NamedStore = Pick<Archive, 'name' | 'store'>
 
 export interface PackSearch {
-  readonly archives: readonly Place[]
+  readonly archives: readonly NamedStore[]
   /** Object name prefix of the cluster being restored. */
   readonly owner: string
   /** Whether the new cluster has a stored log with this id. */
@@ -25,7 +25,7 @@ export interface PackSearch {
 /** What the new cluster cannot read. */
 export type PackLoss =
   /** Packs that are now missing or corrupt. */
-  | ({ readonly kind: 'gone'; readonly archive: string; readonly log: LogId } & Stretch)
+  | ({ readonly kind: 'gone'; readonly archive: string; readonly log: LogId } & PositionRange)
   | { readonly kind: 'damaged'; readonly archive: string; readonly reason: string }
   /** Packs of a log that the snapshot lacks. `filters` match the topics that they may contain. */
   | {
@@ -45,7 +45,7 @@ export interface PacksFound {
 }
 
 /** Updates `known` in place. Store errors propagate. */
-export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }: PackSearch): Promise<PacksFound> {
+export async function searchPacks(known: SnapshotLogs, { archives, owner, hasLog }: PackSearch): Promise<PacksFound> {
   const losses: PackLoss[] = []
   const used = new Set([...known.logs.values()].flatMap(({ series }) => [...series.values()].map(({ definition }) => definition.archive)))
   for (const archive of used) if (!archives.some(({ name }) => name === archive)) losses.push({ kind: 'no-archive', archive })
@@ -53,7 +53,7 @@ export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }:
   for (const archive of archives) {
     const listed = await listPacks(archive.store, new Set([owner, ...known.owners]))
     const sizes = new Map(listed.map(({ name, bytes }) => [name, bytes]))
-    for (const log of known.logs.values()) losses.push(...(await strikeAbsent(log, archive, sizes)))
+    for (const log of known.logs.values()) losses.push(...(await unlistMissing(log, archive, sizes)))
     for (const objects of bySeries(listed.filter((pack) => pack.owner === owner))) {
       const { log } = objects[0] as ListedPack
       const chain = hasLog(log) ? await extend(known.of(log), archive, objects) : undefined
@@ -67,14 +67,14 @@ export async function searchPacks(known: KnownLogs, { archives, owner, hasLog }:
 }
 
 /** Whether the snapshot's cluster was restored from cluster `owner`, and `owner` has archived nothing since. Store errors propagate. */
-export async function continuesPacks(known: KnownLogs, archives: readonly Place[], owner: string): Promise<boolean> {
+export async function continuesPacks(known: SnapshotLogs, archives: readonly NamedStore[], owner: string): Promise<boolean> {
   if (!known.owners.has(owner)) return false
   for (const { store } of archives)
     for (const objects of bySeries(await listPacks(store, new Set([owner])))) {
       const { log, series, to } = objects.reduce((last, pack) => (pack.to > last.to ? pack : last))
       const listed = known.logs.get(log)?.series.get(series)
       const hasExpired = listed === undefined ? series < (known.logs.get(log)?.nextSeries ?? 0) : to <= listed.progress.start
-      if (!hasExpired && !listed?.packs.some((pack) => pack.to === to && pack.name.startsWith(packsOf(owner)))) return false
+      if (!hasExpired && !listed?.packs.some((pack) => pack.to === to && pack.name.startsWith(packPrefixOf(owner)))) return false
     }
   return true
 }
@@ -82,7 +82,7 @@ export async function continuesPacks(known: KnownLogs, archives: readonly Place[
 async function listPacks(store: PackStore, owners: ReadonlySet<string>): Promise<readonly ListedPack[]> {
   const listed: ListedPack[] = []
   for (const owner of owners)
-    for await (const object of objectsBelow(store, packsOf(owner))) {
+    for await (const object of listAllObjects(store, packPrefixOf(owner))) {
       const name = parsePackName(object.name)
       if (name !== undefined) listed.push({ ...name, ...object })
     }
@@ -101,22 +101,26 @@ function bySeries(listed: readonly ListedPack[]): Iterable<readonly ListedPack[]
 }
 
 /** Unlists missing packs, which would block readers forever. Adjacent missing packs are reported as one loss. */
-async function strikeAbsent(known: KnownLog, { name, store }: Place, sizes: ReadonlyMap<string, number>): Promise<readonly PackLoss[]> {
-  const gone: Stretch[] = []
+async function unlistMissing(
+  known: SnapshotLog,
+  { name, store }: NamedStore,
+  sizes: ReadonlyMap<string, number>,
+): Promise<readonly PackLoss[]> {
+  const gone: PositionRange[] = []
   for (const series of known.series.values()) {
     if (series.definition.archive !== name) continue
     const kept: Pack[] = []
     let isInGap = false
     for (const pack of series.packs) {
-      const isThere = sizes.has(pack.name) ? sizes.get(pack.name) === pack.bytes : await isReadable(store, pack)
-      if (isThere) kept.push(pack)
+      const exists = sizes.has(pack.name) ? sizes.get(pack.name) === pack.bytes : await isReadable(store, pack)
+      if (exists) kept.push(pack)
       else gone.push({ from: (isInGap ? gone.pop()?.from : undefined) ?? pack.from, to: pack.to })
       if (kept.length === 0) series.progress = { ...series.progress, start: pack.to }
-      isInGap = !isThere
+      isInGap = !exists
     }
     series.packs = kept
   }
-  return gone.map((stretch) => ({ kind: 'gone', archive: name, log: known.log, ...stretch }))
+  return gone.map((range) => ({ kind: 'gone', archive: name, log: known.log, ...range }))
 }
 
 /** Checks an unlisted pack directly, because listings may be stale. */
@@ -131,24 +135,24 @@ async function isReadable(store: PackStore, { name, bytes }: Pack): Promise<bool
 }
 
 /** Adds the packs written since the snapshot. A newer series is reconstructed from its pack heads. */
-async function extend(known: KnownLog, { name: archive, store }: Place, objects: readonly ListedPack[]): Promise<PackChain> {
+async function extend(known: SnapshotLog, { name: archive, store }: NamedStore, objects: readonly ListedPack[]): Promise<PackChain> {
   const { series: id } = objects[0] as ListedPack
   const old = known.series.get(id)
   // Leftover objects of a closed or removed series are expired or orphaned.
-  const isOver = old === undefined ? id < known.nextSeries : !old.progress.isOpen || old.definition.archive !== archive
-  const chain = await followChain(isOver ? [] : objects, old?.progress.end ?? 0, (object) => readPackHead(store, object))
+  const isClosed = old === undefined ? id < known.nextSeries : !old.progress.isOpen || old.definition.archive !== archive
+  const chain = await followChain(isClosed ? [] : objects, old?.progress.end ?? 0, (object) => readPackHead(store, object))
   // Positions of corrupt packs must not be reused either.
-  if (!isOver) for (const { to } of objects) known.end = Math.max(known.end, to)
+  if (!isClosed) for (const { to } of objects) known.end = Math.max(known.end, to)
   const [first, last] = [chain.packs[0], chain.packs.at(-1)]
   if (first === undefined || last === undefined) return chain
-  const series = old ?? beginSeries({ archive, rules: chain.head?.selection as readonly SelectionRule[], from: first.from })
+  const series = old ?? emptySeries({ archive, rules: chain.head?.selection as readonly SelectionRule[], from: first.from })
   series.packs = series.packs.concat(chain.packs)
   series.progress = { ...series.progress, end: last.to, packedTo: last.to }
   known.series.set(id, series)
   return chain
 }
 
-async function unknownLog({ name, store }: Place, objects: readonly ListedPack[]): Promise<PackLoss> {
+async function unknownLog({ name, store }: NamedStore, objects: readonly ListedPack[]): Promise<PackLoss> {
   const { head } = await followChain(objects.slice(-1), 0, (object) => readPackHead(store, object))
   const filters = ((head?.selection ?? []) as readonly SelectionRule[]).filter(({ isTaken }) => isTaken).map(({ filter }) => filter)
   return { kind: 'unknown-log', archive: name, log: (objects[0] as ListedPack).log, packs: objects.length, filters }

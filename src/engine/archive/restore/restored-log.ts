@@ -8,8 +8,8 @@ import { putJson } from '../../log/archived/archive-keys.ts'
 import { Selection } from '../../log/archived/selection.ts'
 import type { SeriesProgress } from '../../log/archived/series.ts'
 import { encodeState } from '../../log/store/key-layout.ts'
-import type { KnownLog, KnownSeries } from './log-tables.ts'
-import type { Stretch } from './pack-chain.ts'
+import type { SnapshotLog, SnapshotSeries } from './log-tables.ts'
+import type { PositionRange } from './pack-chain.ts'
 
 /** Applied Raft index of a restored log. */
 export const RESTORED_INDEX = 1
@@ -25,14 +25,14 @@ export class RestoredLog {
   /** Append time of the newest record in its packs; undefined without packs. */
   readonly newestMs: number | undefined
   /** Ranges of the old log that had not been archived yet. */
-  readonly unpacked: readonly ({ readonly archive: string } & Stretch)[]
+  readonly unpacked: readonly ({ readonly archive: string } & PositionRange)[]
   /** Topics that had stored messages, and no archive. */
   readonly topicsLost: readonly string[]
-  readonly #known: KnownLog
+  readonly #known: SnapshotLog
   /** Ids of the series that stay open: the last one of each archive, unless it was closed. */
   readonly #open: ReadonlySet<number>
 
-  constructor(known: KnownLog) {
+  constructor(known: SnapshotLog) {
     const all = [...known.series].sort(([a], [b]) => a - b)
     const open = [...new Map(all.map((entry) => [entry[1].definition.archive, entry])).values()].filter(
       ([, { progress }]) => progress.isOpen,
@@ -51,7 +51,7 @@ export class RestoredLog {
     this.unpacked = open
       .map(([, { definition, progress }]) => ({ archive: definition.archive, from: progress.end, to: this.end }))
       .filter(({ from, to }) => from < to)
-    this.topicsLost = known.topics.filter((topic) => !selections.some((selection) => selection.takes(topic)))
+    this.topicsLost = known.topics.filter((topic) => !selections.some((selection) => selection.includes(topic)))
   }
 
   /** The key-value pairs to write to the store. */
@@ -74,7 +74,7 @@ export class RestoredLog {
   }
 
   /** An open series is extended over the lost range, so that readers skip it like records of other topics (D-954). */
-  #progressOf(id: number, { progress, packs }: KnownSeries): SeriesProgress {
+  #progressOf(id: number, { progress, packs }: SnapshotSeries): SeriesProgress {
     const isOpen = this.#open.has(id)
     const sum = (field: 'bytes' | 'records'): number => packs.reduce((total, pack) => total + pack[field], 0)
     return { ...progress, isOpen, end: isOpen ? this.end : progress.end, packs: packs.length, bytes: sum('bytes'), records: sum('records') }

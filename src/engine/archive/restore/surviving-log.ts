@@ -12,7 +12,7 @@ import { HoldingTable } from '../../log/state/holding-table.ts'
 import { tableRanges } from '../../log/state/table-set.ts'
 import { removeStoredLog } from '../../log/store/log-removal.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
-import { KnownLogs, logTablePairs } from './log-tables.ts'
+import { logTablePairs, SnapshotLogs } from './log-tables.ts'
 import { RestoredLog } from './restored-log.ts'
 
 export class SurvivingLog {
@@ -76,7 +76,7 @@ export class SurvivingLog {
   /** Replaces the state by that of an empty log which continues at `end` and still lists its archived packs. */
   async reset(): Promise<void> {
     const { log } = this.#stored
-    const known = new KnownLogs()
+    const known = new SnapshotLogs()
     for await (const page of logTablePairs(this.#kv, [log], async () => {})) for (const pair of page) known.take(pair)
     known.of(log).end = this.end
     await removeStoredLog(this.#kv, log)

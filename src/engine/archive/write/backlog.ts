@@ -16,10 +16,10 @@ const POSITIONS_MAX = 2 ** 30
 
 /** A topic's records before this position are already archived or deleted. Infinity if the series excludes the topic. */
 export function packedBefore({ archive, tables }: StripeMachine, series: Series, topic: string): Position {
-  if (!series.selection.takes(topic)) return Number.POSITIVE_INFINITY
+  if (!series.selection.includes(topic)) return Number.POSITIVE_INFINITY
   let before = tables.topicDeletions.pending.get(topic) ?? 0
   for (const earlier of archive.series)
-    if (earlier.id < series.id && earlier.from <= series.from && earlier.progress.end > before && earlier.selection.takes(topic))
+    if (earlier.id < series.id && earlier.from <= series.from && earlier.progress.end > before && earlier.selection.includes(topic))
       before = earlier.progress.end
   return before
 }
@@ -33,7 +33,7 @@ export class Backlog {
   to: Position
   /** Size of the records to archive. */
   bytes = 0
-  lookedBytes = 0
+  scannedBytes = 0
   readonly #machine: StripeMachine
   readonly #series: Series
   /** Size of all records from `first` on. */
@@ -73,7 +73,7 @@ export class Backlog {
       for (const { bytes } of shares) this.bytes += bytes
     }
     if (this.first !== undefined) this.#heldBytes += chunk.bytes
-    this.lookedBytes += chunk.bytes
+    this.scannedBytes += chunk.bytes
     this.to = chunk.end
   }
 }

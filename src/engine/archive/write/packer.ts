@@ -14,7 +14,7 @@ import type { Range } from '../../log/search/last-match.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
-import { type LeftOut, mergeRecords } from '../merge-records.ts'
+import { type Exclusion, mergeRecords } from '../merge-records.ts'
 import { writePack } from '../pack/pack-writer.ts'
 import { formatPackName } from '../pack-name.ts'
 import { packedBefore } from './backlog.ts'
@@ -51,15 +51,15 @@ export class Packer {
     if (!isWanted()) return false
     const extension = { kind: 'extend', series: series.id, from, to } as const
     if (batches[0] === undefined) return await stripe.changeArchive(extension)
-    const place = { log: machine.log, series: series.id, from: firstRecordOf(batches[0]).position, to }
-    const name = formatPackName({ ...place, owner: await owner(), stamp: random.bytes(STAMP_BYTES).toString('hex') })
-    const { parts, facts } = await writePack(clock, { ...place, selection: series.selection.rules, after: packedTo }, batches.splice(0))
-    const pack: Pack = { name, from: place.from, to, ...facts }
+    const location = { log: machine.log, series: series.id, from: firstRecordOf(batches[0]).position, to }
+    const name = formatPackName({ ...location, owner: await owner(), stamp: random.bytes(STAMP_BYTES).toString('hex') })
+    const { parts, facts } = await writePack(clock, { ...location, selection: series.selection.rules, after: packedTo }, batches.splice(0))
+    const pack: Pack = { name, from: location.from, to, ...facts }
     let isAccepted = false
     try {
       isAccepted = (await this.#put(series.archive, name, parts, isWanted)) && (await stripe.changeArchive({ ...extension, pack }))
     } finally {
-      if (!isAccepted) this.#sweeper.suspect(series.archive, name)
+      if (!isAccepted) this.#sweeper.addCandidate(series.archive, name)
     }
     probe.reached(isAccepted ? 'engine.archive.packed' : 'engine.archive.pack-abandoned')
     this.written.packs += Number(isAccepted)
@@ -92,7 +92,7 @@ async function gather(
   isWanted: () => boolean,
 ): Promise<{ readonly batches: RecordBatch[]; readonly to: Position }> {
   const filters = new FilterSet(series.selection.filters)
-  const leftOut: LeftOut = ({ topics, basePosition }) => {
+  const leftOut: Exclusion = ({ topics, basePosition }) => {
     const before = topics.map((topic) => packedBefore(machine, series, topic))
     return before.some((position) => position > basePosition) ? before : undefined
   }
@@ -101,8 +101,8 @@ async function gather(
   for (let bytes = 0; to < end && bytes < bytesMax && isWanted(); ) {
     const page = await machine.catchUp.readMatching(filters, to, Math.min(READ_BYTES, bytesMax - bytes))
     const next = Math.min(page.next, end)
-    const isSifted = page.next > end || page.batches.some((batch) => leftOut(batch))
-    const taken = isSifted ? mergeRecords([page.batches], next, leftOut).batches : page.batches
+    const needsFiltering = page.next > end || page.batches.some((batch) => leftOut(batch))
+    const taken = needsFiltering ? mergeRecords([page.batches], next, leftOut).batches : page.batches
     for (const batch of taken) bytes += batch.bytes.length
     batches.push(...taken)
     to = next

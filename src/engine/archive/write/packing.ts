@@ -2,7 +2,7 @@
 // Schedules packs for the logs that this node leads. Archives are written independently, so a hung one blocks no other.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
@@ -19,7 +19,7 @@ const AGE_MS_MIN = 5_000
 /** While a replica is low on disk space, a backlog of this age blocks appends. */
 const OVERDUE_MS = 2 * AGE_MS_MIN
 /** How often a series advances over records that it excludes. Each advance costs a Raft entry. */
-const FOLLOW_MS = 10_000
+const ADVANCE_MS = 10_000
 
 /** An open series of a log that is led here. */
 interface Work {
@@ -35,23 +35,23 @@ interface Work {
   /** Records before this position are packed immediately. */
   urgentTo: Position
   /** A node that stores the log is low on disk space. */
-  isPressed: boolean
+  isDiskLow: boolean
 }
 
-export class Packing {
+export class PackScheduler {
   readonly #context: ArchiveContext
   readonly #packer: Packer
-  readonly #onDamage: (log: LogId, position: Position) => void
+  readonly #onCorruption: (log: LogId, position: Position) => void
   readonly #works = new Map<Series, Work>()
   /** By archive. */
-  readonly #slots = new Map<string, Slots>()
-  readonly #underWay = new Set<Promise<void>>()
+  readonly #slots = new Map<string, Semaphore>()
+  readonly #inFlight = new Set<Promise<void>>()
 
   /** `onCorruption` reports unreadable local records. */
-  constructor(context: ArchiveContext, packer: Packer, onDamage: (log: LogId, position: Position) => void) {
+  constructor(context: ArchiveContext, packer: Packer, onCorruption: (log: LogId, position: Position) => void) {
     this.#context = context
     this.#packer = packer
-    this.#onDamage = onDamage
+    this.#onCorruption = onCorruption
   }
 
   /** Append time of the oldest unarchived record. Undefined without a backlog, or on a follower. */
@@ -65,7 +65,7 @@ export class Packing {
   }
 
   /** Packs the records before `to` immediately, if this node leads the log. */
-  urge(stripe: Stripe, to: Position): void {
+  flush(stripe: Stripe, to: Position): void {
     for (const series of stripe.leading ? stripe.machine.archive.series : []) {
       if (!series.progress.isOpen) continue
       const work = this.#workOf(stripe, series)
@@ -74,27 +74,27 @@ export class Packing {
   }
 
   /** Starts due work in the background. `fullNodes` are low on disk space. */
-  look(fullNodes: readonly NodeId[]): void {
+  poll(fullNodes: readonly NodeId[]): void {
     const current = new Set<Series>()
     for (const stripe of this.#context.logs.all) {
       const { archive, tables, tail } = stripe.machine
-      const isPressed = fullNodes.some((node) => tables.holdings.get(node)?.holding !== 'newest')
-      archive.holdsAppends = isPressed && archive.series.some((series) => this.#isOverdue(stripe, series))
+      const isDiskLow = fullNodes.some((node) => tables.holdings.get(node)?.holding !== 'newest')
+      archive.blocksAppends = isDiskLow && archive.series.some((series) => this.#isOverdue(stripe, series))
       if (!stripe.leading) continue
       for (const series of archive.series) {
         if (!series.progress.isOpen) continue
         current.add(series)
         const work = this.#workOf(stripe, series)
-        work.isPressed = isPressed
-        if (!work.isBusy && series.progress.end < tail.storedEnd) this.#begin(work)
+        work.isDiskLow = isDiskLow
+        if (!work.isBusy && series.progress.end < tail.storedEnd) this.#start(work)
       }
     }
     for (const [series, { isBusy }] of this.#works) if (!isBusy && !current.has(series)) this.#works.delete(series)
   }
 
   /** Waits for in-flight work at shutdown. */
-  async ended(): Promise<void> {
-    await Promise.all(this.#underWay)
+  async drain(): Promise<void> {
+    await Promise.all(this.#inFlight)
   }
 
   /** A follower does not know the backlog's age and assumes it is overdue, so that no appends slip through when it becomes leader. */
@@ -103,7 +103,7 @@ export class Packing {
     if (!isOpen || end >= machine.tail.storedEnd) return false
     if (!leading) return true
     const backlog = this.#works.get(series)?.backlog
-    if (backlog?.from !== end || backlog.to === end) return machine.archive.holdsAppends
+    if (backlog?.from !== end || backlog.to === end) return machine.archive.blocksAppends
     return backlog.first !== undefined && this.#context.clock.realtime() - backlog.first.timeMs >= OVERDUE_MS
   }
 
@@ -117,21 +117,21 @@ export class Packing {
       extendedAtMs: this.#context.clock.monotonic(),
       isBusy: false,
       urgentTo: 0,
-      isPressed: false,
+      isDiskLow: false,
     }
     this.#works.set(series, work)
     return work
   }
 
-  #begin(work: Work): void {
+  #start(work: Work): void {
     work.isBusy = true
-    const underWay = this.#catchUp(work)
+    const inFlight = this.#catchUp(work)
       .catch((error: unknown) => this.#failed(work, error))
       .finally(() => {
         work.isBusy = false
-        this.#underWay.delete(underWay)
+        this.#inFlight.delete(inFlight)
       })
-    this.#underWay.add(underWay)
+    this.#inFlight.add(inFlight)
   }
 
   /** The next poll retries. */
@@ -139,7 +139,7 @@ export class Packing {
     const { log, isAbandoned } = stripe.machine
     if (isAbandoned) return
     if (!isPlatformError(error)) throw error
-    if (error.code === ERROR_CODES.dataDamaged) this.#onDamage(log, backlog.first?.position ?? backlog.to)
+    if (error.code === ERROR_CODES.dataDamaged) this.#onCorruption(log, backlog.first?.position ?? backlog.to)
     this.#context.logger.log('debug', 'packing failed; will retry', { log, archive: series.archive, reason: error.message })
   }
 
@@ -166,12 +166,12 @@ export class Packing {
     const isUrgent = from < work.urgentTo
     // First advance over excluded records, which needs no archive access.
     const clearTo = first?.position ?? to
-    const isFar = isUrgent || backlog.lookedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= FOLLOW_MS
-    if (clearTo > from && isFar) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
+    const shouldAdvance = isUrgent || backlog.scannedBytes >= archive.packBytes || clock.monotonic() - work.extendedAtMs >= ADVANCE_MS
+    if (clearTo > from && shouldAdvance) return await stripe.changeArchive({ kind: 'extend', series: series.id, from, to: clearTo })
     if (first === undefined) return false
-    const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, work.isPressed ? 0 : plan().shortestLocalAgeMs(archive.name)))
+    const ageMsMax = Math.min(archive.packAgeMs, Math.max(AGE_MS_MIN, work.isDiskLow ? 0 : plan().shortestLocalAgeMs(archive.name)))
     if (!isUrgent && !backlog.isFull(archive.packBytes) && clock.realtime() - first.timeMs < ageMsMax) return false
-    const slots = this.#slots.get(archive.name) ?? new Slots(PACKS_AT_ONCE)
+    const slots = this.#slots.get(archive.name) ?? new Semaphore(PACKS_AT_ONCE)
     this.#slots.set(archive.name, slots)
     return await slots.run(async () =>
       series.progress.end === from ? await this.#packer.pack(stripe, series, { from: first.position, to }, 2 * archive.packBytes) : true,

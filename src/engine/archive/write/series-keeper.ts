@@ -22,7 +22,7 @@ interface Expiry {
   readonly oldest: Pack
 }
 
-export class SeriesKeeper {
+export class SeriesReconciler {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
   readonly #isCompacted: (log: LogId) => boolean | undefined
@@ -48,7 +48,7 @@ export class SeriesKeeper {
   }
 
   /** Runs only on the log's leader. */
-  async follow(stripe: Stripe): Promise<void> {
+  async reconcile(stripe: Stripe): Promise<void> {
     const { machine } = stripe
     const table = machine.archive
     if (this.#isCompacted(machine.log) === undefined) return
@@ -64,7 +64,7 @@ export class SeriesKeeper {
   }
 
   /** Drops an unreadable pack, from any replica. False if the series does not list it. */
-  async giveUp(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
+  async dropCorrupt(stripe: Stripe, id: number, pack: Pack): Promise<boolean> {
     const series = stripe.machine.archive.get(id)
     if (series === undefined) return false
     const { revision } = series.progress
@@ -76,18 +76,18 @@ export class SeriesKeeper {
   async #drop(stripe: Stripe, series: Series, revision: number, packs: readonly Pack[], start: Position): Promise<boolean> {
     const dropped = packs.map(({ to, bytes, records }) => ({ to, bytes, records }))
     if (!(await stripe.changeArchive({ kind: 'drop', series: series.id, revision, start, packs: dropped }))) return false
-    for (const { name } of packs) this.#sweeper.suspect(series.archive, name)
+    for (const { name } of packs) this.#sweeper.addCandidate(series.archive, name)
     return true
   }
 
   #selectionsOf(stripe: Stripe): ReadonlyMap<string, Selection> {
     const plan = this.#context.plan()
-    let known = this.#selections.get(stripe)
-    if (known?.plan !== plan) {
-      known = { plan, selections: plan.selections(this.#context.logs.describe(stripe.machine.log)?.topic) }
-      this.#selections.set(stripe, known)
+    let cached = this.#selections.get(stripe)
+    if (cached?.plan !== plan) {
+      cached = { plan, selections: plan.selections(this.#context.logs.describe(stripe.machine.log)?.topic) }
+      this.#selections.set(stripe, cached)
     }
-    return known.selections
+    return cached.selections
   }
 
   async #expire(stripe: Stripe, series: Series): Promise<void> {
@@ -95,10 +95,10 @@ export class SeriesKeeper {
     const { machine } = stripe
     const plan = this.#context.plan()
     const { revision, start } = series.progress
-    const known = this.#expiries.get(series)
-    const ageMs = known?.plan === plan ? known.ageMs : plan.longestAgeMs(series.selection, series.archive)
+    const cached = this.#expiries.get(series)
+    const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)
     const isExpired = ({ to, newestMs }: Pack): boolean => to <= machine.tables.trim.position || newestMs < clock.realtime() - ageMs
-    if (known?.plan === plan && known.revision === revision && !isExpired(known.oldest)) return
+    if (cached?.plan === plan && cached.revision === revision && !isExpired(cached.oldest)) return
     const list = new PackList(kv, machine)
     await list.upToDate()
     const packs = await list.after(series.id, start, DROPPED_MAX)

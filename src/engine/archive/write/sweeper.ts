@@ -7,10 +7,10 @@ import type { Archive } from '#contract/client/pack-store'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
-import { type PackName, packsOf, parsePackName } from '../pack-name.ts'
+import { type PackName, packPrefixOf, parsePackName } from '../pack-name.ts'
 
 /** Deletion candidates per archive. The next listing finds any overflow. */
-const SUSPECTS_MAX = 100_000
+const CANDIDATES_MAX = 100_000
 const DELETED_AT_ONCE = 256
 /** Listing interval as a multiple of `delete_after`: daily by default. */
 const LISTING_FACTOR = 96
@@ -22,25 +22,25 @@ type Verdict = 'listed' | 'open' | 'orphan'
 
 export class Sweeper {
   readonly #context: ArchiveContext
-  readonly #goneLogs: () => Promise<(log: LogId) => boolean>
+  readonly #removedLogs: () => Promise<(log: LogId) => boolean>
   /** Deletion candidates by archive, oldest first, with the monotonic time at which they were added. */
-  readonly #suspects = new Map<string, Map<string, number>>()
+  readonly #candidates = new Map<string, Map<string, number>>()
   /** By archive, monotonic. */
   readonly #listingDueMs = new Map<string, number>()
   /** Objects deleted since the start. */
   deleted = 0
 
   /** `removedLogs` queries the catalogue. */
-  constructor(context: ArchiveContext, goneLogs: () => Promise<(log: LogId) => boolean>) {
+  constructor(context: ArchiveContext, removedLogs: () => Promise<(log: LogId) => boolean>) {
     this.#context = context
-    this.#goneLogs = goneLogs
+    this.#removedLogs = removedLogs
   }
 
   /** The object is deleted after `delete_after`, if it is an orphan then. */
-  suspect(archive: string, name: string): void {
-    const suspects = this.#suspects.get(archive) ?? new Map<string, number>()
-    this.#suspects.set(archive, suspects)
-    if (suspects.size < SUSPECTS_MAX && !suspects.has(name)) suspects.set(name, this.#context.clock.monotonic())
+  addCandidate(archive: string, name: string): void {
+    const candidates = this.#candidates.get(archive) ?? new Map<string, number>()
+    this.#candidates.set(archive, candidates)
+    if (candidates.size < CANDIDATES_MAX && !candidates.has(name)) candidates.set(name, this.#context.clock.monotonic())
   }
 
   /** Brings the next listing forward, to find the packs of a removed log. */
@@ -63,53 +63,53 @@ export class Sweeper {
 
   async #list({ name: archive }: Archive): Promise<void> {
     const { access, owner, isStopping } = this.#context
-    const prefix = packsOf(await owner())
-    const isGone = await this.#goneLogs()
+    const prefix = packPrefixOf(await owner())
+    const isGone = await this.#removedLogs()
     for (let after: string | undefined; !isStopping(); ) {
       const objects = await access.use(archive, 'deleting', ({ store }) => store.list(prefix, after))
       if (objects.length === 0) return
-      for (const { name } of objects) if ((await this.#judge(name, isGone)) !== 'listed') this.suspect(archive, name)
+      for (const { name } of objects) if ((await this.#classify(name, isGone)) !== 'listed') this.addCandidate(archive, name)
       after = objects.at(-1)?.name
     }
   }
 
   async #deleteDue({ name: archive, deleteAfterMs }: Archive): Promise<void> {
     const { access, clock, probe, isStopping } = this.#context
-    const suspects = this.#suspects.get(archive)
-    while (suspects !== undefined && !isStopping()) {
+    const candidates = this.#candidates.get(archive)
+    while (candidates !== undefined && !isStopping()) {
       const due: string[] = []
-      for (const [name, sinceMs] of suspects) {
+      for (const [name, sinceMs] of candidates) {
         if (due.length === DELETED_AT_ONCE || clock.monotonic() - sinceMs < deleteAfterMs) break
         due.push(name)
       }
       if (due.length === 0) return
-      const isGone = await this.#goneLogs()
+      const isGone = await this.#removedLogs()
       const verdicts: Verdict[] = []
-      for (const name of due) verdicts.push(await this.#judge(name, isGone))
+      for (const name of due) verdicts.push(await this.#classify(name, isGone))
       const orphans = due.filter((_, at) => verdicts[at] === 'orphan')
       if (orphans.length > 0) {
         await access.use(archive, 'deleting', ({ store }) => store.remove(orphans))
         probe.reached('engine.archive.swept')
       }
       this.deleted += orphans.length
-      for (const name of due) suspects.delete(name)
-      for (const [at, name] of due.entries()) if (verdicts[at] === 'open') this.suspect(archive, name)
+      for (const name of due) candidates.delete(name)
+      for (const [at, name] of due.entries()) if (verdicts[at] === 'open') this.addCandidate(archive, name)
     }
   }
 
   /** Foreign objects count as listed, so they are never deleted. */
-  async #judge(name: string, isGone: (log: LogId) => boolean): Promise<Verdict> {
+  async #classify(name: string, isGone: (log: LogId) => boolean): Promise<Verdict> {
     const parsed = parsePackName(name)
     if (parsed === undefined || parsed.owner !== (await this.#context.owner())) return 'listed'
     if (isGone(parsed.log)) return 'orphan'
     const machine = this.#context.logs.get(parsed.log)?.machine
     if (machine?.stored === undefined) return 'open'
-    const verdict = await machine.replacement.read(() => this.#judgeBy(machine, name, parsed))
+    const verdict = await machine.replacement.read(() => this.#classifyBy(machine, name, parsed))
     return machine.isAbandoned ? 'open' : verdict
   }
 
   /** Safe even on a lagging replica, because a series never moves backwards. */
-  async #judgeBy(machine: StripeMachine, name: string, { series: id, from, to }: PackName): Promise<Verdict> {
+  async #classifyBy(machine: StripeMachine, name: string, { series: id, from, to }: PackName): Promise<Verdict> {
     const progress = machine.archive.get(id)?.progress
     const isPassed = progress === undefined ? id < machine.archive.nextSeries : !progress.isOpen || progress.end > from
     if (!isPassed) return 'open'

@@ -8,7 +8,7 @@ import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendOutcome } from '#contract/client/engine-client'
-import { batchLengthOf, ENTRY_ROOM_BYTES, type RecordBatch } from '#contract/record/record-batch'
+import { batchLengthOf, ENTRY_SPARE_BYTES, type RecordBatch } from '#contract/record/record-batch'
 
 /** Identifies a batch. Each incarnation (`boot`) of a node numbers its batches consecutively per log. */
 export interface AppendNumber {
@@ -36,7 +36,7 @@ export type NumberedOutcome =
 export const NOT_LEADER: NumberedOutcome = { kind: 'refused', reason: 'notLeader' }
 
 const TRAILER_MAGIC = 0x524d514e // 'RMQN'
-const TRAILER_BYTES = ENTRY_ROOM_BYTES
+const TRAILER_BYTES = ENTRY_SPARE_BYTES
 
 /** A batch and the entry that holds it: both are views of the same memory. */
 export interface NumberedEntry {
@@ -46,15 +46,15 @@ export interface NumberedEntry {
 
 /** Appends the trailer. A batch that may already be in a log is copied first, because the leader rewrites its header. */
 export function numberedEntry(batch: RecordBatch, { node, boot, number }: EntryNumber): NumberedEntry {
-  const isFresh = batch.term === 0 && batch.room >= TRAILER_BYTES
-  const free = isFresh ? batch : batch.copy(TRAILER_BYTES)
-  const { bytes } = free
+  const isFresh = batch.term === 0 && batch.spareBytes >= TRAILER_BYTES
+  const writable = isFresh ? batch : batch.copy(TRAILER_BYTES)
+  const { bytes } = writable
   const data = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length + TRAILER_BYTES)
   data.writeUInt32BE(TRAILER_MAGIC, bytes.length)
   data.writeUInt32BE(node, bytes.length + 4)
   writeUint64(data, boot, bytes.length + 8)
   writeUint64(data, number, bytes.length + 16)
-  return { batch: free, data }
+  return { batch: writable, data }
 }
 
 /** Strips the trailer from an entry. Does not validate the batch. */

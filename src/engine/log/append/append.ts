@@ -5,7 +5,7 @@ import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { AppendOutcome, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
-import type { NumberedDone } from './numbered-appends.ts'
+import type { NumberedCallback } from './numbered-appends.ts'
 
 /** Receives the outcome of a proposal exactly once. Only a refusal may be reported before `propose` returns. */
 export interface ProposalWaiter {
@@ -26,7 +26,7 @@ export type AppendDone = (outcome: AppendOutcome) => void
 
 export interface AppendReserve {
   /** Whether the disk has space for a batch of this size. If so, the batch is counted as stored. */
-  takesNew(bytes: number): boolean
+  tryReserve(bytes: number): boolean
 }
 
 /** The log that proposed an `Append`. */
@@ -47,9 +47,9 @@ export class Append implements ProposalWaiter {
   readonly proposedAtMs: number
   /** Undefined when this node is the log's only writer. */
   readonly number: AppendNumber | undefined
-  readonly done: NumberedDone
+  readonly done: NumberedCallback
   /** Callbacks of later batches that contain duplicates of these records. */
-  #followers: AppendDone[] | undefined
+  #waiters: AppendDone[] | undefined
   readonly #owner: AppendOwner
 
   constructor(
@@ -60,7 +60,7 @@ export class Append implements ProposalWaiter {
     term: number,
     proposedAtMs: number,
     number: AppendNumber | undefined,
-    done: NumberedDone,
+    done: NumberedCallback,
   ) {
     this.#owner = owner
     this.batch = batch
@@ -83,8 +83,8 @@ export class Append implements ProposalWaiter {
 
   /** Reports this batch's outcome to `done` as well. */
   follow(done: AppendDone): void {
-    this.#followers ??= []
-    this.#followers.push(done)
+    this.#waiters ??= []
+    this.#waiters.push(done)
   }
 
   /** Maps a proposal error to an outcome, which is 'unknown' unless the batch was definitely not stored. */
@@ -97,11 +97,11 @@ export class Append implements ProposalWaiter {
 
   settle(outcome: NumberedOutcome): void {
     this.done(outcome)
-    if (this.#followers !== undefined) for (const done of this.#followers) done(outcome.kind === 'refused' ? UNKNOWN : outcome)
+    if (this.#waiters !== undefined) for (const done of this.#waiters) done(outcome.kind === 'refused' ? UNKNOWN : outcome)
   }
 }
 
-export const later = <Outcome>(done: (outcome: Outcome) => void, outcome: Outcome): void => queueMicrotask(() => done(outcome))
+export const deferCallback = <Outcome>(done: (outcome: Outcome) => void, outcome: Outcome): void => queueMicrotask(() => done(outcome))
 
 const UNKNOWN: AppendOutcome = { kind: 'unknown' }
 /** Errors after which another replica may accept the batch. */

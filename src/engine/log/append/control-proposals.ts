@@ -17,22 +17,22 @@ interface WaitingRelease extends Release {
   readonly reject: (error: Error) => void
 }
 
-const REPEATED: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
-const REPEAT_MS = 20
+const RETRIABLE_CODES: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
+const RETRY_DELAY_MS = 20
 /** How long to retry while the log has no leader. Matches the timeout for publishing. */
-const PATIENCE_MS = 10_000
+const RETRY_TIMEOUT_MS = 10_000
 
 export class ControlProposals {
   readonly #clock: Clock
   readonly #submit: (data: Buffer, waiter: ProposalWaiter) => void
   /** Whether the log has other replicas, one of which may lead. */
-  readonly #isShared: () => boolean
+  readonly #isReplicated: () => boolean
   #releases: WaitingRelease[] = []
 
-  constructor(clock: Clock, submit: (data: Buffer, waiter: ProposalWaiter) => void, isShared: () => boolean) {
+  constructor(clock: Clock, submit: (data: Buffer, waiter: ProposalWaiter) => void, isReplicated: () => boolean) {
     this.#clock = clock
     this.#submit = submit
-    this.#isShared = isShared
+    this.#isReplicated = isReplicated
   }
 
   /** Resolves after the commit, with whether the log knew the sequence. */
@@ -44,15 +44,15 @@ export class ControlProposals {
   }
 
   forget(publishers: readonly number[]): Promise<void> {
-    return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeForget(publishers), () => resolve(), reject))
+    return new Promise<void>((resolve, reject) => this.#proposeWithRetry(encodeForget(publishers), () => resolve(), reject))
   }
 
   trim(position: Position): Promise<void> {
-    return new Promise<void>((resolve, reject) => this.#proposeUntilDone(encodeTrim(position), () => resolve(), reject))
+    return new Promise<void>((resolve, reject) => this.#proposeWithRetry(encodeTrim(position), () => resolve(), reject))
   }
 
   /** Resolves after the commit, with whether the table changed. `term` restricts the proposal to that term's leader. */
-  hold(change: HoldingChange, term?: number): Promise<boolean> {
+  setHolding(change: HoldingChange, term?: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const committed = (_index: number, reply: unknown): void => resolve((reply as readonly boolean[])[0] === true)
       this.#submit(encodeHold(change), { committed, failed: reject, ...(term !== undefined && { term }) })
@@ -70,12 +70,12 @@ export class ControlProposals {
   }
 
   /** Retries an idempotent command, so that clients do not notice a leader change. */
-  #proposeUntilDone(data: Buffer, committed: (reply: unknown) => void, failed: (error: PlatformError) => void): void {
-    const giveUpAtMs = this.#clock.monotonic() + PATIENCE_MS
+  #proposeWithRetry(data: Buffer, committed: (reply: unknown) => void, failed: (error: PlatformError) => void): void {
+    const deadlineMs = this.#clock.monotonic() + RETRY_TIMEOUT_MS
     const propose = (): void =>
       this.propose(data, committed, (error) => {
-        const mayRepeat = this.#isShared() && REPEATED.has(error.code) && this.#clock.monotonic() < giveUpAtMs
-        if (mayRepeat) this.#clock.after(REPEAT_MS, propose)
+        const mayRetry = this.#isReplicated() && RETRIABLE_CODES.has(error.code) && this.#clock.monotonic() < deadlineMs
+        if (mayRetry) this.#clock.after(RETRY_DELAY_MS, propose)
         else failed(error)
       })
     propose()
@@ -85,7 +85,7 @@ export class ControlProposals {
   #proposeReleases(): void {
     const releases = this.#releases
     this.#releases = []
-    this.#proposeUntilDone(
+    this.#proposeWithRetry(
       encodeRelease(releases),
       (reply) => {
         const known = reply as readonly boolean[]

@@ -23,7 +23,7 @@ export class MissingBatches {
     this.#clock = clock
   }
 
-  note(fields: PackedFields): void {
+  record(fields: PackedFields): void {
     if (this.overtakes(fields)) return
     if (this.#missing.size === PRODUCERS_MAX) this.#missing.delete(this.#missing.keys().next().value as number)
     this.#missing.set(fields.producer, { fields, untilMs: this.#clock.monotonic() + MISSING_MS_MAX })

@@ -2,31 +2,31 @@
 // Deduplicates and orders numbered batches on the leader. Each number is checked against the writer table and the batches in flight
 // before anything is proposed.
 
-import type { WriterTable, WrittenPlace } from '../state/writer-table.ts'
+import type { NumberedRange, WriterTable } from '../state/writer-table.ts'
 import type { AppendNumber, NumberedOutcome } from './append-number.ts'
 
-export type NumberedDone = (outcome: NumberedOutcome) => void
+export type NumberedCallback = (outcome: NumberedOutcome) => void
 
 /** An accepted numbered batch that has no outcome yet. */
 export class NumberedAppend {
   readonly number: AppendNumber
-  readonly #dones: NumberedDone[]
-  readonly #over: (append: NumberedAppend) => void
+  readonly #callbacks: NumberedCallback[]
+  readonly #onSettled: (append: NumberedAppend) => void
 
-  constructor(number: AppendNumber, done: NumberedDone, over: (append: NumberedAppend) => void) {
+  constructor(number: AppendNumber, done: NumberedCallback, onSettled: (append: NumberedAppend) => void) {
     this.number = number
-    this.#dones = [done]
-    this.#over = over
+    this.#callbacks = [done]
+    this.#onSettled = onSettled
   }
 
   /** Gives a retry of this batch the same outcome. */
-  follow(done: NumberedDone): void {
-    this.#dones.push(done)
+  addWaiter(done: NumberedCallback): void {
+    this.#callbacks.push(done)
   }
 
   readonly settle = (outcome: NumberedOutcome): void => {
-    this.#over(this)
-    for (const done of this.#dones) done(outcome)
+    this.#onSettled(this)
+    for (const done of this.#callbacks) done(outcome)
   }
 }
 
@@ -36,12 +36,12 @@ export type Verdict =
   | 'outOfOrder'
   | 'fenced'
   | { readonly kind: 'inFlight'; readonly append: NumberedAppend }
-  | { readonly kind: 'stored'; readonly place: WrittenPlace }
+  | { readonly kind: 'stored'; readonly place: NumberedRange }
 
 export class NumberedAppends {
   readonly #table: WriterTable
   /** By node, in order of acceptance. */
-  readonly #underWay = new Map<number, NumberedAppend[]>()
+  readonly #inFlight = new Map<number, NumberedAppend[]>()
   /** By node: a batch that arrived while this replica had unapplied entries, and the commit index at that time. */
   readonly #arrivals = new Map<number, Pick<AppendNumber, 'boot' | 'number'> & { readonly commit: number }>()
 
@@ -49,17 +49,17 @@ export class NumberedAppends {
     this.#table = table
   }
 
-  judge({ node, boot, number, lowest }: AppendNumber): Verdict {
-    const underWay = this.#underWay.get(node) ?? []
+  classify({ node, boot, number, lowest }: AppendNumber): Verdict {
+    const inFlight = this.#inFlight.get(node) ?? []
     const writer = this.#table.get(node)
-    if (boot < Math.max(underWay.at(-1)?.number.boot ?? 0, writer?.boot ?? 0)) return 'fenced'
+    if (boot < Math.max(inFlight.at(-1)?.number.boot ?? 0, writer?.boot ?? 0)) return 'fenced'
     let last: number | undefined
     if (writer?.boot === boot) {
       const place = writer.places.find((one) => one.number === number)
       if (place !== undefined) return { kind: 'stored', place }
       last = writer.places.at(-1)?.number
     }
-    for (const append of underWay) {
+    for (const append of inFlight) {
       if (append.number.boot !== boot) continue
       if (append.number.number === number) return { kind: 'inFlight', append }
       last = Math.max(last ?? 0, append.number.number)
@@ -77,28 +77,28 @@ export class NumberedAppends {
     return applied < arrival.commit
   }
 
-  begin(number: AppendNumber, done: NumberedDone): NumberedAppend {
+  start(number: AppendNumber, done: NumberedCallback): NumberedAppend {
     const append = new NumberedAppend(number, done, (settled) => this.#end(settled))
-    const underWay = this.#underWay.get(number.node)
-    if (underWay === undefined) this.#underWay.set(number.node, [append])
-    else underWay.push(append)
+    const inFlight = this.#inFlight.get(number.node)
+    if (inFlight === undefined) this.#inFlight.set(number.node, [append])
+    else inFlight.push(append)
     return append
   }
 
   /** Withdraws a batch that could not be proposed. Its successors are refused from now on, even before its outcome is reported. */
   withdraw(number: AppendNumber): void {
-    const append = this.#underWay.get(number.node)?.find((other) => other.number === number)
+    const append = this.#inFlight.get(number.node)?.find((other) => other.number === number)
     if (append !== undefined) this.#end(append)
   }
 
   /** Starts a new term. Batches that were in flight are now in the table or lost; each still gets its outcome. */
   clear(): void {
-    this.#underWay.clear()
+    this.#inFlight.clear()
   }
 
   #end(append: NumberedAppend): void {
-    const underWay = this.#underWay.get(append.number.node)
-    const at = underWay?.indexOf(append) ?? -1
-    if (at >= 0) underWay?.splice(at, 1)
+    const inFlight = this.#inFlight.get(append.number.node)
+    const at = inFlight?.indexOf(append) ?? -1
+    if (at >= 0) inFlight?.splice(at, 1)
   }
 }

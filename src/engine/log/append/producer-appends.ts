@@ -6,18 +6,18 @@ import type { AppendOutcome } from '#contract/client/engine-client'
 import { type PackedFields, sequenceAfter } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { type ProducedBatch, type ProducerTable, producerFieldsOf } from '../state/producer-table.ts'
-import { encodeWritten, outcomeAt, type Place, placeOfRejection } from '../state/writer-table.ts'
-import { type Append, later, type ProposalWaiter } from './append.ts'
+import { type BatchRange, encodeWritten, outcomeAt, rangeOfRejection } from '../state/writer-table.ts'
+import { type Append, deferCallback, type ProposalWaiter } from './append.ts'
 import { type AppendNumber, NOT_LEADER, type NumberedOutcome } from './append-number.ts'
 import { MissingBatches } from './missing-batches.ts'
-import type { NumberedAppends, NumberedDone } from './numbered-appends.ts'
+import type { NumberedAppends, NumberedCallback } from './numbered-appends.ts'
 
-export interface ProducersLog {
+export interface ProducerAppendsDeps {
   readonly table: ProducerTable
   readonly numbered: NumberedAppends
   submit(data: Buffer, waiter: ProposalWaiter): void
   /** Reports `count` duplicate messages. */
-  repeated(count: number): void
+  onDuplicates(count: number): void
 }
 
 interface InFlight extends ProducedBatch {
@@ -29,39 +29,39 @@ interface InFlight extends ProducedBatch {
 type Verdict = 'next' | 'early' | 'sequence' | 'producer-epoch' | ProducedBatch | InFlight
 
 export class ProducerAppends {
-  readonly #log: ProducersLog
+  readonly #deps: ProducerAppendsDeps
   readonly #missing: MissingBatches
   /** By producer, in the order in which they were proposed in this term. */
   readonly #inFlight = new Map<number, InFlight[]>()
   #term = 0
 
-  constructor(clock: Clock, log: ProducersLog) {
-    this.#log = log
+  constructor(clock: Clock, deps: ProducerAppendsDeps) {
+    this.#deps = deps
     this.#missing = new MissingBatches(clock)
   }
 
   /** Starts a new term. Batches that were in flight are now in the table or lost. */
-  lead(term: number): void {
+  startTerm(term: number): void {
     this.#term = term
     this.#inFlight.clear()
   }
 
   /** Returns false if the batch should be proposed. Otherwise calls `done` asynchronously. */
-  answers(batch: RecordBatch, done: NumberedDone, number: AppendNumber | undefined): boolean {
+  intercept(batch: RecordBatch, done: NumberedCallback, number: AppendNumber | undefined): boolean {
     const fields = producerFieldsOf(batch)
-    const verdict = fields === undefined ? 'next' : this.#judge(fields)
+    const verdict = fields === undefined ? 'next' : this.#classify(fields)
     if (verdict === 'next') return false
     if (verdict === 'early') this.#refuse(number, done, BUSY)
-    else if (typeof verdict === 'string') this.#answer(placeOfRejection(verdict), done, number)
+    else if (typeof verdict === 'string') this.#respond(rangeOfRejection(verdict), done, number)
     else {
-      this.#log.repeated(verdict.count)
+      this.#deps.onDuplicates(verdict.count)
       if ('append' in verdict && number === undefined) verdict.append.follow(done)
-      else this.#answer({ base: verdict.base, end: verdict.base + verdict.count }, done, number)
+      else this.#respond({ base: verdict.base, end: verdict.base + verdict.count }, done, number)
     }
     return true
   }
 
-  proposed(append: Append): void {
+  onProposed(append: Append): void {
     const fields = producerFieldsOf(append.batch)
     if (fields === undefined) return
     const { producer, producerEpoch: epoch, firstSequence, count } = fields
@@ -71,7 +71,7 @@ export class ProducerAppends {
   }
 
   /** Called when a proposal has been committed or has failed. */
-  landed(append: Append): void {
+  onSettled(append: Append): void {
     const producer = producerFieldsOf(append.batch)?.producer
     if (producer === undefined) return
     const left = this.#inFlight.get(producer)?.filter((other) => other.append !== append) ?? []
@@ -80,15 +80,15 @@ export class ProducerAppends {
   }
 
   /** Called when the log refuses a batch with a retriable error. */
-  missed(batch: RecordBatch): void {
+  onRefused(batch: RecordBatch): void {
     const fields = producerFieldsOf(batch)
-    if (fields !== undefined) this.#missing.note(fields)
+    if (fields !== undefined) this.#missing.record(fields)
   }
 
-  #judge(fields: PackedFields): Verdict {
+  #classify(fields: PackedFields): Verdict {
     const { producer, producerEpoch, firstSequence, count } = fields
     const overtakes = this.#missing.overtakes(fields)
-    const stored = this.#log.table.get(producer)
+    const stored = this.#deps.table.get(producer)
     const inFlight = this.#inFlight.get(producer) ?? []
     const epoch = inFlight.at(-1)?.epoch ?? stored?.epoch
     if (epoch === undefined) return overtakes ? 'early' : 'next'
@@ -104,19 +104,19 @@ export class ProducerAppends {
    * In a cluster the response is first committed as an entry (D-804). That orders it after the original batch, proves that this
    * replica still leads and has a current table, and leaves no gap in the writer's numbers for the next leader.
    */
-  #answer(place: Place, done: NumberedDone, number: AppendNumber | undefined): void {
-    if (number === undefined) later(done, outcomeAt(place))
+  #respond(place: BatchRange, done: NumberedCallback, number: AppendNumber | undefined): void {
+    if (number === undefined) deferCallback(done, outcomeAt(place))
     else
-      this.#log.submit(encodeWritten({ ...number, ...place }), {
+      this.#deps.submit(encodeWritten({ ...number, ...place }), {
         term: this.#term,
         committed: () => done(outcomeAt(place)),
         failed: () => this.#refuse(number, done, NOT_LEADER),
       })
   }
 
-  #refuse(number: AppendNumber | undefined, done: NumberedDone, outcome: NumberedOutcome): void {
-    if (number !== undefined) this.#log.numbered.withdraw(number)
-    later(done, outcome)
+  #refuse(number: AppendNumber | undefined, done: NumberedCallback, outcome: NumberedOutcome): void {
+    if (number !== undefined) this.#deps.numbered.withdraw(number)
+    deferCallback(done, outcome)
   }
 }
 

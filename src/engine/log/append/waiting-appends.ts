@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A bounded queue of batches that wait for their log to be created.
 
-import { REFUSING_BYTES } from '#base/pace/write-budget'
+import { WRITE_BACKLOG_BYTES_MAX } from '#base/pace/write-budget'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
@@ -15,7 +15,7 @@ export class WaitingAppends {
   #bytes = 0
   readonly #bytesMax: number
 
-  constructor(bytesMax = REFUSING_BYTES) {
+  constructor(bytesMax = WRITE_BACKLOG_BYTES_MAX) {
     this.#bytesMax = bytesMax
   }
 

@@ -11,7 +11,7 @@
 import { prefixEnd, uint64Bytes } from '#base/binary/bytes'
 import type { KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { damaged, keysOfKind, LOG_PREFIX_BYTES } from '../store/key-layout.ts'
+import { corruptLog, keysOfKind, LOG_PREFIX_BYTES } from '../store/key-layout.ts'
 
 export const ARCHIVE_KEY_KIND = 'a'
 export const PART = { head: 0, definition: 1, progress: 2, hidden: 3, own: 4, pack: 5 } as const
@@ -78,7 +78,7 @@ export function parseJson<Value>(bytes: Buffer): Value {
   try {
     return JSON.parse(bytes.toString()) as Value
   } catch {
-    throw damaged('the state of its archives is not valid JSON')
+    throw corruptLog('the state of its archives is not valid JSON')
   }
 }
 

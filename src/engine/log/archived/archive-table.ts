@@ -7,7 +7,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { FilterSet } from '../read/filter-set.ts'
 import { type ControlRecord, corruptEntry, encodeControl } from '../state/control-record.ts'
 import type { CommandContext, ReplicatedTable, SnapshotContent } from '../state/replicated-table.ts'
-import { damaged } from '../store/key-layout.ts'
+import { corruptLog } from '../store/key-layout.ts'
 import { ARCHIVE_KEY_KIND, ArchiveKeys, hiddenTopicOf, PART, parseJson, partOf, putJson, seriesOf } from './archive-keys.ts'
 import type { Selection } from './selection.ts'
 import { type ArchiveChange, isArchiveChange, Series, type SeriesDefinition, type SeriesProgress } from './series.ts'
@@ -19,7 +19,7 @@ interface Head {
   readonly nextSeries: number
 }
 
-interface Own {
+interface LocalState {
   readonly thinnedTo: Position
   readonly confirmed: readonly (readonly [number, Position])[]
 }
@@ -37,7 +37,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   /** The configured selection of each archive. No record is removed until each has an open series with that selection. */
   wanted: ReadonlyMap<string, Selection> = new Map()
   /** Backpressure: the leader refuses batches because a node is low on disk space and cannot free any until archiving catches up. */
-  holdsAppends = false
+  blocksAppends = false
   #series: readonly Series[] = []
   readonly #hidden = new Map<string, Position>()
   #head: Head = { index: 0, nextSeries: 0 }
@@ -80,7 +80,7 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   }
 
   /** Records from this position on may still have to be archived and must not be removed. Infinity when nothing is pending. */
-  get awaitedFrom(): Position {
+  get unarchivedFrom(): Position {
     for (const [archive, selection] of this.wanted) if (this.openSeries(archive)?.selection.equals(selection) !== true) return 0
     let from = Number.POSITIVE_INFINITY
     for (const { progress, safeTo } of this.#series) if (progress.isOpen || safeTo < progress.end) from = Math.min(from, safeTo)
@@ -95,12 +95,12 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#series.find((series) => series.progress.isOpen && series.archive === archive)
   }
 
-  /** Whether archives have the records of a topic in [from, to), which ends at or before `awaitedFrom`. */
+  /** Whether archives have the records of a topic in [from, to), which ends at or before `unarchivedFrom`. */
   has(topic: string, from: Position, to: Position): boolean {
     // Chunk boundaries differ between replicas, so a chunk may span two series.
     let reached = from
     for (const series of this.#series)
-      if (series.from <= reached && series.safeTo > reached && series.selection.takes(topic)) reached = series.safeTo
+      if (series.from <= reached && series.safeTo > reached && series.selection.includes(topic)) reached = series.safeTo
     return reached >= to
   }
 
@@ -108,25 +108,25 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
   keeps(filters: FilterSet, from: Position, to: Position): boolean {
     let reached = from
     for (const { progress, selection } of this.#series)
-      if (progress.start <= reached && progress.end > reached && selection.takesAll(filters)) reached = progress.end
+      if (progress.start <= reached && progress.end > reached && selection.includesAll(filters)) reached = progress.end
     return reached >= to
   }
 
-  takes(topic: string): boolean {
-    for (const { selection } of this.#series) if (selection.takes(topic)) return true
+  includes(topic: string): boolean {
+    for (const { selection } of this.#series) if (selection.includes(topic)) return true
     return false
   }
 
   /** Records that local copies before `to` are being evicted. Write the returned operation before the eviction, or with it. */
-  thin(to: Position): KvOperation {
+  markEvicted(to: Position): KvOperation {
     this.#thinnedTo = Math.max(this.#thinnedTo, to)
-    return this.#saveOwn()
+    return this.#saveLocal()
   }
 
   /** Advances the confirmed position of a series. The caller writes the returned operation. */
   confirm(series: Series, to: Position): KvOperation {
     series.confirmedTo = Math.max(series.confirmedTo, to)
-    return this.#saveOwn()
+    return this.#saveLocal()
   }
 
   /** Checks only the syntax: `load` interprets each row in the context of the earlier ones. */
@@ -145,10 +145,10 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
       if (part === PART.head) this.#head = parseJson(value)
       else if (part === PART.definition) all.set(seriesOf(key), new Series(seriesOf(key), parseJson<SeriesDefinition>(value)))
       else if (part === PART.hidden) this.#hidden.set(hiddenTopicOf(key), parseJson(value))
-      else if (part === PART.own) this.#restoreOwn(parseJson(value), all)
+      else if (part === PART.own) this.#loadLocal(parseJson(value), all)
       else {
         const series = all.get(seriesOf(key))
-        if (series === undefined) throw damaged(`series ${seriesOf(key)} of its archives has no definition`)
+        if (series === undefined) throw corruptLog(`series ${seriesOf(key)} of its archives has no definition`)
         series.progress = parseJson(value)
       }
     }
@@ -257,12 +257,12 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     operations.push({ key: this.keys.definition(id), value: undefined }, { key: this.keys.progress(id), value: undefined })
   }
 
-  #saveOwn(): KvOperation {
-    const own: Own = { thinnedTo: this.#thinnedTo, confirmed: this.#series.map(({ id, confirmedTo }) => [id, confirmedTo]) }
+  #saveLocal(): KvOperation {
+    const own: LocalState = { thinnedTo: this.#thinnedTo, confirmed: this.#series.map(({ id, confirmedTo }) => [id, confirmedTo]) }
     return putJson(this.keys.own, own)
   }
 
-  #restoreOwn({ thinnedTo, confirmed }: Own, all: ReadonlyMap<number, Series>): void {
+  #loadLocal({ thinnedTo, confirmed }: LocalState, all: ReadonlyMap<number, Series>): void {
     this.#thinnedTo = thinnedTo
     for (const [id, to] of confirmed) {
       const series = all.get(id)

@@ -3,7 +3,7 @@
 import type { Position } from '#contract/client/engine-client'
 
 /** The metadata that can be derived from a pack's bytes. */
-export interface PackFacts {
+export interface PackMetadata {
   /** Append times of its first and of its last record, ms since 1970. */
   readonly oldestMs: number
   readonly newestMs: number
@@ -18,7 +18,7 @@ export interface PackFacts {
   readonly directoryCrc: number
 }
 
-export interface Pack extends PackFacts {
+export interface Pack extends PackMetadata {
   /** The object name. */
   readonly name: string
   /** The records have positions in [from, to). */

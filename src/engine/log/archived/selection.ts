@@ -6,7 +6,7 @@ import { matches } from '#base/topic-filter'
 import type { FilterSet } from '../read/filter-set.ts'
 
 /** Up to this many rules, a linear scan is faster than an index. */
-const FEW_RULES = 8
+const LINEAR_SCAN_RULES_MAX = 8
 
 /** The first rule whose filter matches a topic decides. A topic that matches no rule is excluded. */
 export interface SelectionRule {
@@ -30,8 +30,8 @@ export class Selection {
     this.#text = rules.map(({ filter, isTaken }) => `${Number(isTaken)}${filter}`).join('\0')
   }
 
-  takes(topic: string): boolean {
-    if (this.rules.length > FEW_RULES) return this.#list.first(topic)?.isTaken === true
+  includes(topic: string): boolean {
+    if (this.rules.length > LINEAR_SCAN_RULES_MAX) return this.#list.first(topic)?.isTaken === true
     for (const { filter, isTaken } of this.rules) if (matches(filter, topic)) return isTaken
     return false
   }
@@ -39,17 +39,17 @@ export class Selection {
   /** False only if no included topic can match the filters. */
   mayMatch(filters: FilterSet): boolean {
     if (filters.all) return true
-    for (const topic of filters.exact) if (this.takes(topic)) return true
+    for (const topic of filters.exact) if (this.includes(topic)) return true
     const mayBeTaken = (wanted: FilterLevels): boolean =>
       this.#leveled.find(({ levels, isTaken }) => (isTaken ? overlaps : covers)(levels, wanted))?.isTaken === true
     return filters.wildcards.map(filterLevels).some(mayBeTaken)
   }
 
   /** True only if every topic that matches the filters is included. */
-  takesAll({ all, exact, wildcards }: FilterSet): boolean {
+  includesAll({ all, exact, wildcards }: FilterSet): boolean {
     const isTaken = (wanted: FilterLevels): boolean =>
       this.#leveled.find((rule) => (rule.isTaken ? covers : overlaps)(rule.levels, wanted))?.isTaken === true
-    return !all && [...exact].every((topic) => this.takes(topic)) && wildcards.map(filterLevels).every(isTaken)
+    return !all && [...exact].every((topic) => this.includes(topic)) && wildcards.map(filterLevels).every(isTaken)
   }
 
   equals(other: Selection): boolean {

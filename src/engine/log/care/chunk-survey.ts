@@ -10,50 +10,50 @@ import type { Reference } from '../store/reference.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 
 /** Records of these topics at positions [from, to) can't be read. */
-export interface DamagedPart {
+export interface CorruptPart {
   readonly from: Position
   readonly to: Position
   readonly topicIds: readonly number[]
 }
 
 /** A batch that can be read, and the index of its entry. */
-export interface SurveyedBatch {
+export interface VerifiedBatch {
   readonly entry: number
   readonly batch: RecordBatch
 }
 
 /** The result of verifying a chunk of a segment log. */
-export interface EntrySurvey {
+export interface ChunkVerification {
   /** In entry order. */
-  readonly batches: readonly SurveyedBatch[]
+  readonly batches: readonly VerifiedBatch[]
   /** The indexes of unreadable entries, ascending, including entries without records. */
-  readonly damagedEntries: readonly number[]
+  readonly corruptEntries: readonly number[]
   /** By topic id; undefined for an unreadable reference. Deleted references are omitted. */
   readonly references: ReadonlyMap<number, Reference | undefined>
 }
 
 /** Finds the corrupt runs of a chunk whose records are in the key-value store. */
-export async function damagedRuns(log: StoredLog, { base, end, topicIds, extent }: Chunk): Promise<readonly DamagedPart[]> {
+export async function findCorruptRuns(log: StoredLog, { base, end, topicIds, extent }: Chunk): Promise<readonly CorruptPart[]> {
   const read = (ids: readonly number[]): Promise<unknown> => {
-    const places = ids.map((topicId) => ({ topicId, base }))
-    return extent === undefined ? log.runsAt(places) : log.referencesAt(places)
+    const locations = ids.map((topicId) => ({ topicId, base }))
+    return extent === undefined ? log.runsAt(locations) : log.referencesAt(locations)
   }
   if (await isReadable(() => read(topicIds))) return []
-  const damaged: number[] = []
-  for (const topicId of topicIds) if (!(await isReadable(() => read([topicId])))) damaged.push(topicId)
-  return damaged.length === 0 ? [] : [{ from: base, to: end, topicIds: damaged }]
+  const corrupt: number[] = []
+  for (const topicId of topicIds) if (!(await isReadable(() => read([topicId])))) corrupt.push(topicId)
+  return corrupt.length === 0 ? [] : [{ from: base, to: end, topicIds: corrupt }]
 }
 
 /** Finds the corrupt entries and references of a chunk of a segment log. */
-export async function damagedEntries(log: StoredLog, entries: EntryBatches, chunk: Chunk): Promise<readonly DamagedPart[]> {
+export async function corruptEntries(log: StoredLog, entries: EntryBatches, chunk: Chunk): Promise<readonly CorruptPart[]> {
   const { base, extent, topicIds } = chunk
   if (extent === undefined) return []
-  if (extent.count === 0) return damagedRuns(log, chunk)
-  const places = topicIds.map((topicId) => ({ topicId, base }))
-  const isWhole = await isReadable(() => entries.verify(extent.first, extent.first + extent.count))
-  if (isWhole && (await isReadable(() => log.referencesAt(places)))) return []
+  if (extent.count === 0) return findCorruptRuns(log, chunk)
+  const locations = topicIds.map((topicId) => ({ topicId, base }))
+  const isIntact = await isReadable(() => entries.verify(extent.first, extent.first + extent.count))
+  if (isIntact && (await isReadable(() => log.referencesAt(locations)))) return []
   try {
-    return partsOf(chunk, await surveyEntries(log, entries, chunk))
+    return corruptPartsOf(chunk, await verifyChunkEntries(log, entries, chunk))
   } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
     return [{ from: base, to: chunk.end, topicIds }]
@@ -64,13 +64,17 @@ export async function damagedEntries(log: StoredLog, entries: EntryBatches, chun
  * Reads a chunk's entries one by one, skipping any that retention has removed meanwhile. Rejects with dataDamaged when an entry is
  * unreadable only because its file's index is corrupt.
  */
-export async function surveyEntries(log: StoredLog, entries: EntryBatches, { base, extent, topicIds }: Chunk): Promise<EntrySurvey> {
-  const batches: SurveyedBatch[] = []
-  const damagedEntries: number[] = []
+export async function verifyChunkEntries(
+  log: StoredLog,
+  entries: EntryBatches,
+  { base, extent, topicIds }: Chunk,
+): Promise<ChunkVerification> {
+  const batches: VerifiedBatch[] = []
+  const corruptEntries: number[] = []
   const { first, count } = extent ?? { first: 0, count: 0 }
   for (let entry = first; entry < first + count; entry++) {
     if (!(await isReadable(() => entries.verify(entry, entry + 1)))) {
-      damagedEntries.push(entry)
+      corruptEntries.push(entry)
       continue
     }
     const [content] = await entries.read([entry], 1)
@@ -82,19 +86,19 @@ export async function surveyEntries(log: StoredLog, entries: EntryBatches, { bas
       log.referencesAt([{ topicId, base }]).then(([reference]) => void (reference && references.set(topicId, reference)))
     if (!(await isReadable(read))) references.set(topicId, undefined)
   }
-  return { batches, damagedEntries, references }
+  return { batches, corruptEntries, references }
 }
 
 /** Converts the findings to position ranges: the gaps between readable batches. */
-export function partsOf(chunk: Chunk, { batches, damagedEntries, references }: EntrySurvey): readonly DamagedPart[] {
-  const parts: DamagedPart[] = []
-  for (let at = 0; at < damagedEntries.length; ) {
-    const first = damagedEntries[at] as number
+export function corruptPartsOf(chunk: Chunk, { batches, corruptEntries, references }: ChunkVerification): readonly CorruptPart[] {
+  const parts: CorruptPart[] = []
+  for (let at = 0; at < corruptEntries.length; ) {
+    const first = corruptEntries[at] as number
     const next = batches.find(({ entry }) => entry > first)
     const before = batches.findLast(({ entry }) => entry < first)?.batch
     const lost = new Set<number>()
-    for (; at < damagedEntries.length && (damagedEntries[at] as number) < (next?.entry ?? Number.POSITIVE_INFINITY); at++)
-      lost.add(damagedEntries[at] as number)
+    for (; at < corruptEntries.length && (corruptEntries[at] as number) < (next?.entry ?? Number.POSITIVE_INFINITY); at++)
+      lost.add(corruptEntries[at] as number)
     const topicIds = [...references].flatMap(([id, reference]) => (reference?.entries.some((entry) => lost.has(entry)) ? [id] : []))
     const from = before === undefined ? chunk.base : before.basePosition + before.recordCount
     parts.push({ from, to: next?.batch.basePosition ?? chunk.end, topicIds })

@@ -10,12 +10,12 @@ import { ReferenceBuilder } from '../store/reference-builder.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
 import type { Topic } from '../topic/topic.ts'
-import { damagedRuns, type EntrySurvey, partsOf, type SurveyedBatch, surveyEntries } from './chunk-survey.ts'
+import { type ChunkVerification, corruptPartsOf, findCorruptRuns, type VerifiedBatch, verifyChunkEntries } from './chunk-survey.ts'
 import type { RunRemoval } from './run-removal.ts'
 
 const CHUNKS_STEP = 64
 
-export class DamageRemoval {
+export class CorruptionRemoval {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #removal: RunRemoval
@@ -30,7 +30,7 @@ export class DamageRemoval {
 
   /** Removes the corrupt parts of the chunks that overlap [from, to). Returns the number of records lost, which may be an estimate. */
   remove(from: Position, to: Position): Promise<number> {
-    return this.#machine.replacement.care(() => this.#remove(from, to))
+    return this.#machine.replacement.runExclusive(() => this.#remove(from, to))
   }
 
   async #remove(from: Position, to: Position): Promise<number> {
@@ -41,7 +41,7 @@ export class DamageRemoval {
       const { bound } = this.#removal
       const chunks = (await log.chunks(at, Math.min(to, bound), CHUNKS_STEP)).filter(({ end }) => end <= bound)
       for (const chunk of chunks)
-        count += await (chunk.extent === undefined || chunk.extent.count === 0 ? this.#removeRuns(chunk) : this.#cutAround(chunk))
+        count += await (chunk.extent === undefined || chunk.extent.count === 0 ? this.#removeRuns(chunk) : this.#rebuild(chunk))
       const last = chunks.at(-1)
       if (last === undefined) return count
       at = last.end
@@ -49,20 +49,20 @@ export class DamageRemoval {
   }
 
   async #removeRuns(chunk: Chunk): Promise<number> {
-    const [part] = await damagedRuns(this.#store.log, chunk)
+    const [part] = await findCorruptRuns(this.#store.log, chunk)
     return part === undefined ? 0 : await this.#removal.remove([chunk], new Set(part.topicIds))
   }
 
-  async #cutAround(chunk: Chunk): Promise<number> {
+  async #rebuild(chunk: Chunk): Promise<number> {
     const { log, writer } = this.#store
     const entries = must(this.#machine.entries, 'a log of type segment has its entries')
-    const survey = await surveyEntries(log, entries, chunk)
-    const parts = partsOf(chunk, survey)
+    const verification = await verifyChunkEntries(log, entries, chunk)
+    const parts = corruptPartsOf(chunk, verification)
     if (parts.length === 0) return 0
     const operations: KvOperation[] = chunk.topicIds.map((id) => ({ key: log.keys.run(id, chunk.base), value: undefined }))
     operations.push({ key: log.keys.chunk(chunk.base), value: undefined })
-    const freedBytes = chunk.bytes - this.#cut(chunk, survey, operations)
-    const count = this.#note(chunk, survey)
+    const freedBytes = chunk.bytes - this.#split(chunk, verification, operations)
+    const count = this.#recordLoss(chunk, verification)
     this.#machine.tail.evictStored(chunk.end)
     this.#metrics.retentionBytes.add(freedBytes)
     writer.add(operations, freedBytes)
@@ -71,18 +71,18 @@ export class DamageRemoval {
   }
 
   /** Splits a chunk at its corrupt entries. Returns the total bytes of the new chunks. */
-  #cut(chunk: Chunk, { batches, damagedEntries }: EntrySurvey, operations: KvOperation[]): number {
+  #split(chunk: Chunk, { batches, corruptEntries }: ChunkVerification, operations: KvOperation[]): number {
     const builder = new ReferenceBuilder()
     let bytes = 0
     let at = 0
-    for (const end of [...damagedEntries, Number.POSITIVE_INFINITY]) {
+    for (const end of [...corruptEntries, Number.POSITIVE_INFINITY]) {
       for (let next = batches[at]; next !== undefined && next.entry < end; next = batches[++at]) this.#add(builder, chunk, next)
       if (!builder.isEmpty) bytes += builder.close(this.#store.log.keys, operations).bytes
     }
     return bytes
   }
 
-  #add(builder: ReferenceBuilder, chunk: Chunk, { entry, batch }: SurveyedBatch): void {
+  #add(builder: ReferenceBuilder, chunk: Chunk, { entry, batch }: VerifiedBatch): void {
     const topics = batch.topics.map((name) => this.#listed(chunk, name))
     if (topics.some((topic) => topic !== undefined)) builder.add(batch, topics, batch.basePosition + batch.recordCount, entry)
   }
@@ -94,18 +94,18 @@ export class DamageRemoval {
   }
 
   /** Records each topic's loss for readers: the count in its reference minus the readable records. Returns the total. */
-  #note(chunk: Chunk, survey: EntrySurvey): number {
-    const parts = partsOf(chunk, { ...survey, references: new Map() })
+  #recordLoss(chunk: Chunk, verification: ChunkVerification): number {
+    const parts = corruptPartsOf(chunk, { ...verification, references: new Map() })
     const from = parts[0]?.from ?? 0
     const to = parts.at(-1)?.to ?? 0
     if (from === to) return 0
     let count = 0
-    for (const [id, reference] of survey.references) {
+    for (const [id, reference] of verification.references) {
       const name = this.#store.dictionary.byId(id)?.name
       if (name === undefined) continue
-      const records = reference === undefined ? to - from : reference.recordCount - countOf(survey.batches, name)
+      const records = reference === undefined ? to - from : reference.recordCount - countOf(verification.batches, name)
       if (records === 0) continue
-      this.#store.removed.note(from, to, name, records)
+      this.#store.removed.record(from, to, name, records)
       count += records
     }
     this.#metrics.retentionRecords.add(count)
@@ -113,14 +113,14 @@ export class DamageRemoval {
   }
 }
 
-function countOf(batches: readonly SurveyedBatch[], topic: string): number {
+function countOf(batches: readonly VerifiedBatch[], topic: string): number {
   const cursor = new RecordCursor()
   let count = 0
   for (const { batch } of batches) {
-    const place = batch.topics.indexOf(topic)
-    if (place < 0) continue
+    const topicIndex = batch.topics.indexOf(topic)
+    if (topicIndex < 0) continue
     cursor.reset(batch)
-    while (cursor.next()) if (cursor.topic === place) count += cursor.count
+    while (cursor.next()) if (cursor.topic === topicIndex) count += cursor.count
   }
   return count
 }

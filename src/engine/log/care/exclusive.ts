@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // An asynchronous mutex: runs tasks one at a time, in call order.
 
-export class Exclusive {
+export class Mutex {
   #last: Promise<unknown> = Promise.resolve()
 
   run<Result>(work: () => Promise<Result>): Promise<Result> {

@@ -27,17 +27,17 @@ export class RemovedRecords {
   #knownFrom: Position = 0
 
   /** Starts the history at the log's first position. */
-  begin(start: Position): void {
+  startAt(start: Position): void {
     this.#knownFrom = start
   }
 
   /** Records an exact number of removed records of one topic. */
-  note(base: Position, end: Position, topic: string, records: number): void {
+  record(base: Position, end: Position, topic: string, records: number): void {
     this.#add({ base, end, topics: [topic], records, isExact: true })
   }
 
   /** Records the removal of a whole range. Counting per topic would cost a read for every expired chunk. */
-  noteAll(base: Position, end: Position, topics: readonly string[]): void {
+  recordRange(base: Position, end: Position, topics: readonly string[]): void {
     const last = this.#removals.at(-1)
     if (last?.end === base && !last.isExact && topics.length === 1 && last.topics.length === 1 && last.topics[0] === topics[0])
       this.#removals[this.#removals.length - 1] = { ...last, end, records: end - last.base }

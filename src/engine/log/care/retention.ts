@@ -52,11 +52,11 @@ export class Retention {
    * Resolves with whether anything was released.
    */
   run(nowMs: number, stopped: () => boolean, through = 0): Promise<boolean> {
-    return this.#machine.replacement.care(() => this.#run(nowMs, stopped, through))
+    return this.#machine.replacement.runExclusive(() => this.#run(nowMs, stopped, through))
   }
 
   async #run(nowMs: number, stopped: () => boolean, through: number): Promise<boolean> {
-    this.#beginAnew()
+    this.#resetIfReplaced()
     const { start, neededFrom } = this.#machine
     // A backfilling replica has gaps between its records.
     if (this.#machine.tables.holdings.own?.holding !== 'filling') {
@@ -68,7 +68,7 @@ export class Retention {
   }
 
   /** Discards the scan progress when the log's state has been replaced. */
-  #beginAnew(): void {
+  #resetIfReplaced(): void {
     const { count } = this.#machine.replacement
     if (count === this.#replacements) return
     this.#replacements = count
@@ -79,10 +79,10 @@ export class Retention {
   async #removeAll(nowMs: number, stopped: () => boolean, through: number): Promise<void> {
     // The replica can become partial at any time; the next round handles that.
     while (!stopped() && this.#machine.replacement.count === this.#replacements) {
-      const givesUpAll = this.#givesUpAll
-      const expired = await this.#expired(nowMs, through, givesUpAll)
+      const dropsAll = this.#dropsAll
+      const expired = await this.#expired(nowMs, through, dropsAll)
       const last = expired.at(-1)
-      if (last !== undefined) await this.#remove(expired, last.end, givesUpAll)
+      if (last !== undefined) await this.#remove(expired, last.end, dropsAll)
       const droppedAll = this.#dropTopics()
       if (expired.length < CHUNKS_STEP && droppedAll) return
     }
@@ -90,7 +90,7 @@ export class Retention {
 
   /** Deletes the key index entries of removed records. Readers skip stale entries, so the sweep may span several rounds. */
   async #sweepKeys(stopped: () => boolean): Promise<void> {
-    const start = this.#givesUpAll ? this.#machine.tail.storedEnd : this.#machine.start
+    const start = this.#dropsAll ? this.#machine.tail.storedEnd : this.#machine.start
     if (start === this.#swept) return
     for (let step = 0; step < SWEEP_STEPS && !stopped(); step++) {
       const { old, last } = await this.#store.log.recordKeysBefore(start, this.#sweptThrough, KEYS_STEP)
@@ -107,30 +107,30 @@ export class Retention {
   }
 
   /** The oldest chunks that exceed a limit or are already before the log's first position. */
-  async #expired(nowMs: number, through: number, givesUpAll: boolean): Promise<Chunk[]> {
+  async #expired(nowMs: number, through: number, dropsAll: boolean): Promise<Chunk[]> {
     const { maxAgeMs, maxBytes } = this.#limits
-    const bound = this.#bound(givesUpAll)
+    const bound = this.#bound(dropsAll)
     const chunks = await this.#store.log.chunks(this.#cleared, bound, CHUNKS_STEP)
     let bytesOver = maxBytes === 0 ? 0 : this.#store.writer.storedBytes - maxBytes
     let count = 0
     for (const chunk of chunks) {
       const isOld = maxAgeMs > 0 && chunk.appendTimeMs < nowMs - maxAgeMs
-      const isCaught = chunk.extent !== undefined && chunk.extent.first <= through
-      if (chunk.end > bound || !(chunk.end <= this.#machine.first || givesUpAll || isOld || isCaught || bytesOver > 0)) break
+      const isInFreedFile = chunk.extent !== undefined && chunk.extent.first <= through
+      if (chunk.end > bound || !(chunk.end <= this.#machine.first || dropsAll || isOld || isInFreedFile || bytesOver > 0)) break
       bytesOver -= chunk.bytes
       count++
     }
     return chunks.slice(0, count)
   }
 
-  get #givesUpAll(): boolean {
+  get #dropsAll(): boolean {
     return this.#machine.tables.holdings.own?.holding === 'newest'
   }
 
   /** Only records that have reached the store, the retained view and their archives may be removed. */
-  #bound(givesUpAll: boolean): Position {
-    if (givesUpAll) return this.#machine.tail.storedEnd
-    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.awaitedFrom)
+  #bound(dropsAll: boolean): Position {
+    if (dropsAll) return this.#machine.tail.storedEnd
+    return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom)
   }
 
   /** Lets Raft compact a segment log up to its first remaining record, once the new start is durable. */
@@ -141,16 +141,16 @@ export class Retention {
     // Limits the replay after a power loss to one round's worth of entries.
     if (written > this.#persisted) this.#persisted = await writer.persist()
     const { storedEnd } = this.#machine.tail
-    const whole = await log.firstWholeChunk(Math.max(this.#machine.start, this.#movedTo))
-    this.#movedTo = whole?.base ?? storedEnd
-    this.#machine.releaseBefore(whole?.extent?.first ?? written + 1)
+    const firstInRaftLog = await log.firstChunkInRaftLog(Math.max(this.#machine.start, this.#movedTo))
+    this.#movedTo = firstInRaftLog?.base ?? storedEnd
+    this.#machine.releaseBefore(firstInRaftLog?.extent?.first ?? written + 1)
   }
 
   /** `isElsewhere`: other replicas keep these records, so the log's start does not move. */
   async #remove(chunks: readonly Chunk[], end: Position, isElsewhere: boolean): Promise<void> {
     const before = this.#machine.start
     if (end > before && !isElsewhere) {
-      for (const chunk of chunks) if (chunk.end > before) this.#note(chunk, before)
+      for (const chunk of chunks) if (chunk.end > before) this.#recordLoss(chunk, before)
       this.#machine.raiseStart(end)
       await this.#store.writer.persist()
       this.#metrics.retentionRecords.add(end - before)
@@ -171,16 +171,16 @@ export class Retention {
   }
 
   /** Records the removal for lagging readers. */
-  #note({ base, end, topicIds }: Chunk, start: Position): void {
+  #recordLoss({ base, end, topicIds }: Chunk, start: Position): void {
     const { dictionary, removed } = this.#store
     const topics = topicIds.flatMap((id) => dictionary.byId(id)?.name ?? [])
-    removed.noteAll(Math.max(base, start), end, topics)
+    removed.recordRange(Math.max(base, start), end, topics)
   }
 
   async #write(operations: readonly KvOperation[], freedBytes: number): Promise<void> {
     this.#metrics.retentionBytes.add(freedBytes)
     this.#store.writer.add(operations, freedBytes)
-    await this.#store.writer.room()
+    await this.#store.writer.backpressure()
   }
 
   /** Drops topics that have no records left. Returns false when more may remain. */

@@ -11,7 +11,7 @@ import type { StripeMetrics } from '../stripe-metrics.ts'
 import { sharesOf } from '../topic/topic-share.ts'
 
 /** Whether to remove a topic's run from a chunk. */
-export type RunChoice = (chunk: Chunk, topicId: number) => boolean
+export type RunPredicate = (chunk: Chunk, topicId: number) => boolean
 
 export class RunRemoval {
   readonly #machine: StripeMachine
@@ -38,14 +38,14 @@ export class RunRemoval {
   }
 
   /** Evicts local copies of archived runs, which is no loss to readers. Resolves with the number of runs. */
-  removeCopies(chunks: readonly Chunk[], goes: RunChoice): Promise<number> {
-    return this.#remove(chunks, goes, true)
+  removeCopies(chunks: readonly Chunk[], shouldRemove: RunPredicate): Promise<number> {
+    return this.#remove(chunks, shouldRemove, true)
   }
 
   /** Advances the log's start to the first chunk that remains after an eviction. */
   async raiseStart(): Promise<void> {
     const { start, archive } = this.#machine
-    const bound = Math.min(this.bound, archive.thinnedTo, archive.awaitedFrom)
+    const bound = Math.min(this.bound, archive.thinnedTo, archive.unarchivedFrom)
     const next = start >= bound ? start : ((await this.#store.log.chunks(start, bound, 1))[0]?.base ?? bound)
     if (next <= start || this.#machine.isPartial) return
     const isMissed = this.#store.removed.count(new FilterSet('all'), start, next) > 0
@@ -53,35 +53,35 @@ export class RunRemoval {
     await this.#store.writer.persist()
   }
 
-  async #remove(chunks: readonly Chunk[], goes: RunChoice, areCopies: boolean): Promise<number> {
+  async #remove(chunks: readonly Chunk[], shouldRemove: RunPredicate, areCopies: boolean): Promise<number> {
     const { log, writer } = this.#store
     const operations: KvOperation[] = []
     let freedBytes = 0
     let count = 0
     let end: Position = 0
     for (const chunk of chunks) {
-      const doomed: number[] = []
+      const removedIds: number[] = []
       const left: number[] = []
-      for (const id of chunk.topicIds) (goes(chunk, id) ? doomed : left).push(id)
-      if (doomed.length === 0) continue
-      const shares = areCopies && left.length === 0 ? [] : await sharesOf(log, chunk, doomed)
+      for (const id of chunk.topicIds) (shouldRemove(chunk, id) ? removedIds : left).push(id)
+      if (removedIds.length === 0) continue
+      const shares = areCopies && left.length === 0 ? [] : await sharesOf(log, chunk, removedIds)
       let topicBytes = 0
-      if (areCopies) count += doomed.length
+      if (areCopies) count += removedIds.length
       shares.forEach(({ records, bytes }, at) => {
         topicBytes += bytes
         if (areCopies) return
         count += records
-        this.#note(chunk, must(doomed[at], 'each topic has a share'), records)
+        this.#recordLoss(chunk, must(removedIds[at], 'each topic has a share'), records)
       })
       // Removing the last topic also frees the shared headers and names.
       const chunkBytes = left.length === 0 ? chunk.bytes : Math.min(topicBytes, chunk.bytes)
-      for (const id of doomed) operations.push({ key: log.keys.run(id, chunk.base), value: undefined })
+      for (const id of removedIds) operations.push({ key: log.keys.run(id, chunk.base), value: undefined })
       operations.push({ key: log.keys.chunk(chunk.base), value: rewritten(chunk, left, chunkBytes) })
       freedBytes += chunkBytes
       end = chunk.end
     }
     if (operations.length === 0) return 0
-    if (areCopies) operations.unshift(this.#machine.archive.thin(end))
+    if (areCopies) operations.unshift(this.#machine.archive.markEvicted(end))
     this.#machine.tail.evictStored(end)
     this.#metrics.retentionBytes.add(freedBytes)
     writer.add(operations, freedBytes)
@@ -89,10 +89,10 @@ export class RunRemoval {
     return count
   }
 
-  #note({ base, end }: Chunk, topicId: number, records: number): void {
+  #recordLoss({ base, end }: Chunk, topicId: number, records: number): void {
     this.#metrics.retentionRecords.add(records)
     const topic = this.#store.dictionary.byId(topicId)
-    if (topic !== undefined) this.#store.removed.note(base, end, topic.name, records)
+    if (topic !== undefined) this.#store.removed.record(base, end, topic.name, records)
   }
 }
 

@@ -11,15 +11,15 @@ import type { Kv, KvRange } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { Pace } from '#raft'
-import { type Chunk, isRecordKey, runBaseOf } from '../store/key-layout.ts'
+import type { Throttle } from '#raft'
+import { type Chunk, isRunKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
-import { type DamagedPart, damagedEntries, damagedRuns } from './chunk-survey.ts'
+import { type CorruptPart, corruptEntries, findCorruptRuns } from './chunk-survey.ts'
 
 /** The pause between rounds. */
 const ROUND_MS = 60_000
 /** Even an empty log costs a few reads, so the pause grows in proportion beyond this many logs. */
-const LOGS_OF_ROUND = 256
+const LOGS_PER_ROUND = 256
 /** How far reading may run ahead of the rate limit. */
 const BURST_MS = 20
 const BURST_BYTES_MAX = 256 * 1024
@@ -29,7 +29,7 @@ const PAIRS_STEP = 256
 const KEY_BYTES_SHOWN = 32
 
 /** Records that can't be read: those of some topics at positions [from, to). */
-export interface DamagedRange {
+export interface CorruptRange {
   readonly log: LogId
   readonly from: Position
   readonly to: Position
@@ -37,7 +37,7 @@ export interface DamagedRange {
 }
 
 /** A corrupt region of a file, and the log entries that it may contain. */
-export interface DamagedFile {
+export interface CorruptFileRegion {
   readonly path: string
   readonly offset: number
   readonly text: string
@@ -46,15 +46,15 @@ export interface DamagedFile {
 
 /** The result of verifying the log files. */
 export interface FileScrub {
-  readonly damaged: readonly DamagedFile[]
+  readonly damaged: readonly CorruptFileRegion[]
   /** By log, the index before which all entries were read. */
   readonly verified: ReadonlyMap<LogId, number>
 }
 
 /** The data to verify besides the engine's records. */
-export interface ScrubbedPlaces {
+export interface ScrubTargets {
   /** Reads the closed files of all logs of the node; rejects when `pace` does. */
-  files(pace: Pace): Promise<FileScrub>
+  files(pace: Throttle): Promise<FileScrub>
   /** Ranges of the store that are not the engine's, with a name for messages. */
   readonly ranges: readonly { readonly name: string; readonly range: KvRange }[]
 }
@@ -74,28 +74,28 @@ export interface ScrubberPorts {
 export class Scrubber {
   /** Stored logs only. */
   readonly #machines: StripeMachine[] = []
-  readonly #places: ScrubbedPlaces
+  readonly #targets: ScrubTargets
   readonly #ports: ScrubberPorts
   readonly #metrics: ScrubberMetrics
   /** By log, in the order of their positions. */
-  readonly #damaged = new Map<LogId, readonly DamagedRange[]>()
+  readonly #corruptRanges = new Map<LogId, readonly CorruptRange[]>()
   /** Descriptions of the corruption outside records that the last round found, by target. */
-  readonly #damagedPlaces = new Map<string, readonly string[]>()
+  readonly #otherFindings = new Map<string, readonly string[]>()
   readonly #positions = new Map<LogId, Position>()
   readonly #indexBytes = new Map<LogId, number>()
   /** Chunk verifications in flight. */
-  readonly #looks = new Set<Promise<unknown>>()
+  readonly #verifications = new Set<Promise<unknown>>()
   /** Logs with an on-demand search in flight. */
   readonly #examined = new Set<LogId>()
   #bytesPerSecond = 0
   #running = false
   /** Bytes read since the last rate-limit pause. */
-  #owedBytes = 0
+  #unpacedBytes = 0
   #rounds: Promise<void> | undefined
   readonly #sleeper: Sleeper
 
-  constructor(places: ScrubbedPlaces, ports: ScrubberPorts, metrics: ScrubberMetrics) {
-    this.#places = places
+  constructor(targets: ScrubTargets, ports: ScrubberPorts, metrics: ScrubberMetrics) {
+    this.#targets = targets
     this.#ports = ports
     this.#sleeper = new Sleeper(ports.clock)
     this.#metrics = metrics
@@ -127,30 +127,30 @@ export class Scrubber {
   /** Forgets a deleted log and its findings. Resolves when no read of the log is in flight. */
   async forget(machine: StripeMachine): Promise<void> {
     this.#machines.splice(this.#machines.indexOf(machine), 1)
-    this.#damaged.delete(machine.log)
+    this.#corruptRanges.delete(machine.log)
     this.#positions.delete(machine.log)
     this.#indexBytes.delete(machine.log)
-    this.#damagedPlaces.delete(`index of log ${machine.log}`)
-    await Promise.allSettled(this.#looks)
+    this.#otherFindings.delete(`index of log ${machine.log}`)
+    await Promise.allSettled(this.#verifications)
   }
 
   /** The known corrupt ranges, except those that retention has removed. */
-  get damaged(): readonly DamagedRange[] {
-    return this.#whole.flatMap(({ log, start }) => this.damagedIn(log).filter(({ to }) => to > start))
+  get damaged(): readonly CorruptRange[] {
+    return this.#fullReplicas.flatMap(({ log, start }) => this.corruptRangesOf(log).filter(({ to }) => to > start))
   }
 
   /** Partial replicas have no records to verify. */
-  get #whole(): readonly StripeMachine[] {
+  get #fullReplicas(): readonly StripeMachine[] {
     return this.#machines.filter(({ isPartial }) => !isPartial)
   }
 
-  damagedIn(log: LogId): readonly DamagedRange[] {
-    return this.#damaged.get(log) ?? []
+  corruptRangesOf(log: LogId): readonly CorruptRange[] {
+    return this.#corruptRanges.get(log) ?? []
   }
 
   /** One description for each corrupt file or non-record value. */
-  get damagedPlaces(): readonly string[] {
-    return [...this.#damagedPlaces.values()].flat()
+  get otherFindings(): readonly string[] {
+    return [...this.#otherFindings.values()].flat()
   }
 
   /** The size of a log's index as of the last round; 0 before the first round. */
@@ -165,7 +165,7 @@ export class Scrubber {
 
   /** Locates the corruption that a read from `from` hit, ignoring the rate limit. Runs one search per log at a time. */
   examine(log: LogId, from: Position): void {
-    const machine = this.#whole.find((candidate) => candidate.log === log)
+    const machine = this.#fullReplicas.find((candidate) => candidate.log === log)
     if (machine === undefined || this.#examined.has(log)) return
     this.#examined.add(log)
     this.#find(machine, from).then(
@@ -175,17 +175,17 @@ export class Scrubber {
   }
 
   /** Verifies [from, to) again after corrupt records were removed. */
-  async lookAgain(machine: StripeMachine, from: Position, to: Position): Promise<void> {
-    const kept = this.damagedIn(machine.log).filter((range) => range.to < from || range.from > to)
-    this.#damaged.set(machine.log, kept)
-    for (const chunk of await chunksOf(machine, Math.max(0, from - 1), to + 1)) await this.#look(machine, chunk)
+  async reverify(machine: StripeMachine, from: Position, to: Position): Promise<void> {
+    const kept = this.corruptRangesOf(machine.log).filter((range) => range.to < from || range.from > to)
+    this.#corruptRanges.set(machine.log, kept)
+    for (const chunk of await chunksOf(machine, Math.max(0, from - 1), to + 1)) await this.#verifyChunk(machine, chunk)
   }
 
   /** Scans up to the first corrupt chunk. */
   async #find(machine: StripeMachine, from: Position): Promise<void> {
     for (let at = Math.max(from, machine.start); ; ) {
       const chunks = await chunksOf(machine, at, Number.MAX_SAFE_INTEGER)
-      for (const chunk of chunks) if (await this.#look(machine, chunk)) return
+      for (const chunk of chunks) if (await this.#verifyChunk(machine, chunk)) return
       const last = chunks.at(-1)
       if (last === undefined) return
       at = last.end
@@ -196,7 +196,7 @@ export class Scrubber {
     try {
       while (this.#running) {
         if (this.#bytesPerSecond > 0) await this.#round()
-        await this.#sleeper.sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_OF_ROUND))
+        await this.#sleeper.sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_PER_ROUND))
       }
     } catch (error) {
       if (this.#running || !isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error as Error)
@@ -204,36 +204,36 @@ export class Scrubber {
   }
 
   async #round(): Promise<void> {
-    const { damaged, verified } = await this.#places.files(this.#pace)
-    this.#tell(
+    const { damaged: corrupt, verified } = await this.#targets.files(this.#pace)
+    this.#report(
       'log files',
-      damaged.map(({ path, offset, text }) => `${path} at byte ${offset}: ${text}`),
+      corrupt.map(({ path, offset, text }) => `${path} at byte ${offset}: ${text}`),
     )
-    const suspects = damaged.flatMap(({ entries }) => entries)
-    for (const machine of this.#whole) {
+    const suspects = corrupt.flatMap(({ entries }) => entries)
+    for (const machine of this.#fullReplicas) {
       await this.#walk(machine, verified.get(machine.log) ?? 0, suspects)
       await this.#verifyIndex(machine)
     }
-    for (const { name, range } of this.#places.ranges) this.#tell(name, (await this.#verify(range)).damaged.map(nameOf))
+    for (const { name, range } of this.#targets.ranges) this.#report(name, (await this.#verify(range)).damaged.map(nameOf))
     this.#metrics.rounds.add(1)
   }
 
   /** Verifies a log's chunks. Skips those whose entries passed the file check: before `verifiedBefore` and not among `suspects`. */
-  async #walk(machine: StripeMachine, verifiedBefore: number, suspects: DamagedFile['entries']): Promise<void> {
+  async #walk(machine: StripeMachine, verifiedBefore: number, suspects: CorruptFileRegion['entries']): Promise<void> {
     const { log } = machine
-    const areWhole = ({ base, end, extent }: Chunk): boolean =>
+    const isVerified = ({ base, end, extent }: Chunk): boolean =>
       extent !== undefined &&
       extent.first + extent.count <= verifiedBefore &&
       !suspects.some((other) => other.log === log && other.from < extent.first + extent.count && other.to > extent.first) &&
-      !this.damagedIn(log).some(({ from, to }) => from <= end && to >= base)
+      !this.corruptRangesOf(log).some(({ from, to }) => from <= end && to >= base)
     this.#positions.set(log, machine.start)
     for (let at = machine.start; this.#machines.includes(machine) && !machine.isPartial; ) {
       const chunks = await chunksOf(machine, at, Number.MAX_SAFE_INTEGER)
       for (const chunk of chunks) {
-        const isWhole = areWhole(chunk)
-        if (!isWhole) await this.#look(machine, chunk)
+        const isIntact = isVerified(chunk)
+        if (!isIntact) await this.#verifyChunk(machine, chunk)
         this.#positions.set(log, chunk.end)
-        await this.#pace(isWhole ? 0 : chunk.bytes)
+        await this.#pace(isIntact ? 0 : chunk.bytes)
       }
       const last = chunks.at(-1)
       if (last === undefined) return
@@ -242,29 +242,29 @@ export class Scrubber {
   }
 
   /** Verifies a chunk and records the findings. Resolves with whether the chunk is corrupt. */
-  async #look(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
+  async #verifyChunk(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
     // The files of a log that was removed since its chunks were listed are closed, or about to be.
     if (!this.#machines.includes(machine)) return false
     const { log, dictionary } = must(machine.stored, 'only stored logs are scrubbed')
     const { entries, replacement } = machine
     const { count } = replacement
-    const looking = entries === undefined ? damagedRuns(log, chunk) : damagedEntries(log, entries, chunk)
-    this.#looks.add(looking)
-    const parts = await looking.finally(() => this.#looks.delete(looking))
+    const verification = entries === undefined ? findCorruptRuns(log, chunk) : corruptEntries(log, entries, chunk)
+    this.#verifications.add(verification)
+    const parts = await verification.finally(() => this.#verifications.delete(verification))
     if (!this.#machines.includes(machine) || replacement.count !== count) return false
-    const ranges = parts.map(({ from, to, topicIds }: DamagedPart) => {
+    const ranges = parts.map(({ from, to, topicIds }: CorruptPart) => {
       const topics = topicIds.map((id) => dictionary.byId(id)?.name ?? `topic ${id}`)
       return { log: machine.log, from, to, topics }
     })
-    this.#note(machine.log, chunk, ranges)
+    this.#recordFindings(machine.log, chunk, ranges)
     return ranges.length > 0
   }
 
-  #note(log: LogId, chunk: Chunk, ranges: readonly DamagedRange[]): void {
-    const known = this.damagedIn(log)
+  #recordFindings(log: LogId, chunk: Chunk, ranges: readonly CorruptRange[]): void {
+    const known = this.corruptRangesOf(log)
     const others = known.filter(({ from, to }) => to <= chunk.base || from >= chunk.end)
     if (ranges.length === 0 && others.length === known.length) return
-    this.#damaged.set(
+    this.#corruptRanges.set(
       log,
       [...others, ...ranges].sort((a, b) => a.from - b.from),
     )
@@ -280,51 +280,51 @@ export class Scrubber {
     const { log, stored } = machine
     const { keys } = must(stored, 'only stored logs are scrubbed').log
     let bytes = 0
-    const damaged: Buffer[] = []
+    const corrupt: Buffer[] = []
     for (const range of machine.entries === undefined ? keys.aroundRuns : [keys.fromState]) {
       const found = await this.#verify(range)
       bytes += found.bytes
-      damaged.push(...found.damaged)
+      corrupt.push(...found.damaged)
     }
-    for (const key of damaged) {
-      const [chunk] = isRecordKey(key) ? await chunksOf(machine, runBaseOf(key), runBaseOf(key) + 1) : []
-      if (chunk !== undefined) await this.#look(machine, chunk)
+    for (const key of corrupt) {
+      const [chunk] = isRunKey(key) ? await chunksOf(machine, runBaseOf(key), runBaseOf(key) + 1) : []
+      if (chunk !== undefined) await this.#verifyChunk(machine, chunk)
     }
-    this.#tell(`index of log ${log}`, damaged.filter((key) => !isRecordKey(key)).map(nameOf))
+    this.#report(`index of log ${log}`, corrupt.filter((key) => !isRunKey(key)).map(nameOf))
     this.#indexBytes.set(log, bytes)
   }
 
   async #verify({ gte: from, lt }: KvRange): Promise<{ readonly bytes: number; readonly damaged: readonly Buffer[] }> {
-    const damaged: Buffer[] = []
+    const corrupt: Buffer[] = []
     let bytes = 0
     for (let gte: Buffer | undefined = from; gte !== undefined; ) {
       const found = await this.#ports.kv.verify({ gte, lt, limit: PAIRS_STEP })
-      damaged.push(...found.damaged)
+      corrupt.push(...found.damaged)
       bytes += found.bytes
       await this.#pace(found.bytes)
       gte = found.next
     }
-    return { bytes, damaged }
+    return { bytes, damaged: corrupt }
   }
 
   /** Replaces the findings for a target, and logs the new ones. */
-  #tell(name: string, found: readonly string[]): void {
-    const known = this.#damagedPlaces.get(name) ?? []
-    const sentences = found.map((what) => `${name}: ${what}`)
-    if (sentences.length === 0) this.#damagedPlaces.delete(name)
-    else this.#damagedPlaces.set(name, sentences)
-    for (const sentence of sentences) if (!known.includes(sentence)) this.#ports.logger.log('error', sentence)
+  #report(name: string, found: readonly string[]): void {
+    const known = this.#otherFindings.get(name) ?? []
+    const descriptions = found.map((what) => `${name}: ${what}`)
+    if (descriptions.length === 0) this.#otherFindings.delete(name)
+    else this.#otherFindings.set(name, descriptions)
+    for (const description of descriptions) if (!known.includes(description)) this.#ports.logger.log('error', description)
   }
 
   /** Rejects with stopping when the node stops. */
   readonly #pace = async (bytes: number): Promise<void> => {
     this.#metrics.bytes.add(bytes)
-    this.#owedBytes += bytes
-    while (this.#running && this.#owedBytes >= this.#burstBytes) {
+    this.#unpacedBytes += bytes
+    while (this.#running && this.#unpacedBytes >= this.#burstBytes) {
       if (this.#bytesPerSecond === 0) await this.#sleeper.sleep(ROUND_MS)
       else {
-        const waitMs = Math.max(1, (this.#owedBytes * 1000) / this.#bytesPerSecond)
-        this.#owedBytes = 0
+        const waitMs = Math.max(1, (this.#unpacedBytes * 1000) / this.#bytesPerSecond)
+        this.#unpacedBytes = 0
         await this.#sleeper.sleep(waitMs)
       }
     }

@@ -42,7 +42,7 @@ export class TopicRetention {
 
   /** Runs one round, from scratch if the limits have changed. Polls `stopped` between steps. */
   run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
-    return this.#machine.replacement.care(() => this.#run(limits, nowMs, stopped))
+    return this.#machine.replacement.runExclusive(() => this.#run(limits, nowMs, stopped))
   }
 
   async #run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
@@ -70,29 +70,29 @@ export class TopicRetention {
    * Records that have not reached the retained view stay. Resolves with false for an unknown topic.
    */
   removeTopic(name: string): Promise<boolean> {
-    return this.#machine.replacement.care(() => this.#removeTopic(name))
+    return this.#machine.replacement.runExclusive(() => this.#removeTopic(name))
   }
 
   async #removeTopic(name: string): Promise<boolean> {
     if (this.#machine.isPartial) return this.#forgetName(name)
     const topic = this.#store.dictionary.byName(name)
-    const doomedTo = this.#machine.tables.topicDeletions.pending.get(name)
+    const deleteBefore = this.#machine.tables.topicDeletions.pending.get(name)
     if (topic === undefined) {
-      this.#forgetDoomed(name, doomedTo)
+      this.#completeDeletion(name, deleteBefore)
       return false
     }
     await this.#store.writer.persist()
-    const bound = Math.min(this.#removal.bound, doomedTo ?? Number.POSITIVE_INFINITY)
+    const bound = Math.min(this.#removal.bound, deleteBefore ?? Number.POSITIVE_INFINITY)
     this.#machine.tail.evictStored(bound)
     const topicIds = new Set([topic.id])
     let cleared = this.#machine.start
-    for (let early: Chunk | undefined; cleared < bound && early === undefined; ) {
+    for (let straddling: Chunk | undefined; cleared < bound && straddling === undefined; ) {
       const chunks = await this.#store.log.chunks(cleared, bound, CHUNKS_STEP)
-      early = chunks.find(({ end }) => end > bound)
-      await this.#removal.remove(early === undefined ? chunks : chunks.slice(0, -1), topicIds)
-      cleared = early?.base ?? chunks.at(-1)?.end ?? bound
+      straddling = chunks.find(({ end }) => end > bound)
+      await this.#removal.remove(straddling === undefined ? chunks : chunks.slice(0, -1), topicIds)
+      cleared = straddling?.base ?? chunks.at(-1)?.end ?? bound
     }
-    if (doomedTo !== undefined && cleared >= doomedTo) this.#forgetDoomed(name, doomedTo)
+    if (deleteBefore !== undefined && cleared >= deleteBefore) this.#completeDeletion(name, deleteBefore)
     // The topic still has records in chunks that cannot be removed yet, or that were written meanwhile.
     if (topic.last >= cleared) return true
     this.#store.dictionary.remove(topic)
@@ -114,7 +114,7 @@ export class TopicRetention {
   }
 
   /** Does nothing if the topic was deleted again meanwhile. */
-  #forgetDoomed(name: string, end: Position | undefined): void {
+  #completeDeletion(name: string, end: Position | undefined): void {
     if (end === undefined || this.#machine.tables.topicDeletions.pending.get(name) !== end) return
     this.#store.writer.add([this.#machine.tables.topicDeletions.complete(name)], 0)
   }
@@ -203,15 +203,15 @@ class RunLedger {
   /** Drops the runs before `start`, then the oldest runs beyond `bytesMax`, whose bases it returns. The newest run always stays. */
   takeExcess(start: Position, bytesMax: number): readonly Position[] {
     const excess: Position[] = []
-    let struck = 0
-    for (; struck < this.#bases.length - 1; struck++) {
-      const base = this.#bases[struck] as Position
+    let dropped = 0
+    for (; dropped < this.#bases.length - 1; dropped++) {
+      const base = this.#bases[dropped] as Position
       if (base >= start && this.#bytes <= bytesMax) break
       if (base >= start) excess.push(base)
-      this.#bytes -= this.#sizes[struck] as number
+      this.#bytes -= this.#sizes[dropped] as number
     }
-    this.#bases.splice(0, struck)
-    this.#sizes.splice(0, struck)
+    this.#bases.splice(0, dropped)
+    this.#sizes.splice(0, dropped)
     return excess
   }
 }

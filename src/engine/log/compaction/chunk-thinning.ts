@@ -12,15 +12,15 @@ import type { KeepsMessage, MessageKey, PackedFormat, Remainder } from '#contrac
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type Chunk, encodeChunk } from '../store/key-layout.ts'
-import { encodeHeld } from '../store/reference.ts'
+import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
 /** A step ends when it reaches either limit. */
 const STEP = { chunks: 256, bytes: 1024 * 1024 } as const
 
-export type Keeps = (position: Position, key: MessageKey | undefined, isTombstone: boolean) => boolean
+export type KeepPredicate = (position: Position, key: MessageKey | undefined, isTombstone: boolean) => boolean
 
-export interface Thinned {
+export interface CompactionStepResult {
   readonly keptBytes: number
   /** The original bytes of the rewritten chunks, by whether they were in the log's files or in the store. */
   readonly leftFilesBytes: number
@@ -28,7 +28,7 @@ export interface Thinned {
 }
 
 /** Call only within `Replacement.runExclusive`. All methods reject with dataDamaged. */
-export class ChunkThinning {
+export class ChunkCompactor {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #format: PackedFormat
@@ -54,7 +54,7 @@ export class ChunkThinning {
   }
 
   /** Visits each message of the chunks, in order. */
-  async look(chunks: readonly Chunk[], visit: (position: Position, key: MessageKey | undefined) => void): Promise<void> {
+  async scan(chunks: readonly Chunk[], visit: (position: Position, key: MessageKey | undefined) => void): Promise<void> {
     const cursor = new RecordCursor()
     const keeps = (delta: number, key: MessageKey | undefined): boolean => {
       visit(cursor.position + delta, key)
@@ -63,38 +63,42 @@ export class ChunkThinning {
     for (const batch of await this.#read(chunks)) {
       cursor.reset(batch)
       while (cursor.next()) {
-        if (cursor.packed !== undefined) await this.#slicer.run(this.#thinRecord(batch, cursor, keeps))
+        if (cursor.packed !== undefined) await this.#slicer.run(this.#compactRecord(batch, cursor, keeps))
       }
     }
   }
 
   /** Keeps only the messages that `keeps` accepts. Resolves when that is durable and the Raft entries may be released. */
-  async thin(chunks: readonly Chunk[], keeps: Keeps): Promise<Thinned> {
+  async compact(chunks: readonly Chunk[], keeps: KeepPredicate): Promise<CompactionStepResult> {
     const batches = await this.#read(chunks)
     const operations: KvOperation[] = []
-    const thinned = { keptBytes: 0, leftFilesBytes: 0, leftStoreBytes: 0 }
+    const result = { keptBytes: 0, leftFilesBytes: 0, leftStoreBytes: 0 }
     for (const chunk of chunks) {
       const own = batches.filter(({ basePosition }) => basePosition >= chunk.base && basePosition < chunk.end)
       const { run, isChanged } = await this.#runOf(chunk, own, keeps)
       const isInFiles = chunk.extent?.count !== 0
       if (!isChanged && !isInFiles) {
-        thinned.keptBytes += chunk.bytes
+        result.keptBytes += chunk.bytes
         continue
       }
       this.#replace(chunk, run, operations)
-      thinned.keptBytes += run?.bytes.length ?? 0
-      thinned[isInFiles ? 'leftFilesBytes' : 'leftStoreBytes'] += chunk.bytes
+      result.keptBytes += run?.bytes.length ?? 0
+      result[isInFiles ? 'leftFilesBytes' : 'leftStoreBytes'] += chunk.bytes
     }
-    if (operations.length === 0 || this.#machine.isAbandoned) return thinned
+    if (operations.length === 0 || this.#machine.isAbandoned) return result
     const { writer } = this.#store
     this.#machine.tail.evictStored((chunks.at(-1) as Chunk).end)
-    writer.add(operations, chunks.reduce((sum, { bytes }) => sum + bytes, 0) - thinned.keptBytes)
+    writer.add(operations, chunks.reduce((sum, { bytes }) => sum + bytes, 0) - result.keptBytes)
     await writer.persist()
-    return thinned
+    return result
   }
 
   /** Builds the run of a chunk's survivors, if there are any. Records keep their positions and counts. */
-  async #runOf(chunk: Chunk, batches: readonly RecordBatch[], keeps: Keeps): Promise<{ run: RecordBatch | undefined; isChanged: boolean }> {
+  async #runOf(
+    chunk: Chunk,
+    batches: readonly RecordBatch[],
+    keeps: KeepPredicate,
+  ): Promise<{ run: RecordBatch | undefined; isChanged: boolean }> {
     const builder = this.#builder
     const cursor = new RecordCursor()
     const keepsOfRecord = (delta: number, key: MessageKey | undefined, isTombstone: boolean): boolean =>
@@ -105,7 +109,7 @@ export class ChunkThinning {
       while (cursor.next()) {
         const { packed } = cursor
         const name = must(batch.topics[cursor.topic], 'a record has a topic of its batch')
-        const left = packed === undefined ? 'all' : await this.#slicer.run(this.#thinRecord(batch, cursor, keepsOfRecord))
+        const left = packed === undefined ? 'all' : await this.#slicer.run(this.#compactRecord(batch, cursor, keepsOfRecord))
         isChanged ||= left !== 'all'
         if (left === 'all') builder.copy(batch, cursor, builder.topic(name), chunk.base)
         else if (left !== 'none' && packed !== undefined)
@@ -122,7 +126,7 @@ export class ChunkThinning {
     const key = keys.run(must(topicIds.length === 1 ? topicIds[0] : undefined, 'a partition has one topic'), base)
     const moved = { ...must(extent, 'a partition is of type segment'), count: 0, isTrimmed: true }
     operations.push(
-      { key, value: run && encodeHeld(key, run.recordCount, run.bytes) },
+      { key, value: run && encodeInline(key, run.recordCount, run.bytes) },
       { key: keys.chunk(base), value: run && encodeChunk(end, appendTimeMs, run.bytes.length, topicIds, moved) },
     )
   }
@@ -132,8 +136,8 @@ export class ChunkThinning {
     return sets.flat()
   }
 
-  *#thinRecord(batch: RecordBatch, { payloadStart, end }: RecordCursor, keeps: KeepsMessage): Sliced<Remainder> {
+  *#compactRecord(batch: RecordBatch, { payloadStart, end }: RecordCursor, keeps: KeepsMessage): Sliced<Remainder> {
     yield
-    return yield* this.#format.thin(batch.bytes.subarray(payloadStart, end), keeps)
+    return yield* this.#format.compact(batch.bytes.subarray(payloadStart, end), keeps)
   }
 }

@@ -4,7 +4,7 @@
 //   value := clean to u64 | clean bytes u64 | (first position u64 | end position u64 | time u64)*
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { Position } from '#contract/client/engine-client'
-import { damaged } from '../store/key-layout.ts'
+import { corruptLog } from '../store/key-layout.ts'
 
 /** A range [first, end) with tombstones. The messages that they delete were removed by `sinceMs`. */
 export interface Tombstones {
@@ -33,7 +33,7 @@ export const encodeCompactionState = ({ cleanTo, cleanBytes, tombstones }: Compa
 /** Throws dataDamaged. */
 export function decodeCompactionState(value: Buffer): CompactionState {
   if (value.length < HEAD_BYTES || (value.length - HEAD_BYTES) % TOMBSTONES_BYTES !== 0)
-    throw damaged(`the state of its compaction has ${value.length} bytes`)
+    throw corruptLog(`the state of its compaction has ${value.length} bytes`)
   const tombstones: Tombstones[] = []
   for (let at = HEAD_BYTES; at < value.length; at += TOMBSTONES_BYTES)
     tombstones.push({ first: readUint64(value, at), end: readUint64(value, at + 8), sinceMs: readUint64(value, at + 16) })

@@ -17,7 +17,7 @@ export class LatestPositions {
   readonly #slots: Uint32Array
   readonly #mask: number
   readonly #hash = new Uint32Array(4)
-  #room: number
+  #freeKeys: number
 
   /** Holds `keyCount` keys at positions from `base` on. `seed` prevents hash flooding by producers. */
   constructor(base: Position, keyCount: number, seed: number) {
@@ -26,7 +26,7 @@ export class LatestPositions {
     this.#seed = seed | 0
     this.#slots = new Uint32Array(slotCount * SLOT_WORDS)
     this.#mask = slotCount - 1
-    this.#room = Math.max(1, keyCount)
+    this.#freeKeys = Math.max(1, keyCount)
   }
 
   /** Positions must ascend. Returns false when the map is full. */
@@ -34,8 +34,8 @@ export class LatestPositions {
     const at = this.#slotOf(key)
     if (position - this.#base > DISTANCE_MAX) return false
     if (this.#slots[at + 4] === 0) {
-      if (this.#room === 0) return false
-      this.#room--
+      if (this.#freeKeys === 0) return false
+      this.#freeKeys--
       this.#slots.set(this.#hash, at)
     }
     this.#slots[at + 4] = position - this.#base + 1

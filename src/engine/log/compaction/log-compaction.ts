@@ -11,7 +11,7 @@ import type { SegmentStore } from '../care/segment-retention.ts'
 import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import { keysOfLog } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
-import { ChunkThinning } from './chunk-thinning.ts'
+import { ChunkCompactor } from './chunk-thinning.ts'
 import { type CompactionState, decodeCompactionState, encodeCompactionState, NEVER_COMPACTED } from './compaction-state.ts'
 import { KEYS_MAX, LatestPositions } from './latest-positions.ts'
 import { Survivors } from './survivors.ts'
@@ -20,7 +20,7 @@ const CHUNKS_STEP = 1000
 /** Disk space is reclaimed after this many bytes have moved out of the files, or were overwritten in the store. */
 const RECLAIM_BYTES = 64 * 1024 * 1024
 
-export interface CompactionParts {
+export interface CompactionDeps {
   readonly kv: Pick<Kv, 'get' | 'compact'>
   readonly clock: Clock
   /** The files that belong to this log alone. */
@@ -33,7 +33,7 @@ export interface CompactionParts {
 export type Step = <Result>(work: () => Promise<Result>) => Promise<Result | undefined>
 
 /** The part of the log that was written since the last pass and is old enough to compact. */
-interface Dirty {
+interface DirtyRange {
   to: Position
   bytes: number
   oldestMs: number
@@ -42,34 +42,34 @@ interface Dirty {
 export class LogCompaction {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
-  readonly #parts: CompactionParts
+  readonly #deps: CompactionDeps
   #state = NEVER_COMPACTED
   #dirty = dirtyAfter(NEVER_COMPACTED)
   /** The log's replacement count when the state was loaded. */
   #replacements = -1
 
-  constructor(machine: StripeMachine, parts: CompactionParts) {
+  constructor(machine: StripeMachine, deps: CompactionDeps) {
     this.#machine = machine
     this.#store = must(machine.stored, 'only a log that is stored is compacted')
-    this.#parts = parts
+    this.#deps = deps
   }
 
   /** If compaction is due, runs passes until the dirty range is clean. Resolves with the bytes removed. Rejects with dataDamaged. */
-  async run(rules: Compaction, format: PackedFormat, upkeep: Step): Promise<number> {
+  async run(rules: Compaction, format: PackedFormat, runStep: Step): Promise<number> {
     const machine = this.#machine
     const { count } = machine.replacement
     const isSame = (): boolean => machine.replacement.count === count && !machine.isPartial && !machine.isAbandoned
-    const step: Step = (work) => upkeep(() => machine.replacement.care(async () => (isSame() ? await work() : undefined)))
-    if ((await step(() => this.#load())) === undefined || !(await this.#survey(rules, step)) || !this.#isDue(rules)) return 0
+    const step: Step = (work) => runStep(() => machine.replacement.runExclusive(async () => (isSame() ? await work() : undefined)))
+    if ((await step(() => this.#load())) === undefined || !(await this.#extendDirtyRange(rules, step)) || !this.#isDue(rules)) return 0
     // Only closed files are removed.
-    if ((await step(() => this.#closeFile())) === undefined || !(await this.#survey(rules, step))) return 0
-    const thinning = new ChunkThinning(machine, format, this.#parts.clock)
+    if ((await step(() => this.#closeFile())) === undefined || !(await this.#extendDirtyRange(rules, step))) return 0
+    const compactor = new ChunkCompactor(machine, format, this.#deps.clock)
     const { to } = this.#dirty
     let bytes = 0
     do {
-      const gone = await this.#pass(rules, to, thinning, step)
-      if (gone === undefined) break
-      bytes += gone
+      const removedBytes = await this.#pass(rules, to, compactor, step)
+      if (removedBytes === undefined) break
+      bytes += removedBytes
     } while (this.#state.cleanTo < to)
     return bytes
   }
@@ -78,7 +78,7 @@ export class LogCompaction {
     const { count } = this.#machine.replacement
     if (count === this.#replacements) return true
     await this.#store.writer.persist()
-    const value = await this.#parts.kv.get(this.#store.log.keys.compaction)
+    const value = await this.#deps.kv.get(this.#store.log.keys.compaction)
     this.#state = value === undefined ? NEVER_COMPACTED : decodeCompactionState(value)
     this.#dirty = dirtyAfter(this.#state)
     this.#replacements = count
@@ -86,11 +86,11 @@ export class LogCompaction {
   }
 
   /** Extends the dirty range by the chunks that are now old enough. An idle log costs no read. False when the pass must abort. */
-  async #survey({ lagMinMs }: Compaction, step: Step): Promise<boolean> {
+  async #extendDirtyRange({ lagMinMs }: Compaction, step: Step): Promise<boolean> {
     const { log } = this.#store
     const dirty = this.#dirty
     const bound = Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo)
-    const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : this.#parts.clock.realtime() - lagMinMs - CHUNK_SPAN_MS_MAX
+    const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : this.#deps.clock.realtime() - lagMinMs - CHUNK_SPAN_MS_MAX
     while (dirty.to < bound) {
       const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.to), bound, CHUNKS_STEP))
       if (chunks === undefined) return false
@@ -106,7 +106,7 @@ export class LogCompaction {
   }
 
   #isDue({ dirtyRatioMin, lagMaxMs = Number.POSITIVE_INFINITY, tombstoneMs }: Compaction): boolean {
-    const nowMs = this.#parts.clock.realtime()
+    const nowMs = this.#deps.clock.realtime()
     const { bytes, oldestMs } = this.#dirty
     // Retention may have removed clean records since the last pass.
     const allBytes = Math.min(this.#state.cleanBytes + bytes, this.#store.writer.storedBytes)
@@ -115,7 +115,7 @@ export class LogCompaction {
   }
 
   async #closeFile(): Promise<true> {
-    await this.#parts.files.beginFile?.()
+    await this.#deps.files.beginFile?.()
     await this.#store.writer.persist()
     return true
   }
@@ -124,27 +124,27 @@ export class LogCompaction {
   async #pass(
     { tombstoneMs, lagMaxMs = Number.POSITIVE_INFINITY }: Compaction,
     dirtyTo: Position,
-    thinning: ChunkThinning,
+    compactor: ChunkCompactor,
     step: Step,
   ): Promise<number | undefined> {
-    const { clock } = this.#parts
-    const learned = await this.#learn(dirtyTo, thinning, step)
-    if (learned === undefined) return undefined
-    const { to } = learned
+    const { clock } = this.#deps
+    const keyMap = await this.#buildKeyMap(dirtyTo, compactor, step)
+    if (keyMap === undefined) return undefined
+    const { to } = keyMap
     const { tombstones } = this.#state
     const expiredMs = clock.realtime() - tombstoneMs
-    const survivors = new Survivors({ ...learned, last: this.#machine.end - 1, tombstones, expiredMs })
+    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs })
     const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }
     for (let from: Position | undefined = 0; from < to; ) {
       const at: Position = from
       from = await step(async () => {
-        const chunks = await thinning.next(at, to)
+        const chunks = await compactor.next(at, to)
         const next = chunks.at(-1)?.end ?? to
-        const thinned = await thinning.thin(chunks, (position, key, isTombstone) => survivors.keeps(position, key, isTombstone))
+        const result = await compactor.compact(chunks, (position, key, isTombstone) => survivors.keeps(position, key, isTombstone))
         for (const { bytes } of chunks) sum.before += bytes
-        sum.kept += thinned.keptBytes
-        sum.leftFiles += thinned.leftFilesBytes
-        sum.leftStore += thinned.leftStoreBytes
+        sum.kept += result.keptBytes
+        sum.leftFiles += result.leftFilesBytes
+        sum.leftStore += result.leftStoreBytes
         if (sum.leftFiles < RECLAIM_BYTES && next < to) return next
         sum.leftFiles = 0
         await this.#reclaim(next)
@@ -156,22 +156,26 @@ export class LogCompaction {
       await this.#save({ cleanTo: to, cleanBytes: sum.kept, tombstones: survivors.tombstones(Math.ceil(clock.realtime())) })
       // The store keeps overwritten values in its files. They are purged at once if the topic has a deadline, else when their tombstones expire.
       const mustPurge = (sum.leftStore > 0 && lagMaxMs < Number.MAX_SAFE_INTEGER) || tombstones.some(({ sinceMs }) => sinceMs <= expiredMs)
-      if (mustPurge || sum.leftStore >= RECLAIM_BYTES) await this.#parts.kv.compact?.(keysOfLog(this.#machine.log))
+      if (mustPurge || sum.leftStore >= RECLAIM_BYTES) await this.#deps.kv.compact?.(keysOfLog(this.#machine.log))
       return Math.max(0, sum.before - sum.kept)
     })
   }
 
   /** Maps the dirty keys to their latest positions. `to` is `dirtyTo`, or the position at which the map became full. */
-  async #learn(dirtyTo: Position, thinning: ChunkThinning, step: Step): Promise<{ latest: LatestPositions; to: Position } | undefined> {
-    const { clock, keysMax = KEYS_MAX } = this.#parts
+  async #buildKeyMap(
+    dirtyTo: Position,
+    compactor: ChunkCompactor,
+    step: Step,
+  ): Promise<{ latest: LatestPositions; to: Position } | undefined> {
+    const { clock, keysMax = KEYS_MAX } = this.#deps
     const base = Math.min(Math.max(this.#state.cleanTo, this.#machine.start), dirtyTo)
     const latest = new LatestPositions(base, Math.min(keysMax, dirtyTo - base), clock.monotonic() * 1000)
     let to = dirtyTo
     for (let from: Position | undefined = base; from < to; ) {
       const at: Position = from
       from = await step(async () => {
-        const chunks = await thinning.next(at, to)
-        await thinning.look(chunks, (position, key) => {
+        const chunks = await compactor.next(at, to)
+        await compactor.scan(chunks, (position, key) => {
           if (position >= base && position < to && key !== undefined && !latest.set(key, position)) to = position
         })
         return chunks.at(-1)?.end ?? to
@@ -188,7 +192,7 @@ export class LogCompaction {
     const first = await log.firstEntryFrom(movedTo)
     if (this.#machine.isAbandoned) return
     this.#machine.releaseBefore(first ?? Math.min(written, await writer.persist()) + 1)
-    await this.#parts.files.reclaim()
+    await this.#deps.files.reclaim()
   }
 
   async #save(state: CompactionState): Promise<void> {
@@ -200,4 +204,4 @@ export class LogCompaction {
   }
 }
 
-const dirtyAfter = ({ cleanTo }: CompactionState): Dirty => ({ to: cleanTo, bytes: 0, oldestMs: Number.POSITIVE_INFINITY })
+const dirtyAfter = ({ cleanTo }: CompactionState): DirtyRange => ({ to: cleanTo, bytes: 0, oldestMs: Number.POSITIVE_INFINITY })

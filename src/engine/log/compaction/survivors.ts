@@ -6,7 +6,7 @@ import type { Tombstones } from './compaction-state.ts'
 import type { LatestPositions } from './latest-positions.ts'
 
 /** Bounds the tombstone ranges with separate timestamps, because each can trigger a pass when it expires. */
-const STRETCHES_MAX = 8
+const RANGES_MAX = 8
 
 export interface SurvivorRules {
   /** The keys written between the last pass and `to`. */
@@ -45,12 +45,12 @@ export class Survivors {
 
   /** The surviving tombstone ranges of a pass that ends at `nowMs`. Beyond the limit, the newest two merge under the later time. */
   tombstones(nowMs: number): readonly Tombstones[] {
-    const stretches = [...this.#rules.tombstones, { end: this.#rules.to, sinceMs: nowMs }].flatMap(({ end, sinceMs }, at) => {
+    const ranges = [...this.#rules.tombstones, { end: this.#rules.to, sinceMs: nowMs }].flatMap(({ end, sinceMs }, at) => {
       const first = this.#firsts[at]
       return first === undefined ? [] : { first, end, sinceMs }
     })
-    if (stretches.length <= STRETCHES_MAX) return stretches
-    const [older, newest] = stretches.splice(-2) as [Tombstones, Tombstones]
-    return [...stretches, { ...newest, first: older.first }]
+    if (ranges.length <= RANGES_MAX) return ranges
+    const [older, newest] = ranges.splice(-2) as [Tombstones, Tombstones]
+    return [...ranges, { ...newest, first: older.first }]
   }
 }

@@ -2,7 +2,7 @@
 // Tracks the readers that are blocked by a corrupt record. Records are never skipped silently, so operators need to see who is stuck.
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { DamagedRange } from '../care/scrubber.ts'
+import type { CorruptRange } from '../care/scrubber.ts'
 
 /** Beyond this many readers, the oldest are forgotten. */
 const READERS_MAX = 10_000
@@ -27,7 +27,7 @@ export class BlockedReaders {
   }
 
   /** Records that a read from `position` hit corruption. */
-  note(reader: string, log: LogId, position: Position): void {
+  record(reader: string, log: LogId, position: Position): void {
     const key = keyOf(reader, log)
     if (this.#readers.get(key)?.position === position) return
     this.#readers.set(key, { reader, log, position, sinceMs: this.#clock.realtime() })
@@ -43,9 +43,9 @@ export class BlockedReaders {
   }
 
   /** The readers that have yet to pass one of these ranges. */
-  before(damaged: readonly DamagedRange[]): readonly BlockedReader[] {
-    const isHeldUp = ({ log, position }: BlockedReader): boolean => damaged.some((range) => range.log === log && range.to > position)
-    return [...this.#readers.values()].filter(isHeldUp)
+  blockedBy(ranges: readonly CorruptRange[]): readonly BlockedReader[] {
+    const isBlocked = ({ log, position }: BlockedReader): boolean => ranges.some((range) => range.log === log && range.to > position)
+    return [...this.#readers.values()].filter(isBlocked)
   }
 }
 

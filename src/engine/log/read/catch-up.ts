@@ -16,7 +16,7 @@ import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import { FilterSet } from './filter-set.ts'
 import { RecentChunks } from './recent-chunks.ts'
-import { RecordSelection, type Wanted } from './record-selection.ts'
+import { type RecordQuery, RecordSelection } from './record-selection.ts'
 import type { Unpacker } from './unpacker.ts'
 
 /** With more matching topics, the read scans chunks instead of merging the topics' runs. */
@@ -26,8 +26,8 @@ const DENSE_TOPICS = 8
 /** Up to this many matching topics are always read individually. */
 const SINGLE_TOPICS = 2
 /** The maximum number of chunks, and of topics in them, that one read scans. */
-const CHUNKS_LOOKED_MAX = 512
-const CHUNK_TOPICS_LOOKED_MAX = 16_384
+const CHUNKS_SCANNED_MAX = 512
+const CHUNK_TOPICS_SCANNED_MAX = 16_384
 /** The first page of a chunk scan, which is about what a session consumes at a time. */
 const CHUNKS_FIRST = 4
 /** The largest first page for a partition, whose consumers fetch 1 MiB at a time. */
@@ -35,7 +35,7 @@ const CHUNKS_FIRST_OF_PARTITION = 20
 /** The maximum number of chunks whose runs are fetched together. */
 const CHUNKS_FETCHED_MAX = 16
 /** The maximum number of tail batches that one read scans. */
-const TAIL_LOOKED_MAX = 2048
+const TAIL_SCANNED_MAX = 2048
 
 /** The view of a log that reads need. */
 export interface ReadableLog {
@@ -48,7 +48,7 @@ export interface ReadableLog {
   /** Raft entries before this index may have been compacted. */
   readonly neededFrom: number
   /** Throws notReady when records from this position on must be read from another node. */
-  requireHeld(from: Position): void
+  requireLocal(from: Position): void
   readonly tail: Tail
   /** Undefined for a log that is only in memory. */
   readonly stored:
@@ -85,7 +85,7 @@ interface Progress {
 
 export type ReadPlan = keyof PlanCounters
 
-export class CatchUp {
+export class CatchUpReader {
   readonly #log: ReadableLog
   readonly #plans: PlanCounters
   readonly #unpacker: Unpacker
@@ -120,15 +120,15 @@ export class CatchUp {
   ): Promise<ReadResult> {
     for (;;) {
       const { replacement } = this.#log
-      if (replacement.underWay !== undefined) await replacement.underWay
+      if (replacement.inProgress !== undefined) await replacement.inProgress
       const { count } = replacement
-      this.#log.requireHeld(from)
+      this.#log.requireLocal(from)
       const first = this.#firstFrom(from)
       const { neededFrom } = this.#log
       const progress = begin(filters, first, bytesMax, recordsMax)
       while (!progress.full && progress.at < this.#log.tail.end && !this.#log.isAbandoned && replacement.count === count) {
         if (progress.at >= this.#log.tail.first) this.#readTail(progress)
-        else await this.#readStored(progress, asStored).catch((error: unknown) => this.#unlessMoot(error, count))
+        else await this.#readStored(progress, asStored).catch((error: unknown) => this.#rethrowUnlessStale(error, count))
       }
       if (this.#log.isAbandoned) return { batches: [], next: from, atEnd: true, from }
       // Retention or eviction may have overtaken the read and left the result incomplete.
@@ -136,7 +136,7 @@ export class CatchUp {
       // Records may have moved into the store, and their entries may have gone before they were read.
       if (this.#log.neededFrom !== neededFrom) continue
       // The replica may have become partial during the read.
-      this.#log.requireHeld(from)
+      this.#log.requireLocal(from)
       if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first)
       const result = {
         batches: progress.batches,
@@ -159,12 +159,12 @@ export class CatchUp {
   }
 
   /** Drops the cached chunk boundaries after a snapshot or a backfill. */
-  forget(): void {
+  clearCache(): void {
     this.#recent.clear()
   }
 
   async #fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
-    this.#log.requireHeld(positions[0] ?? this.#log.tail.end)
+    this.#log.requireLocal(positions[0] ?? this.#log.tail.end)
     const batches: RecordBatch[] = []
     const set = new Set(positions)
     let done: Position = -1
@@ -175,7 +175,7 @@ export class CatchUp {
       const end = entry?.end ?? chunk?.end
       if (end === undefined) continue
       const sets = entry !== undefined ? [[entry.batch]] : chunk !== undefined ? await this.#setsOf([chunk], new Set(chunk.topicIds)) : []
-      const wanted: Wanted = { filters: this.#everything, from: position, to: end, positions: set }
+      const wanted: RecordQuery = { filters: this.#everything, from: position, to: end, positions: set }
       for (const sources of sets) {
         const batch = this.#selection.select(sources, wanted, end)
         if (batch?.hasPacked) batches.push(...(await this.#unpacker.pick(this.#log.log, batch, set)))
@@ -194,7 +194,7 @@ export class CatchUp {
     progress.at = next ?? progress.at
   }
 
-  #unlessMoot(error: unknown, count: number): void {
+  #rethrowUnlessStale(error: unknown, count: number): void {
     if (!this.#log.isAbandoned && this.#log.replacement.count === count) throw error
   }
 
@@ -221,9 +221,9 @@ export class CatchUp {
 
   /** Synchronous: the tail does not change meanwhile. */
   #readTail(progress: Progress): void {
-    this.#chose('tail')
+    this.#countPlan('tail')
     const { tail } = this.#log
-    const wanted: Wanted = { filters: progress.filters, from: progress.at, to: Number.POSITIVE_INFINITY }
+    const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to: Number.POSITIVE_INFINITY }
     const begin = tail.locate(progress.at)
     for (let index = begin; ; index++) {
       const entry = tail.entry(index)
@@ -231,7 +231,7 @@ export class CatchUp {
         progress.at = tail.end
         return
       }
-      if (progress.full || index - begin >= TAIL_LOOKED_MAX) {
+      if (progress.full || index - begin >= TAIL_SCANNED_MAX) {
         progress.full = true
         progress.at = Math.max(progress.at, entry.base)
         return
@@ -247,7 +247,7 @@ export class CatchUp {
     const topics = stored.dictionary.select(progress.filters, progress.at, TOPICS_MAX)
     if (topics === undefined) return await this.#readChunks(progress, to, false)
     if (topics.length === 0) {
-      this.#chose('nothing')
+      this.#countPlan('nothing')
       progress.at = to
       return
     }
@@ -259,9 +259,9 @@ export class CatchUp {
       await this.#readChunks(progress, to, true)
       return
     }
-    this.#chose('topics')
+    this.#countPlan('topics')
     const reader = stored.records.ofTopics(topics, chunk?.base ?? progress.at, to)
-    const wanted: Wanted = { filters: progress.filters, from: progress.at, to }
+    const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
     for (;;) {
       const sources = await reader.next(bytesLeft(progress))
       const base = sources[0]?.basePosition
@@ -284,11 +284,11 @@ export class CatchUp {
   /** Scans the chunks and reads those with a matching topic. `whileDense` stops after a page in which most chunks do not match. */
   async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has no chunks')
-    this.#chose('chunks')
-    const wanted: Wanted = { filters: progress.filters, from: progress.at, to }
+    this.#countPlan('chunks')
+    const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
     let from = this.#recent.at(progress.at)?.base ?? (await stored.log.chunkBaseAt(progress.at))
-    let topicsLooked = 0
-    for (let looked = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_LOOKED_MAX - looked)) {
+    let topicsScanned = 0
+    for (let scanned = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_SCANNED_MAX - scanned)) {
       const chunks = await stored.log.chunks(from, to, limit)
       let wantedChunks = 0
       for (let at = 0; at < chunks.length; ) {
@@ -296,27 +296,27 @@ export class CatchUp {
         const topicIds = new Set<number>()
         let { bytes, records } = progress
         while (at < chunks.length && group.length < CHUNKS_FETCHED_MAX && bytes < progress.bytesMax && records < progress.recordsMax) {
-          if (topicsLooked >= CHUNK_TOPICS_LOOKED_MAX) break
+          if (topicsScanned >= CHUNK_TOPICS_SCANNED_MAX) break
           const chunk = chunks[at++] as Chunk
           const wantedIds = chunk.topicIds.filter((id) => this.#isWanted(progress.filters, id))
           for (const id of wantedIds) topicIds.add(id)
           if (wantedIds.length > 0) wantedChunks++
           group.push(chunk)
-          topicsLooked += chunk.topicIds.length
+          topicsScanned += chunk.topicIds.length
           bytes += (chunk.bytes * wantedIds.length) / chunk.topicIds.length
           records += ((chunk.end - chunk.base) * wantedIds.length) / chunk.topicIds.length
         }
         this.#takeChunks(progress, wanted, group, await this.#setsOf(group, topicIds))
-        if (!progress.full && topicsLooked >= CHUNK_TOPICS_LOOKED_MAX) progress.full = progress.at < to
+        if (!progress.full && topicsScanned >= CHUNK_TOPICS_SCANNED_MAX) progress.full = progress.at < to
         if (progress.full) {
-          this.#stoppedIn(chunks, progress.at)
+          this.#cacheResumePoint(chunks, progress.at)
           return
         }
       }
       if (whileDense && 2 * wantedChunks < chunks.length) return
-      looked += chunks.length
+      scanned += chunks.length
       if (chunks.length < limit) break
-      if (looked >= CHUNKS_LOOKED_MAX) {
+      if (scanned >= CHUNKS_SCANNED_MAX) {
         progress.full = progress.at < to
         return
       }
@@ -326,7 +326,7 @@ export class CatchUp {
   }
 
   /** Caches the chunks on both sides of `position`: a reader that cannot use the whole result resumes earlier. */
-  #stoppedIn(chunks: readonly Chunk[], position: Position): void {
+  #cacheResumePoint(chunks: readonly Chunk[], position: Position): void {
     for (const chunk of chunks) {
       if (chunk.base > position) return
       if (chunk.end >= position) this.#recent.add(chunk)
@@ -334,7 +334,7 @@ export class CatchUp {
   }
 
   /** Adds the fetched records to the result, chunk by chunk, until a limit is reached. */
-  #takeChunks(progress: Progress, wanted: Wanted, group: readonly Chunk[], sets: readonly RecordSet[]): void {
+  #takeChunks(progress: Progress, wanted: RecordQuery, group: readonly Chunk[], sets: readonly RecordSet[]): void {
     let at = 0
     for (const chunk of group) {
       if (progress.full) return
@@ -348,7 +348,7 @@ export class CatchUp {
     return must(this.#log.stored, 'a log in memory has no chunks').records.ofChunks(chunks, topicIds)
   }
 
-  #chose(plan: ReadPlan): void {
+  #countPlan(plan: ReadPlan): void {
     this.#plans[plan].add(1)
     this.#planCounts[plan]++
   }

@@ -3,7 +3,7 @@
 import { FilterShapes } from '#base/collection/filter-shapes'
 import { hasWildcard, matches } from '#base/topic-filter'
 
-const ANSWERS_MAX = 16_384
+const CACHED_RESULTS_MAX = 16_384
 /** Longer lists are indexed. */
 const SHORT_MAX = 64
 
@@ -16,7 +16,7 @@ export class FilterSet {
   readonly #hash: boolean
   /** The wildcards of a long list. */
   readonly #indexed: { readonly filters: ReadonlySet<string>; readonly shapes: FilterShapes } | undefined
-  readonly #answers = new Map<string, boolean>()
+  readonly #results = new Map<string, boolean>()
 
   constructor(filters: readonly string[] | 'all') {
     this.all = filters === 'all'
@@ -33,16 +33,16 @@ export class FilterSet {
     if (this.#hash && !topic.startsWith('$')) return true
     const indexed = this.#indexed
     if (indexed !== undefined) return indexed.shapes.candidates(topic).some((filter) => indexed.filters.has(filter))
-    const known = this.#answers.get(topic)
+    const known = this.#results.get(topic)
     if (known !== undefined) return known
-    const answer = this.wildcards.some((filter) => matches(filter, topic))
-    if (this.#answers.size < ANSWERS_MAX) this.#answers.set(topic, answer)
-    return answer
+    const isMatch = this.wildcards.some((filter) => matches(filter, topic))
+    if (this.#results.size < CACHED_RESULTS_MAX) this.#results.set(topic, isMatch)
+    return isMatch
   }
 }
 
 /** Creates filter sets for reads. The set of a long list is cached for as long as the caller keeps the array. */
-export class FilterSets {
+export class FilterSetCache {
   readonly #long = new WeakMap<readonly string[], FilterSet>()
 
   of(filters: readonly string[]): FilterSet {

@@ -2,9 +2,9 @@
 // Reads the records of one topic that have a given key, using the key index for stored records and a scan for the tail.
 import type { KeyReadRequest, Position, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { CatchUp, ReadableLog } from './catch-up.ts'
+import type { CatchUpReader, ReadableLog } from './catch-up.ts'
 import { FilterSet } from './filter-set.ts'
-import { RecordSelection, type Wanted } from './record-selection.ts'
+import { type RecordQuery, RecordSelection } from './record-selection.ts'
 
 /** Index entries fetched per read. */
 const POSITIONS_MAX = 64
@@ -21,10 +21,10 @@ interface Progress {
 
 export class KeyReads {
   readonly #log: ReadableLog
-  readonly #catchUp: CatchUp
+  readonly #catchUp: CatchUpReader
   readonly #selection = new RecordSelection()
 
-  constructor(log: ReadableLog, catchUp: CatchUp) {
+  constructor(log: ReadableLog, catchUp: CatchUpReader) {
     this.#log = log
     this.#catchUp = catchUp
   }
@@ -35,7 +35,7 @@ export class KeyReads {
   }
 
   async #read({ topic, key, from, bytesMax }: Omit<KeyReadRequest, 'log'>, isIndexed: boolean): Promise<ReadResult> {
-    this.#log.requireHeld(from)
+    this.#log.requireLocal(from)
     const first = Math.min(Math.max(from, this.#log.start), this.#log.tail.end)
     const progress: Progress = { filters: new FilterSet([topic]), key, batches: [], bytes: 0, at: first }
     if (isIndexed && !(await this.#readStored(progress, topic, bytesMax)))
@@ -76,7 +76,7 @@ export class KeyReads {
 
   #take(progress: Progress, sources: readonly RecordBatch[], to: Position): void {
     const { filters, key, at } = progress
-    const wanted: Wanted = { filters, key, from: at, to }
+    const wanted: RecordQuery = { filters, key, from: at, to }
     const batch = this.#selection.select(sources, wanted, undefined)
     if (batch === undefined) return
     progress.batches.push(batch)

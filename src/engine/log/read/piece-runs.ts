@@ -9,7 +9,7 @@ import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EntryBatches } from '../store/entry-batches.ts'
-import { damaged } from '../store/key-layout.ts'
+import { corruptLog } from '../store/key-layout.ts'
 import { keySum, type Piece, type Pieces, type Reference } from '../store/reference.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 import type { Topic } from '../topic/topic.ts'
@@ -42,28 +42,28 @@ export class PieceRuns {
   /** The runs of parts that have pieces, chunk by chunk. Parts that retention has removed meanwhile are left out. Rejects with dataDamaged. */
   async read(parts: readonly TopicPart[]): Promise<readonly PartRuns[]> {
     let held = parts
-    for (let isMended = false; ; ) {
+    for (let isRepaired = false; ; ) {
       const bytes = await this.#bytesOf(held)
       if (bytes !== undefined) {
         try {
           return this.#join(held, bytes)
         } catch (error) {
-          if (isMended || !isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
+          if (isRepaired || !isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
         }
-        await this.#mend(held)
-        isMended = true
+        await this.#repair(held)
+        isRepaired = true
         continue
       }
       const left = held.filter(({ reference }) => (reference.entries[0] as number) >= this.#neededFrom())
       if (left.length === held.length)
-        throw damaged(`log ${this.#log.log}: entries of chunk ${held[0]?.reference.base} or of one after it are missing`)
+        throw corruptLog(`log ${this.#log.log}: entries of chunk ${held[0]?.reference.base} or of one after it are missing`)
       held = left
     }
   }
 
   /** Reads the parts' entries in full, which repairs corrupt ones from another replica if possible. Rejects with dataDamaged. */
-  async #mend(parts: readonly TopicPart[]): Promise<void> {
-    const entries = new Set(parts.flatMap(({ reference }) => (reference.held === undefined ? reference.entries : [])))
+  async #repair(parts: readonly TopicPart[]): Promise<void> {
+    const entries = new Set(parts.flatMap(({ reference }) => (reference.inline === undefined ? reference.entries : [])))
     for (const entry of entries) await this.#batches.verify(entry, entry + 1)
   }
 
@@ -81,8 +81,8 @@ export class PieceRuns {
     const found = await this.#batches.readPieces(order.map((at) => pieces[at] as Piece))
     if (found === undefined) return undefined
     const bytes: Buffer[] = []
-    order.forEach((at, place) => {
-      bytes[at] = found[place] as Buffer
+    order.forEach((at, sortedAt) => {
+      bytes[at] = found[sortedAt] as Buffer
     })
     return bytes
   }
@@ -103,13 +103,13 @@ export class PieceRuns {
 
   /** The run of a part, whose pieces begin at `from`. */
   #run({ topic, reference }: TopicPart, bytes: readonly Buffer[], from: number): RecordBatch {
-    if (reference.held !== undefined) return reference.held
+    if (reference.inline !== undefined) return reference.inline
     const { base, recordCount } = reference
     const { list, sum, appendTimeMs, term } = piecesOf(reference)
     let found = keySum(this.#log.keys.run(topic.id, base))
     for (let at = 0; at < list.length; at++) found = crc32c(bytes[from + at] as Buffer, found)
     if (found !== sum)
-      throw damaged(`log ${this.#log.log}: the records of topic ${topic.name} in chunk ${base} do not match their checksum`)
+      throw corruptLog(`log ${this.#log.log}: the records of topic ${topic.name} in chunk ${base} do not match their checksum`)
     const builder = this.#builder
     const index = builder.topic(topic.name)
     for (let at = 0; at < list.length; at++) {
@@ -117,7 +117,7 @@ export class PieceRuns {
       builder.copySpan(piece, 0, piece.length, index, (list[at] as Piece).base - base)
     }
     if (builder.recordCount !== recordCount)
-      throw damaged(`log ${this.#log.log}: chunk ${base} has an unexpected record count for topic ${topic.name}`)
+      throw corruptLog(`log ${this.#log.log}: chunk ${base} has an unexpected record count for topic ${topic.name}`)
     const run = builder.build()
     run.stamp(base, appendTimeMs, term)
     return run

@@ -11,7 +11,7 @@ import type { FilterSet } from './filter-set.ts'
  * Selects the records in [from, to) whose topic matches, optionally restricted to `positions` and `key`. A packed record is selected
  * whole if any of its positions is.
  */
-export interface Wanted {
+export interface RecordQuery {
   readonly filters: FilterSet
   readonly from: Position
   readonly to: Position
@@ -20,22 +20,22 @@ export interface Wanted {
 }
 
 /** One input of a merge, positioned at a selected record. */
-class Head {
+class MergeInput {
   readonly batch: RecordBatch
   readonly cursor = new RecordCursor()
-  readonly #wanted: Wanted
+  readonly #query: RecordQuery
   readonly #topicWanted: readonly boolean[]
 
-  constructor(batch: RecordBatch, wanted: Wanted) {
+  constructor(batch: RecordBatch, query: RecordQuery) {
     this.batch = batch
-    this.#wanted = wanted
-    this.#topicWanted = batch.topics.map((topic) => wanted.filters.matches(topic))
+    this.#query = query
+    this.#topicWanted = batch.topics.map((topic) => query.filters.matches(topic))
     this.cursor.reset(batch)
   }
 
   /** Moves to the next wanted record; false at the end. */
   advance(): boolean {
-    const { from, to, positions, key } = this.#wanted
+    const { from, to, positions, key } = this.#query
     while (this.cursor.next()) {
       const { position, count } = this.cursor
       if (position >= to) return false
@@ -59,16 +59,16 @@ export class RecordSelection {
    * The wanted records of `sources`, which all have the same base position, as one batch; undefined when there are none. A single batch of which
    * everything is wanted is returned itself. `end`: position after the last record of the sources, when it is known.
    */
-  select(sources: readonly RecordBatch[], wanted: Wanted, end: Position | undefined): RecordBatch | undefined {
+  select(sources: readonly RecordBatch[], query: RecordQuery, end: Position | undefined): RecordBatch | undefined {
     const first = sources[0]
     if (first === undefined) return undefined
     if (sources.length === 1) {
-      if (!first.topics.some((topic) => wanted.filters.matches(topic))) return undefined
-      if (isWhollyWanted(first, wanted, end)) return first
+      if (!first.topics.some((topic) => query.filters.matches(topic))) return undefined
+      if (isWhollyWanted(first, query, end)) return first
     }
-    const heads = new Heap<Head>((a, b) => a.cursor.position < b.cursor.position)
+    const heads = new Heap<MergeInput>((a, b) => a.cursor.position < b.cursor.position)
     for (const source of sources) {
-      const head = new Head(source, wanted)
+      const head = new MergeInput(source, query)
       if (head.advance()) heads.push(head)
     }
     for (let head = heads.pop(); head !== undefined; head = heads.pop())
@@ -80,7 +80,7 @@ export class RecordSelection {
   }
 
   /** Copies the selected records of `head` before `bound`, where another source continues. False when `head` is exhausted. */
-  #copyUpTo(bound: Position, head: Head): boolean {
+  #copyUpTo(bound: Position, head: MergeInput): boolean {
     const { batch, cursor } = head
     do {
       const topic = this.#builder.topic(must(batch.topics[cursor.topic], 'a record has a topic of its batch'))
@@ -97,11 +97,11 @@ function hasAny(positions: ReadonlySet<Position>, first: Position, count: number
   return false
 }
 
-function isWhollyWanted(batch: RecordBatch, wanted: Wanted, end: Position | undefined): boolean {
-  if (wanted.positions !== undefined || wanted.key !== undefined) return false
-  if (batch.basePosition < wanted.from && !(batch.hasPacked && firstRecordOf(batch).end > wanted.from)) return false
-  if ((end ?? endOf(batch)) > wanted.to) return false
-  return batch.topics.every((topic) => wanted.filters.matches(topic))
+function isWhollyWanted(batch: RecordBatch, query: RecordQuery, end: Position | undefined): boolean {
+  if (query.positions !== undefined || query.key !== undefined) return false
+  if (batch.basePosition < query.from && !(batch.hasPacked && firstRecordOf(batch).end > query.from)) return false
+  if ((end ?? endOf(batch)) > query.to) return false
+  return batch.topics.every((topic) => query.filters.matches(topic))
 }
 
 /** The position range of the first record, which in a sparse batch can start after the base position. */

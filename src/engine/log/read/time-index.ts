@@ -30,7 +30,7 @@ function positionInTail(tail: Tail, timeMs: number): Position {
 /** Searches for the last chunk that starts before the time. */
 async function positionInStore(log: ReadableLog, timeMs: number): Promise<Position> {
   const stored = must(log.stored, 'a log in memory has no chunks')
-  log.requireHeld(log.start)
+  log.requireLocal(log.start)
   let low = log.start
   let high = log.tail.first
   let found = log.start

@@ -10,11 +10,11 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { PackedFormat, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { Exclusive } from '../care/exclusive.ts'
+import { Mutex } from '../care/exclusive.ts'
 
-const KEPT_BYTES_MAX = 32 * 1024 * 1024
+const CACHE_BYTES_MAX = 32 * 1024 * 1024
 /** The estimated memory overhead of a cached range. */
-const KEPT_OVERHEAD_BYTES = 256
+const CACHE_OVERHEAD_BYTES = 256
 /** One read returns about this much at most, since its reader handles a page without a pause. */
 const READ_BYTES_MAX = 512 * 1024
 
@@ -29,7 +29,7 @@ export interface PlainPage {
   readonly next: Position | undefined
 }
 
-interface Filling extends PlainPage {
+interface PartialPage extends PlainPage {
   next: Position | undefined
   bytesLeft: number
   recordsLeft: number
@@ -38,27 +38,27 @@ interface Filling extends PlainPage {
 export class Unpacker {
   /** Without a format, packed records are skipped. */
   format: PackedFormat | undefined
-  readonly #keptBytesMax: number
+  readonly #cacheBytesMax: number
   /** Unpacked ranges by `keyOf` their record, least recently used first. */
-  readonly #kept = new Map<string, Unpacked[]>()
-  #keptBytes = 0
+  readonly #cache = new Map<string, Unpacked[]>()
+  #cacheBytes = 0
   readonly #builder = new RecordBatchBuilder(256)
   readonly #slicer: Slicer
   /** Reads from memory never wait, so a reader could otherwise go through a whole log in one turn. */
   readonly #share: LoopShare
   /** One record is unpacked at a time: memory is bounded, and readers of the same record share the result. */
-  readonly #unpacking = new Exclusive()
+  readonly #unpacking = new Mutex()
 
-  constructor(clock: Clock, keptBytesMax = KEPT_BYTES_MAX) {
+  constructor(clock: Clock, cacheBytesMax = CACHE_BYTES_MAX) {
     this.#slicer = new Slicer(clock)
     this.#share = new LoopShare(clock)
-    this.#keptBytesMax = keptBytesMax
+    this.#cacheBytesMax = cacheBytesMax
   }
 
   /** Passes the messages of a batch to `take` synchronously, while that is cheap. Returns the position at which it stopped, or undefined when done. */
   feed(log: LogId, batch: RecordBatch, hasTime: () => boolean, take: (messages: RecordBatch) => void): Position | undefined {
     for (const record of recordsOf(batch)) {
-      let range = this.#known(log, batch, record, record.position)
+      let range = this.#cached(log, batch, record, record.position)
       range ??= attempt(this.#unpack(log, batch, record, record.position), hasTime)
       if (range === undefined) return record.position
       for (const messages of range.batches) {
@@ -72,7 +72,7 @@ export class Unpacker {
 
   /** The messages of `stored` from a position on: as many as the limits allow, and at least one if there is one. */
   async page(log: LogId, stored: readonly RecordBatch[], from: Position, limits: PageLimits): Promise<PlainPage> {
-    const page: Filling = {
+    const page: PartialPage = {
       batches: [],
       next: undefined,
       bytesLeft: Math.min(limits.bytesMax, READ_BYTES_MAX),
@@ -108,7 +108,7 @@ export class Unpacker {
     return picked
   }
 
-  #fill(page: Filling, range: Unpacked, from: Position): void {
+  #fill(page: PartialPage, range: Unpacked, from: Position): void {
     for (const messages of batchesFrom(range, from)) {
       const part = this.#part(messages, ({ position }, bytes, count) => {
         if (position < from) return 'skip'
@@ -143,7 +143,7 @@ export class Unpacker {
   }
 
   async #rangeAt(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Promise<Unpacked> {
-    const known = (): Unpacked | undefined => this.#known(log, batch, record, at)
+    const known = (): Unpacked | undefined => this.#cached(log, batch, record, at)
     const range =
       known() ??
       (await this.#unpacking.run(async () => {
@@ -155,44 +155,44 @@ export class Unpacker {
   }
 
   /** The range that includes `at`, if it needs no unpacking. */
-  #known(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Unpacked | undefined {
-    if (!(record.attributes & ATTRIBUTE.packed)) return { from: at, to: at + 1, batches: [this.#alone(batch, record)] }
+  #cached(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Unpacked | undefined {
+    if (!(record.attributes & ATTRIBUTE.packed)) return { from: at, to: at + 1, batches: [this.#singleRecordBatch(batch, record)] }
     const key = keyOf(log, record)
-    const ranges = this.#kept.get(key)
+    const ranges = this.#cache.get(key)
     if (ranges === undefined) return undefined
-    this.#kept.delete(key)
-    this.#kept.set(key, ranges)
+    this.#cache.delete(key)
+    this.#cache.set(key, ranges)
     return ranges.find(({ from, to }) => from <= at && at < to)
   }
 
   *#unpack(log: LogId, batch: RecordBatch, record: RecordCursor, at: Position): Sliced<Unpacked> {
     if (this.format === undefined) return { from: at, to: record.position + record.count, batches: [] }
-    const range = yield* this.format.unpack(log, this.#alone(batch, record), at)
+    const range = yield* this.format.unpack(log, this.#singleRecordBatch(batch, record), at)
     const key = keyOf(log, record)
-    this.#makeRoom(sizeOf(range))
-    this.#kept.set(key, [...(this.#kept.get(key) ?? []), range])
+    this.#evictFor(sizeOf(range))
+    this.#cache.set(key, [...(this.#cache.get(key) ?? []), range])
     return range
   }
 
   /** The new range is cached however large it is; otherwise every small read of it would unpack it again. */
-  #makeRoom(bytes: number): void {
-    this.#keptBytes += bytes
-    for (const [key, ranges] of this.#kept) {
+  #evictFor(bytes: number): void {
+    this.#cacheBytes += bytes
+    for (const [key, ranges] of this.#cache) {
       while (ranges.length > 0) {
-        if (this.#keptBytes <= this.#keptBytesMax) return
-        this.#keptBytes -= sizeOf(ranges.shift() as Unpacked)
+        if (this.#cacheBytes <= this.#cacheBytesMax) return
+        this.#cacheBytes -= sizeOf(ranges.shift() as Unpacked)
       }
-      this.#kept.delete(key)
+      this.#cache.delete(key)
     }
   }
 
   /** The record in a batch of its own, which begins at its position. */
-  #alone(batch: RecordBatch, record: RecordCursor): RecordBatch {
+  #singleRecordBatch(batch: RecordBatch, record: RecordCursor): RecordBatch {
     if (record.count === batch.recordCount && record.position === batch.basePosition) return batch
     this.#builder.copy(batch, record, this.#builder.topic(topicOf(batch, record)), record.position)
-    const alone = this.#builder.build()
-    alone.stamp(record.position, batch.appendTimeMs, batch.term)
-    return alone
+    const single = this.#builder.build()
+    single.stamp(record.position, batch.appendTimeMs, batch.term)
+    return single
   }
 }
 
@@ -220,5 +220,5 @@ function batchesFrom({ batches }: Unpacked, from: Position): readonly RecordBatc
 
 /** Includes the length of the record, which compaction changes. */
 const keyOf = (log: LogId, { position, start, end }: RecordCursor): string => `${log} ${position} ${end - start}`
-const sizeOf = ({ batches }: Unpacked): number => batches.reduce((sum, { bytes }) => sum + bytes.length, KEPT_OVERHEAD_BYTES)
+const sizeOf = ({ batches }: Unpacked): number => batches.reduce((sum, { bytes }) => sum + bytes.length, CACHE_OVERHEAD_BYTES)
 const topicOf = (batch: RecordBatch, { topic }: RecordCursor): string => must(batch.topics[topic], 'a record has a topic of its batch')

@@ -6,21 +6,21 @@ import { crc32c } from '#base/binary/crc32c'
 /** Replicas compare at multiples of this index. */
 const HASHED_EVERY = 64
 /** The number of hashes kept. A replica that lags further is compared once it has caught up. */
-const REMEMBERED_MAX = 64
+const HISTORY_MAX = 64
 
-export class EntryChain {
+export class AppliedHash {
   /** Undefined unless the current interval was hashed from its start. */
   #hash: number | undefined
-  readonly #remembered = new Map<number, number>()
+  readonly #history = new Map<number, number>()
 
   hashAt(index: number): number | undefined {
-    return this.#remembered.get(index)
+    return this.#history.get(index)
   }
 
   /** Call after entries were skipped. */
-  breakOff(): void {
+  reset(): void {
     this.#hash = undefined
-    this.#remembered.clear()
+    this.#history.clear()
   }
 
   /** The bytes must be identical on all replicas. */
@@ -29,10 +29,10 @@ export class EntryChain {
   }
 
   /** Completes an entry. `isCompared`: whether to hash the next interval. */
-  endEntry(index: number, isShared: boolean): void {
+  endEntry(index: number, isCompared: boolean): void {
     if (index % HASHED_EVERY !== 0) return
-    if (this.#hash !== undefined) this.#remembered.set(index, this.#hash)
-    this.#remembered.delete(index - HASHED_EVERY * REMEMBERED_MAX)
-    this.#hash = isShared ? 0 : undefined
+    if (this.#hash !== undefined) this.#history.set(index, this.#hash)
+    this.#history.delete(index - HASHED_EVERY * HISTORY_MAX)
+    this.#hash = isCompared ? 0 : undefined
   }
 }

@@ -10,9 +10,9 @@ import { FilterSet } from '../read/filter-set.ts'
 import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
 import type { PartialReplica } from '../state/holding-table.ts'
 import { ChunkBuilder } from '../store/chunk-builder.ts'
-import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRecordKey, removalOf } from '../store/key-layout.ts'
+import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRunKey, removalOf } from '../store/key-layout.ts'
 import { addRecordKeys } from '../store/record-keys.ts'
-import { encodeHeld } from '../store/reference.ts'
+import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from '../topic/topic.ts'
 
@@ -23,13 +23,13 @@ const FIRST_ENTRY = 1
 const CHUNKS_STEP = 256
 
 /** A replica that has all records. Rejects with notReady when none answers. */
-export interface WholeReplica {
+export interface FullReplica {
   /** Records of all topics, as `EngineClient.read` gives them with `asStored`. */
   readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult>
   positionAt(log: LogId, timeMs: number): Promise<Position>
 }
 
-export class Filling {
+export class Backfill {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #builder = new ChunkBuilder()
@@ -47,35 +47,35 @@ export class Filling {
   }
 
   /** Copies one page and resolves with its size, with 'whole' when the backfill is complete, or with 'early' when it cannot start yet. */
-  async step(others: WholeReplica): Promise<number | 'whole' | 'early'> {
+  async step(source: FullReplica): Promise<number | 'whole' | 'early'> {
     const { log, replacement, end } = this.#machine
-    const own = this.#order
+    const own = this.#assignment
     // After a snapshot the table may be newer than the records.
     if (own === undefined || end < own.from) return 'early'
     if (own.since !== this.#since || replacement.count !== this.#replacements) {
-      const start = await others.positionAt(log, 0)
-      await replacement.care(() => this.#begin(own, start))
+      const start = await source.positionAt(log, 0)
+      await replacement.runExclusive(() => this.#start(own, start))
       return 0
     }
     if (this.#at >= own.from) {
       // The source may have evicted archived records anywhere in the copied range.
-      this.#store.writer.add([this.#machine.archive.thin(own.from)], 0)
+      this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0)
       // Replaying the Raft log would not recover these records.
       await this.#store.writer.persist()
       return 'whole'
     }
-    const page = await others.readAll(log, this.#at, PAGE_BYTES)
-    return await replacement.care(() => this.#take(own, page))
+    const page = await source.readAll(log, this.#at, PAGE_BYTES)
+    return await replacement.runExclusive(() => this.#storePage(own, page))
   }
 
-  get #order(): PartialReplica | undefined {
+  get #assignment(): PartialReplica | undefined {
     const { own } = this.#machine.tables.holdings
     return own?.holding === 'filling' ? own : undefined
   }
 
   /** Deletes leftover records first, because they may have gaps. */
-  async #begin(own: PartialReplica, start: Position): Promise<void> {
-    if (this.#order !== own) return
+  async #start(own: PartialReplica, start: Position): Promise<void> {
+    if (this.#assignment !== own) return
     const { log, writer, removed } = this.#store
     // The other replica may have compacted less.
     writer.add([{ key: log.keys.compaction, value: undefined }], 0)
@@ -90,21 +90,21 @@ export class Filling {
       await writer.persist()
     }
     // The copied records get different chunk boundaries.
-    this.#machine.catchUp.forget()
-    if (this.#order !== own) return
+    this.#machine.catchUp.clearCache()
+    if (this.#assignment !== own) return
     const first = Math.min(start, own.from)
     if (first > this.#machine.start) {
       this.#machine.raiseStart(first)
-      removed.begin(first)
+      removed.startAt(first)
     }
     this.#at = this.#machine.start
     this.#since = own.since
     this.#replacements = this.#machine.replacement.count
   }
 
-  async #take(own: PartialReplica, { batches, next }: ReadResult): Promise<number> {
+  async #storePage(own: PartialReplica, { batches, next }: ReadResult): Promise<number> {
     // The backfill was cancelled or restarted while the page was being fetched.
-    if (this.#order !== own || this.#machine.replacement.count !== this.#replacements) return 0
+    if (this.#assignment !== own || this.#machine.replacement.count !== this.#replacements) return 0
     const { log, writer } = this.#store
     const operations: KvOperation[] = []
     const touched = new Set<Topic>()
@@ -115,7 +115,7 @@ export class Filling {
       if (selected === undefined) continue
       // The log may begin inside a packed record.
       const base = Math.min(this.#at, firstRecordOf(selected).position)
-      const batch = selected.basePosition < base ? this.#beginningAt(base, selected) : selected
+      const batch = selected.basePosition < base ? this.#rebase(base, selected) : selected
       if (this.#builder.isFullFor(batch)) bytes += this.#close(operations)
       const end = endOf(batch)
       const topics = batch.topics.map((name) => this.#store.dictionary.touchOld(name, end - 1))
@@ -130,12 +130,12 @@ export class Filling {
     }
     this.#at = Math.min(Math.max(this.#at, next), own.from)
     writer.add(operations, -bytes)
-    await writer.room()
+    await writer.backpressure()
     return bytes
   }
 
   /** Rebases a batch so that its chunk does not overlap the previous one. */
-  #beginningAt(base: Position, batch: RecordBatch): RecordBatch {
+  #rebase(base: Position, batch: RecordBatch): RecordBatch {
     const builder = new RecordBatchBuilder()
     const cursor = this.#cursor
     cursor.reset(batch)
@@ -157,7 +157,7 @@ export class Filling {
   /** For a segment log, converts runs to inline references and gives chunks an empty extent. */
   #valueFor(key: Buffer, value: Buffer): Buffer {
     if (this.#machine.entries === undefined) return value
-    if (isRecordKey(key)) return encodeHeld(key, RecordBatch.parse(value).recordCount, value)
+    if (isRunKey(key)) return encodeInline(key, RecordBatch.parse(value).recordCount, value)
     if (!isChunkKey(key)) return value
     const { end, appendTimeMs, bytes, topicIds } = decodeChunk(key, value, false)
     return encodeChunk(end, appendTimeMs, bytes, topicIds, { first: FIRST_ENTRY, count: 0, isTrimmed: true })

@@ -40,8 +40,8 @@ interface Base {
 /** The log must have been persisted. */
 export async function takeLogSnapshot(kv: Kv, log: StoredLog, tables: TableSet, content: SnapshotContent): Promise<StateSnapshot> {
   const base = content === 'segment' ? await baseOf(log) : undefined
-  const isBare = content === 'tables' || content === 'names'
-  const hasRecords = !isBare && base?.movedBytes !== 0
+  const isTablesOnly = content === 'tables' || content === 'names'
+  const hasRecords = !isTablesOnly && base?.movedBytes !== 0
   const { keys } = log
   const { gte, lt } = keysOfLog(log.log)
   const main = kv.iterate({ gte: keys.state, lt })
@@ -67,7 +67,7 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, tables: TableSet, 
       return base === undefined || position === undefined || (position >= state.start && position < base.end)
     }
     const read = hasRecords ? [main, ...others] : others
-    const chunks = encodePairs(barePages({ key: keys.state, value: encodeState(state) }, read, isSent))
+    const chunks = encodePairs(unprefixedPages({ key: keys.state, value: encodeState(state) }, read, isSent))
     return { index: state.appliedIndex, formatVersion: LOG_SNAPSHOT_FORMAT, chunks, close }
   } catch (error) {
     await close()
@@ -104,27 +104,27 @@ const pairsOf = ({ log, keys }: StoredLog): StoredPairs => ({
   what: `log ${log}`,
 })
 
-async function* barePages(
+async function* unprefixedPages(
   state: KvPair,
   iterators: readonly KvIterator[],
   isSent: (pair: KvPair) => boolean,
 ): AsyncGenerator<readonly KvPair[], void> {
-  const bare = ({ key, value }: KvPair): KvPair => ({ key: key.subarray(LOG_PREFIX_BYTES), value })
-  yield [bare(state)]
-  for (const iterator of iterators) for await (const page of pagesOf(iterator)) yield page.filter(isSent).map(bare)
+  const stripPrefix = ({ key, value }: KvPair): KvPair => ({ key: key.subarray(LOG_PREFIX_BYTES), value })
+  yield [stripPrefix(state)]
+  for (const iterator of iterators) for await (const page of pagesOf(iterator)) yield page.filter(isSent).map(stripPrefix)
 }
 
 async function baseOf(log: StoredLog): Promise<Base> {
   const { start, appliedIndex, end: storedEnd } = must(await log.state(), 'a log is stored before it is sent')
-  const whole = await log.firstWholeChunk(start)
-  const end = whole?.base ?? storedEnd
+  const firstInRaftLog = await log.firstChunkInRaftLog(start)
+  const end = firstInRaftLog?.base ?? storedEnd
   let movedBytes = 0
   for (let from = start; from < end; ) {
     const chunks = await log.chunks(from, end, CHUNKS_STEP)
     for (const { bytes } of chunks) movedBytes += bytes
     from = chunks.length < CHUNKS_STEP ? end : (chunks.at(-1)?.end ?? end)
   }
-  return { index: whole?.extent === undefined ? appliedIndex : whole.extent.first - 1, end, movedBytes }
+  return { index: firstInRaftLog?.extent === undefined ? appliedIndex : firstInRaftLog.extent.first - 1, end, movedBytes }
 }
 
 const asOf = (state: StoredState, { index, end, movedBytes }: Base): StoredState => ({

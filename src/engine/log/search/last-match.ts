@@ -30,12 +30,12 @@ export interface Range {
  */
 export function lastMatchInTail(tail: Tail, filter: string, from: Position): { readonly end?: Position; readonly clearFrom: Position } {
   let clearFrom = tail.end
-  for (let at = tail.count - 1, looked = 0; at >= 0 && clearFrom > from && looked < TOPICS_STEP; at--) {
+  for (let at = tail.count - 1, scanned = 0; at >= 0 && clearFrom > from && scanned < TOPICS_STEP; at--) {
     const { batch, base } = tail.entry(at) as NonNullable<ReturnType<Tail['entry']>>
     const isWanted = batch.topics.map((topic) => matches(filter, topic))
     const end = isWanted.includes(true) ? endOfLast(batch, tail.end, isWanted) : undefined
     if (end !== undefined) return { end, clearFrom: end }
-    looked += isWanted.length
+    scanned += isWanted.length
     clearFrom = base
   }
   return { clearFrom }

@@ -8,9 +8,9 @@ import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { Kv, KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { Exclusive } from '../care/exclusive.ts'
+import { Mutex } from '../care/exclusive.ts'
 import { FilterSet } from '../read/filter-set.ts'
-import { chunkBaseOf, damaged } from '../store/key-layout.ts'
+import { chunkBaseOf, corruptLog } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
 /** A span ends when it reaches either limit. */
@@ -34,12 +34,12 @@ interface TimedRecord {
   readonly newestMs: number
 }
 
-export class PackedTimes {
+export class TimestampIndex {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #kv: Kv
   readonly #cursor = new RecordCursor()
-  readonly #alone = new Exclusive()
+  readonly #mutex = new Mutex()
   /** Ascending and disjoint. Stored spans are merged in at the first query. */
   #spans: Span[] = []
   #isLoaded = false
@@ -57,7 +57,7 @@ export class PackedTimes {
   }
 
   /** Indexes a newly applied batch. */
-  note(batch: RecordBatch): void {
+  add(batch: RecordBatch): void {
     if (this.#machine.isPartial) return
     const base = batch.basePosition
     if (this.#open?.end !== base) {
@@ -79,7 +79,7 @@ export class PackedTimes {
 
   /** As `packedAt` of the PartitionClient, but never before the first position of the log. Rejects with notReady on a replica that lacks records. */
   find(timeMs: number): Promise<Position | undefined> {
-    return this.#alone.run(async () => {
+    return this.#mutex.run(async () => {
       if (!this.#isLoaded) await this.#load()
       this.#coverTo(this.#machine.end)
       return timeMs === UNKNOWN ? await this.#newest() : await this.#firstFrom(Math.max(0, timeMs))
@@ -88,7 +88,7 @@ export class PackedTimes {
 
   /** Drops the spans whose records are gone. */
   removeOld(): Promise<void> {
-    return this.#alone.run(async () => {
+    return this.#mutex.run(async () => {
       const { first } = this.#machine
       if (first <= this.#removedTo) return
       this.#spans = this.#spans.filter((span) => span.end > first || span === this.#open)
@@ -127,7 +127,7 @@ export class PackedTimes {
   /** Reads a span's records and corrects its timestamp. Whatever exceeds one read is split off as a new span. */
   async #examine(at: number): Promise<readonly TimedRecord[]> {
     const span = this.#spans[at] as Span
-    const { end, newestMs: promisedMs } = span
+    const { end, newestMs: boundMs } = span
     const from = Math.max(span.base, this.#machine.first)
     const page = from < end ? await this.#machine.catchUp.readMatching(new FilterSet('all'), from, 2 * SPAN_BYTES, end - from) : undefined
     const records = (page?.batches ?? []).flatMap((batch) => this.#recordsOf(batch)).filter(({ position }) => position < end)
@@ -140,7 +140,7 @@ export class PackedTimes {
       span.end = rest.base
     }
     span.newestMs = records.reduce((newestMs, record) => Math.max(newestMs, record.newestMs), NONE)
-    if (promisedMs === UNKNOWN && page !== undefined) this.#save(span)
+    if (boundMs === UNKNOWN && page !== undefined) this.#save(span)
     return records
   }
 
@@ -203,6 +203,6 @@ function encodeSpan(key: Buffer, { end, newestMs }: Span): KvOperation {
 }
 
 function decodeSpan(base: Position, value: Buffer): Span {
-  if (value.length !== SPAN_VALUE_BYTES) throw damaged(`the span of times at ${base} has ${value.length} bytes`)
+  if (value.length !== SPAN_VALUE_BYTES) throw corruptLog(`the span of times at ${base} has ${value.length} bytes`)
   return { base, end: readUint64(value, 0), newestMs: readUint64(value, 8) - 1 }
 }

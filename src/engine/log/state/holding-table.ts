@@ -9,7 +9,7 @@ import { readUint64, writeUint64 } from '#base/binary/bytes'
 import type { KvPair, KvRange } from '#base/port/kv'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { damaged, keysOfKind, nodeKey, nodeOfKey } from '../store/key-layout.ts'
+import { corruptLog, keysOfKind, nodeKey, nodeOfKey } from '../store/key-layout.ts'
 import { type ControlRecord, corruptEntry, encodeControl, readSafeInteger, requireLength } from './control-record.ts'
 import type { CommandContext, ReplicatedTable, TableHost } from './replicated-table.ts'
 
@@ -86,7 +86,7 @@ export class HoldingTable implements ReplicatedTable<PartialReplica, HoldingChan
     const node = nodeOfKey(key)
     const holding = HOLDINGS[value[0] ?? 0]
     if (value.length !== HOLDING_BYTES || holding === undefined || holding === 'whole')
-      throw damaged(`the replica state of node ${node} is malformed`)
+      throw corruptLog(`the replica state of node ${node} is malformed`)
     return { node, holding, since: readUint64(value, 1), from: readUint64(value, 9) }
   }
 

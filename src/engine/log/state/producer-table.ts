@@ -11,7 +11,7 @@ import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { damaged, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
+import { corruptLog, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
 import type { ReplicatedTable, TableHost } from './replicated-table.ts'
 
 /** The maximum number of batches that a producer has in flight to one log. */
@@ -21,7 +21,7 @@ export const PRODUCERS_MAX = 10_000
 /** A producer expires this long after its last batch, measured by the log's append times. */
 export const PRODUCER_AGE_MS_MAX = 7 * 24 * 3_600_000
 /** Bounds the evictions per batch, so that applying stays fast. */
-const FORGOTTEN_MAX = 64
+const EVICTIONS_MAX = 64
 const HEAD_BYTES = 18
 const BATCH_BYTES = 16
 
@@ -67,7 +67,7 @@ export class ProducerTable implements ReplicatedTable<Producer> {
   decodeRow({ key, value }: KvPair): Producer {
     const id = decodeUint64(key.subarray(PREFIX_BYTES))
     if (value.length <= HEAD_BYTES || (value.length - HEAD_BYTES) % BATCH_BYTES !== 0)
-      throw damaged(`the state of producer ${id} has ${value.length} bytes`)
+      throw corruptLog(`the state of producer ${id} has ${value.length} bytes`)
     const batches: ProducedBatch[] = []
     for (let at = HEAD_BYTES; at < value.length; at += BATCH_BYTES)
       batches.push({ firstSequence: value.readUInt32BE(at), count: value.readUInt32BE(at + 4), base: readUint64(value, at + 8) })
@@ -91,11 +91,11 @@ export class ProducerTable implements ReplicatedTable<Producer> {
     const before = known?.epoch === epoch ? known.batches.slice(1 - BATCHES_KEPT) : []
     const producer = { id, epoch, appendTimeMs, batches: [...before, { firstSequence, count, base }] }
     this.#set(producer)
-    const forgotten = this.#forget(appendTimeMs - PRODUCER_AGE_MS_MAX)
+    const evicted = this.#evict(appendTimeMs - PRODUCER_AGE_MS_MAX)
     if (!this.#isStored) return undefined
     return [
       { key: this.#key(id), value: encodeProducer(producer) },
-      ...forgotten.map((other) => ({ key: this.#key(other), value: undefined })),
+      ...evicted.map((other) => ({ key: this.#key(other), value: undefined })),
     ]
   }
 
@@ -110,14 +110,14 @@ export class ProducerTable implements ReplicatedTable<Producer> {
   }
 
   /** Evicts the producers that are idle since `beforeMs` or exceed the limit. Returns their ids. */
-  #forget(beforeMs: number): readonly number[] {
-    const forgotten: number[] = []
+  #evict(beforeMs: number): readonly number[] {
+    const evicted: number[] = []
     for (const { id, appendTimeMs } of this.#producers.values()) {
-      if (forgotten.length === FORGOTTEN_MAX || (appendTimeMs >= beforeMs && this.#producers.size <= PRODUCERS_MAX)) break
+      if (evicted.length === EVICTIONS_MAX || (appendTimeMs >= beforeMs && this.#producers.size <= PRODUCERS_MAX)) break
       this.#producers.delete(id)
-      forgotten.push(id)
+      evicted.push(id)
     }
-    return forgotten
+    return evicted
   }
 }
 

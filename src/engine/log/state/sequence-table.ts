@@ -11,7 +11,7 @@ import { readUint64, uint64Bytes, writeUint64 } from '#base/binary/bytes'
 import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { damaged, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
+import { corruptLog, decodeUint64, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
 import { type ControlRecord, encodeControl, readSafeInteger, requireLength } from './control-record.ts'
 import type { CommandContext, ReplicatedTable, TableHost, WrittenEntry } from './replicated-table.ts'
 import { type PublisherSequence, StoredSequences, sequenceKey } from './stored-sequences.ts'
@@ -81,7 +81,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   }
 
   /** Whether the publisher has a newer connection, on which it has resent whatever was unacknowledged. */
-  isLate(publisher: number, epoch: number): boolean {
+  isStaleEpoch(publisher: number, epoch: number): boolean {
     return epoch !== 0 && epoch < (this.#epochs.get(publisher) ?? 0)
   }
 
@@ -119,7 +119,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
 
   decodeRow({ key, value }: KvPair): Row {
     const isEpoch = key.length === PREFIX_BYTES + 8
-    if (!isEpoch && key.length !== PREFIX_BYTES + 12) throw damaged(`a sequence key has ${key.length} bytes`)
+    if (!isEpoch && key.length !== PREFIX_BYTES + 12) throw corruptLog(`a sequence key has ${key.length} bytes`)
     const publisher = readUint64(key, PREFIX_BYTES)
     if (isEpoch) return { publisher, epoch: decodeUint64(value) }
     return { publisher, sequence: key.readUInt32BE(PREFIX_BYTES + 8), position: decodeUint64(value) }
@@ -199,7 +199,7 @@ export class SequenceTable implements ReplicatedTable<Row, Command> {
   #release(release: Release, { end, operations }: CommandContext, released: PublisherSequence[]): boolean {
     const { publisher, sequence, epoch } = release
     // The client may have reused the sequence on its newer connection.
-    if (this.isLate(publisher, epoch)) return false
+    if (this.isStaleEpoch(publisher, epoch)) return false
     this.#raiseEpoch(publisher, epoch, operations)
     const position = this.position(publisher, sequence)
     // A sequence in flight stays, because the release was ordered before it.

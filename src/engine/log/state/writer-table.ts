@@ -13,42 +13,42 @@ import type { KvOperation, KvPair, KvRange } from '#base/port/kv'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EntryNumber, Fence } from '../append/append-number.ts'
-import { damaged, keysOfKind, nodeKey, nodeOfKey } from '../store/key-layout.ts'
+import { corruptLog, keysOfKind, nodeKey, nodeOfKey } from '../store/key-layout.ts'
 import { type ControlRecord, encodeControl, readSafeInteger, requireLength } from './control-record.ts'
 import type { CommandContext, ReplicatedTable, WrittenEntry } from './replicated-table.ts'
 
 const WRITTEN = 3
 const WRITTEN_BYTES = 36
-const PLACE_BYTES = 24
+const RANGE_BYTES = 24
 /** The maximum number of batches that a writer has in flight. */
 export const NUMBERS_KEPT = 8
 
 /** The positions of a batch's records. For a batch that the producer checks rejected, `end` is 0 and `base` encodes the reason. */
-export interface Place {
+export interface BatchRange {
   readonly base: Position
   readonly end: Position
 }
 
-export interface WrittenPlace extends Place {
+export interface NumberedRange extends BatchRange {
   readonly number: number
 }
 
 /** The index is the stored code, so the order must not change. */
 const REJECTIONS = ['sequence', 'producer-epoch'] as const
 
-export const placeOfRejection = (reason: (typeof REJECTIONS)[number]): Place => ({ base: REJECTIONS.indexOf(reason), end: 0 })
+export const rangeOfRejection = (reason: (typeof REJECTIONS)[number]): BatchRange => ({ base: REJECTIONS.indexOf(reason), end: 0 })
 
-export const outcomeAt = ({ base, end }: Place): AppendOutcome =>
+export const outcomeAt = ({ base, end }: BatchRange): AppendOutcome =>
   end > 0 ? { kind: 'appended', basePosition: base } : { kind: 'rejected', reason: REJECTIONS[base] ?? 'sequence' }
 
 export interface Writer {
   readonly node: number
   readonly boot: number
   /** By ascending number, the last NUMBERS_KEPT. */
-  readonly places: readonly WrittenPlace[]
+  readonly places: readonly NumberedRange[]
 }
 
-type Written = EntryNumber & Place
+type Written = EntryNumber & BatchRange
 
 export function encodeWritten({ node, boot, number, base, end }: Written): Buffer {
   const item = Buffer.allocUnsafe(WRITTEN_BYTES)
@@ -85,10 +85,10 @@ export class WriterTable implements ReplicatedTable<Writer, Written> {
 
   decodeRow({ key, value }: KvPair): Writer {
     const node = nodeOfKey(key)
-    if (value.length < 8 || (value.length - 8) % PLACE_BYTES !== 0)
-      throw damaged(`the writer state of node ${node} has ${value.length} bytes`)
-    const places: WrittenPlace[] = []
-    for (let at = 8; at < value.length; at += PLACE_BYTES)
+    if (value.length < 8 || (value.length - 8) % RANGE_BYTES !== 0)
+      throw corruptLog(`the writer state of node ${node} has ${value.length} bytes`)
+    const places: NumberedRange[] = []
+    for (let at = 8; at < value.length; at += RANGE_BYTES)
       places.push({ number: readUint64(value, at), base: readUint64(value, at + 8), end: readUint64(value, at + 16) })
     return { node, boot: readUint64(value, 0), places }
   }
@@ -134,21 +134,21 @@ export class WriterTable implements ReplicatedTable<Writer, Written> {
     const before = known?.boot === boot ? known.places : []
     const places = before.filter((place) => place.number !== number)
     let at = places.length
-    while (at > 0 && (places[at - 1] as WrittenPlace).number > number) at--
+    while (at > 0 && (places[at - 1] as NumberedRange).number > number) at--
     places.splice(at, 0, { number, base, end })
     this.#writers.set(node, { node, boot, places: places.slice(-NUMBERS_KEPT) })
   }
 }
 
 function encodeWriter({ boot, places }: Writer): Buffer {
-  const bytes = Buffer.allocUnsafe(8 + PLACE_BYTES * places.length)
+  const bytes = Buffer.allocUnsafe(8 + RANGE_BYTES * places.length)
   writeUint64(bytes, boot, 0)
   let at = 8
   for (const { number, base, end } of places) {
     writeUint64(bytes, number, at)
     writeUint64(bytes, base, at + 8)
     writeUint64(bytes, end, at + 16)
-    at += PLACE_BYTES
+    at += RANGE_BYTES
   }
   return bytes
 }

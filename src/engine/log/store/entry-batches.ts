@@ -8,7 +8,7 @@ import { RecordBatch } from '#contract/record/record-batch'
 import type { Entry, EntryPiece } from '#raft'
 import { batchBytesOf } from '../append/append-number.ts'
 import { isBatch } from '../state/control-record.ts'
-import type { EntryCache, EntryShelf } from './entry-cache.ts'
+import type { CachedEntries, EntryCache } from './entry-cache.ts'
 
 /** Committed entries of one log, each verified against the checksum with which it was written. */
 export interface EntryReader {
@@ -26,7 +26,7 @@ const READS_MAX = 16
 export type EntryContent = RecordBatch | 'gone' | 'other'
 
 /** Consecutive entries [from, to). */
-interface Stretch {
+interface EntryRange {
   readonly from: number
   to: number
 }
@@ -34,7 +34,7 @@ interface Stretch {
 export class EntryBatches {
   #reader: EntryReader | undefined
   readonly #cache: EntryCache
-  readonly #kept: EntryShelf = new Map()
+  readonly #cached: CachedEntries = new Map()
   /** Cache statistics, in entries. */
   hits = 0
   misses = 0
@@ -76,24 +76,24 @@ export class EntryBatches {
   /** One round of parallel reads from `indexes[at]` on. The result always includes that first entry. */
   async #readSome(indexes: readonly number[], at: number, bytesMax: number): Promise<Map<number, EntryContent>> {
     const found = new Map<number, EntryContent>()
-    const stretches: Stretch[] = []
+    const ranges: EntryRange[] = []
     for (let next = at; next < indexes.length; next++) {
       const index = indexes[next] as number
-      const kept = this.#kept.get(index)?.batch
-      const stretch = stretches.at(-1)
-      if (kept !== undefined) {
-        found.set(index, kept)
+      const cached = this.#cached.get(index)?.batch
+      const range = ranges.at(-1)
+      if (cached !== undefined) {
+        found.set(index, cached)
         this.hits++
-      } else if (stretch?.to === index) stretch.to++
-      else if (stretches.length < READS_MAX) stretches.push({ from: index, to: index + 1 })
+      } else if (range?.to === index) range.to++
+      else if (ranges.length < READS_MAX) ranges.push({ from: index, to: index + 1 })
       else break
     }
-    const eachMax = Math.min(READ_BYTES_MAX, Math.max(1, Math.floor(bytesMax / Math.max(1, stretches.length))))
-    await Promise.all(stretches.map((stretch) => this.#readStretch(stretch, eachMax, found)))
+    const eachMax = Math.min(READ_BYTES_MAX, Math.max(1, Math.floor(bytesMax / Math.max(1, ranges.length))))
+    await Promise.all(ranges.map((range) => this.#readRange(range, eachMax, found)))
     return found
   }
 
-  async #readStretch({ from, to }: Stretch, bytesMax: number, found: Map<number, EntryContent>): Promise<void> {
+  async #readRange({ from, to }: EntryRange, bytesMax: number, found: Map<number, EntryContent>): Promise<void> {
     const entries = await this.#entries(from, to, bytesMax)
     this.misses += entries?.length ?? 0
     if (entries === undefined) for (let index = from; index < to; index++) found.set(index, 'gone')
@@ -106,7 +106,7 @@ export class EntryBatches {
           continue
         }
         found.set(index, batch)
-        this.#cache.keep(this.#kept, index, batch)
+        this.#cache.add(this.#cached, index, batch)
       }
   }
 

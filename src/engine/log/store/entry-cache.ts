@@ -12,36 +12,36 @@ const COPIED_BYTES_MAX = 4096
  * Cleared on eviction. A Map with constant turnover keeps deleted values alive until the next full GC, so storing batches directly
  * would promote all of them to the old generation (D-837).
  */
-interface Place {
+interface CacheSlot {
   batch: RecordBatch | undefined
-  readonly shelf: EntryShelf
+  readonly entries: CachedEntries
   readonly index: number
 }
 
 /** The batches of one log, by the index of their entry. */
-export type EntryShelf = Map<number, Place>
+export type CachedEntries = Map<number, CacheSlot>
 
 export class EntryCache {
   readonly #bytesMax: number
   /** Oldest first. */
-  readonly #places = new Set<Place>()
+  readonly #slots = new Set<CacheSlot>()
   #bytes = 0
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
 
-  keep(shelf: EntryShelf, index: number, batch: RecordBatch): void {
-    if (shelf.has(index)) return
-    const kept = batch.bytes.length < COPIED_BYTES_MAX ? batch.copy() : batch
-    const place = { batch: kept, shelf, index }
-    shelf.set(index, place)
-    this.#places.add(place)
-    this.#bytes += sizeOf(kept)
-    for (const oldest of this.#places) {
+  add(entries: CachedEntries, index: number, batch: RecordBatch): void {
+    if (entries.has(index)) return
+    const cached = batch.bytes.length < COPIED_BYTES_MAX ? batch.copy() : batch
+    const slot = { batch: cached, entries, index }
+    entries.set(index, slot)
+    this.#slots.add(slot)
+    this.#bytes += sizeOf(cached)
+    for (const oldest of this.#slots) {
       if (this.#bytes <= this.#bytesMax) return
-      this.#places.delete(oldest)
-      oldest.shelf.delete(oldest.index)
+      this.#slots.delete(oldest)
+      oldest.entries.delete(oldest.index)
       this.#bytes -= sizeOf(must(oldest.batch, 'a live cache slot has a batch'))
       oldest.batch = undefined
     }

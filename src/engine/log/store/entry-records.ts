@@ -7,7 +7,7 @@ import { PieceRuns, type TopicPart } from '../read/piece-runs.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { EntryBatches } from './entry-batches.ts'
-import { type Chunk, damaged } from './key-layout.ts'
+import { type Chunk, corruptLog } from './key-layout.ts'
 import { ListedRecords } from './listed-records.ts'
 import type { Reference } from './reference.ts'
 import type { StoredLog } from './stored-log.ts'
@@ -19,7 +19,7 @@ const PAGE_COUNT_MAX = 64
 /** The maximum number of chunks fetched together. */
 const CHUNKS_MAX = 64
 /** A chunk is read by pieces when at most this fraction of its topics is wanted. */
-const WANTED_PART = 1 / 8
+const SPARSE_FRACTION = 1 / 8
 
 /** An entry to read in full. Only listed topics are visible, because the others may have been removed. */
 interface WholeEntry {
@@ -66,7 +66,7 @@ export class EntryRecords implements StoredRecords {
     for (const { base, topicIds: ids, extent } of chunks) {
       const wanted = ids.flatMap((id) => (topicIds.has(id) ? (this.#dictionary.byId(id) ?? []) : []))
       // A chunk without entries has its records inline in the references.
-      if (wanted.length === 0 || (wanted.length > ids.length * WANTED_PART && extent?.count !== 0)) continue
+      if (wanted.length === 0 || (wanted.length > ids.length * SPARSE_FRACTION && extent?.count !== 0)) continue
       const references = await this.#log.referencesAt(wanted.map(({ id }) => ({ topicId: id, base })))
       const found = wanted.flatMap((topic, at) => {
         const reference = references[at]
@@ -107,7 +107,7 @@ class EntryReads {
     const sets: RecordSet[] = []
     contents.forEach((content, at) => {
       const { index, isListed } = entries[at] as WholeEntry
-      if (content === 'gone' && index >= this.#neededFrom()) throw damaged(`log ${this.#log.log}: entry ${index} is missing`)
+      if (content === 'gone' && index >= this.#neededFrom()) throw corruptLog(`log ${this.#log.log}: entry ${index} is missing`)
       if (!(content instanceof RecordBatch)) return
       const batch = isListed === everything ? content : this.#listed.of(content, isListed)
       if (batch !== undefined) sets.push([batch])
@@ -153,7 +153,7 @@ class TopicEntries implements TopicReader {
 
   async next(bytesLeft: number): Promise<RecordSet> {
     while (this.#readyAt === this.#ready.length) {
-      if (this.#wholes.length === 0) await this.#refer(bytesLeft)
+      if (this.#wholes.length === 0) await this.#planRead(bytesLeft)
       this.#readyAt = 0
       if (this.#parts.length > 0) {
         this.#ready = (await this.#pieces.read(this.#parts)).map(({ runs }) => runs)
@@ -168,7 +168,7 @@ class TopicEntries implements TopicReader {
   }
 
   /** Plans the next read: about `bytesLeft` of consecutive chunks that are read the same way. Plans nothing at the end. */
-  async #refer(bytesLeft: number): Promise<void> {
+  async #planRead(bytesLeft: number): Promise<void> {
     this.#lanes ??= await this.#open()
     let bytes = 0
     for (let chunks = 0; chunks < this.#chunksMax && (chunks === 0 || bytes < bytesLeft); chunks++) {

@@ -141,7 +141,7 @@ export function nodeKey({ gte }: KvRange, node: number): Buffer {
 
 /** Throws dataDamaged. */
 export function nodeOfKey(key: Buffer): number {
-  if (key.length !== PREFIX_BYTES + 4) throw damaged(`the key of a node's row has ${key.length} bytes`)
+  if (key.length !== PREFIX_BYTES + 4) throw corruptLog(`the key of a node's row has ${key.length} bytes`)
   return key.readUInt32BE(PREFIX_BYTES)
 }
 
@@ -233,7 +233,7 @@ export class LogKeys {
 }
 
 /** Whether the key belongs to a run. Corruption there affects only one topic in one chunk. */
-export const isRecordKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.run
+export const isRunKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.run
 
 export const isChunkKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.chunk
 
@@ -276,11 +276,11 @@ export function encodeState(state: StoredState): Buffer {
 
 /** Throws dataVersion or dataDamaged. */
 export function decodeState(bytes: Buffer): StoredState {
-  if (bytes.length === 0) throw damaged('its state is empty')
+  if (bytes.length === 0) throw corruptLog('its state is empty')
   const length = STATE_LENGTHS.get(bytes[0] as number)
   if (length === undefined)
     throw new PlatformError(ERROR_CODES.dataVersion, `engine log: state of format ${bytes[0]}; this version reads ${STATE_CLUSTER_VERSION}`)
-  if (bytes.length !== length) throw damaged(`its state has ${bytes.length} bytes`)
+  if (bytes.length !== length) throw corruptLog(`its state has ${bytes.length} bytes`)
   return {
     appliedIndex: readUint64(bytes, 1),
     end: readUint64(bytes, 9),
@@ -296,7 +296,7 @@ export function decodeState(bytes: Buffer): StoredState {
 
 /** Throws dataDamaged. */
 export function decodeUint64(value: Buffer): number {
-  if (value.length !== 8) throw damaged(`a stored integer has ${value.length} bytes`)
+  if (value.length !== 8) throw corruptLog(`a stored integer has ${value.length} bytes`)
   return readUint64(value, 0)
 }
 
@@ -322,7 +322,7 @@ export const removalOf = ({ base, topicIds }: Chunk, keys: LogKeys): readonly Kv
 /** `hasExtent` is true in segment logs. Throws dataDamaged. */
 export function decodeChunk(key: Buffer, value: Buffer, hasExtent: boolean): Chunk {
   const header = CHUNK_HEADER_BYTES + (hasExtent ? EXTENT_BYTES : 0)
-  if (value.length < header || value.length % 4 !== 0) throw damaged(`chunk ${chunkBaseOf(key)} has ${value.length} bytes`)
+  if (value.length < header || value.length % 4 !== 0) throw corruptLog(`chunk ${chunkBaseOf(key)} has ${value.length} bytes`)
   const topicIds: number[] = []
   for (let at = header; at < value.length; at += 4) topicIds.push(value.readUInt32BE(at))
   return {
@@ -350,9 +350,9 @@ export function encodeTopic(id: number, last: Position): Buffer {
 
 /** Throws dataDamaged. */
 export function decodeTopic(value: Buffer): { readonly id: number; readonly last: Position } {
-  if (value.length !== 12) throw damaged(`a topic has ${value.length} bytes`)
+  if (value.length !== 12) throw corruptLog(`a topic has ${value.length} bytes`)
   return { id: value.readUInt32BE(0), last: readUint64(value, 4) }
 }
 
-export const damaged = (what: string): PlatformError =>
+export const corruptLog = (what: string): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `engine log: ${what}; restore the data directory from a copy`)

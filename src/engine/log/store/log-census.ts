@@ -4,14 +4,14 @@ import type { KvPair } from '#base/port/kv'
 import { decodeState, isStateKey, logOfKey } from './key-layout.ts'
 
 /** As in `GET /logs`. */
-export interface CountedLog {
+export interface LogOffsets {
   readonly log: number
   readonly firstOffset: number
   readonly endOffset: number
 }
 
-export class LogCensus {
-  readonly #logs: CountedLog[] = []
+export class LogInventory {
+  readonly #logs: LogOffsets[] = []
 
   count({ key, value }: KvPair): void {
     if (!isStateKey(key)) return
@@ -20,7 +20,7 @@ export class LogCensus {
   }
 
   /** Logs that nothing was ever written to are left out. */
-  result(): { readonly logs: readonly CountedLog[] } {
+  result(): { readonly logs: readonly LogOffsets[] } {
     return { logs: this.#logs }
   }
 }

@@ -17,7 +17,7 @@ const PACKED_CHUNK = { batchCount: 5, bytes: 512 * 1024 } as const
 /** Bounds the entries that a chunk spans, because those without records are read too. */
 const CHUNK_ENTRIES_MAX = 0x1_0000
 /** A topic below this fraction of a chunk's bytes is referenced by pieces. The larger reference pays off in smaller reads. */
-const PIECES_PART = 1 / 4
+const PIECES_FRACTION = 1 / 4
 /** The span arrays are reused up to this length. */
 const SPANS_KEPT = 16_384
 
@@ -67,7 +67,7 @@ export class ReferenceBuilder implements ChunkWriter {
 
   /** Records of a topic that is undefined are left out. */
   add(batch: RecordBatch, topics: readonly (Topic | undefined)[], end: Position, entry: number): void {
-    const place = this.#batches.push(batch) - 1
+    const batchIndex = this.#batches.push(batch) - 1
     this.#entries.push(entry)
     this.#bytes += batch.bytes.length
     this.#end = end
@@ -80,7 +80,7 @@ export class ReferenceBuilder implements ChunkWriter {
       slot.recordCount += cursor.recordCount
       slot.recordBytes += cursor.end - cursor.start
       const span = this.#spanCount++
-      this.#spanBatch[span] = place
+      this.#spanBatch[span] = batchIndex
       this.#spanStart[span] = cursor.start
       this.#spanEnd[span] = cursor.end
       this.#spanNext[span] = NONE
@@ -103,7 +103,7 @@ export class ReferenceBuilder implements ChunkWriter {
         operations.push({ key: keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
       }
       const key = keys.run(topic.id, base)
-      operations.push({ key, value: this.#refer(key, slot, first) })
+      operations.push({ key, value: this.#encodeReference(key, slot, first) })
       topicIds.push(topic.id)
     }
     const firstEntry = this.#entries[0] as number
@@ -114,20 +114,20 @@ export class ReferenceBuilder implements ChunkWriter {
     return { runs: topicIds.length, bytes }
   }
 
-  #refer(key: Buffer, { recordCount, recordBytes, firstSpan }: Slot, first: RecordBatch): Buffer {
+  #encodeReference(key: Buffer, { recordCount, recordBytes, firstSpan }: Slot, first: RecordBatch): Buffer {
     const writer = this.#writer
     const firstEntry = this.#entries[this.#spanBatch[firstSpan] as number] as number
-    const byPieces = recordBytes < this.#bytes * PIECES_PART
+    const byPieces = recordBytes < this.#bytes * PIECES_FRACTION
     if (byPieces) writer.beginPieces(key, first.basePosition, recordCount, recordBytes, firstEntry, first.appendTimeMs, first.term)
     else writer.beginWhole(recordCount, recordBytes, firstEntry)
     for (let span = firstSpan; span !== NONE; span = this.#spanNext[span] as number) {
-      const place = this.#spanBatch[span] as number
-      const entry = this.#entries[place] as number
+      const batchIndex = this.#spanBatch[span] as number
+      const entry = this.#entries[batchIndex] as number
       if (!byPieces) {
         writer.entry(entry)
         continue
       }
-      const batch = this.#batches[place] as RecordBatch
+      const batch = this.#batches[batchIndex] as RecordBatch
       writer.piece(entry, batch.basePosition, batch.bytes, this.#spanStart[span] as number, this.#spanEnd[span] as number)
     }
     return writer.finish(key)

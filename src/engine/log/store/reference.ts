@@ -21,12 +21,12 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Position } from '#contract/client/engine-client'
 import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
-import { damaged, runBaseOf } from './key-layout.ts'
+import { corruptLog, runBaseOf } from './key-layout.ts'
 
-const KIND = { whole: 1, pieces: 2, held: 3 } as const
+const KIND = { whole: 1, pieces: 2, inline: 3 } as const
 const HEAD_BYTES = 5
 /** Enough for one piece, or for the header. */
-const ROOM_BYTES = 64
+const HEADROOM_BYTES = 64
 
 /** Consecutive records in the batch that an entry holds. */
 export interface Piece {
@@ -61,25 +61,25 @@ export interface Reference {
   /** Undefined when the topic fills so much of the chunk that reading whole entries is cheaper. */
   readonly pieces: Pieces | undefined
   /** Records that were relocated into the reference. `entries` is then [Infinity], which is never compacted, and `pieces` is empty. */
-  readonly held?: RecordBatch
+  readonly inline?: RecordBatch
 }
 
 const NO_PIECES: Pieces = Object.freeze({ appendTimeMs: 0, term: 0, sum: 0, list: Object.freeze([]) })
 
 /** Encodes a reference that contains its records. */
-export function encodeHeld(key: Buffer, recordCount: number, run: Buffer): Buffer {
+export function encodeInline(key: Buffer, recordCount: number, run: Buffer): Buffer {
   const head = Buffer.alloc(HEAD_BYTES + 4)
-  head[4] = KIND.held
+  head[4] = KIND.inline
   head.writeUInt32BE(recordCount, HEAD_BYTES)
   const value = Buffer.concat([head, run])
   value.writeUInt32BE(crc32c(value, keySum(key), 4), 0)
   return value
 }
 
-function decodeHeld(base: Position, value: Buffer): Reference {
-  const held = RecordBatch.parse(value.subarray(HEAD_BYTES + 4))
+function decodeInline(base: Position, value: Buffer): Reference {
+  const inline = RecordBatch.parse(value.subarray(HEAD_BYTES + 4))
   const recordCount = value.readUInt32BE(HEAD_BYTES)
-  return { base, recordCount, recordBytes: held.bytes.length, entries: [Number.POSITIVE_INFINITY], pieces: NO_PIECES, held }
+  return { base, recordCount, recordBytes: inline.bytes.length, entries: [Number.POSITIVE_INFINITY], pieces: NO_PIECES, inline }
 }
 
 /** The seed of the checksums that are stored under a key. */
@@ -123,14 +123,14 @@ export class ReferenceWriter {
   /** Adds a whole entry. Repeating the previous index has no effect. */
   entry(index: number): void {
     if (index === this.#entry) return
-    this.#room()
+    this.#ensureCapacity()
     this.#integer(index - this.#entry)
     this.#entry = index
   }
 
   /** Adds the records at `bytes[start, end)` of the batch in entry `index`. */
   piece(index: number, base: Position, bytes: Buffer, start: number, end: number): void {
-    this.#room()
+    this.#ensureCapacity()
     this.#integer(index - this.#entry)
     if (index !== this.#entry || this.#end < 0) {
       this.#integer(base - this.#base)
@@ -161,8 +161,8 @@ export class ReferenceWriter {
     this.#entry = firstEntry
   }
 
-  #room(): void {
-    if (this.#at + ROOM_BYTES > this.#bytes.length) this.#bytes = Buffer.concat([this.#bytes], 2 * this.#bytes.length)
+  #ensureCapacity(): void {
+    if (this.#at + HEADROOM_BYTES > this.#bytes.length) this.#bytes = Buffer.concat([this.#bytes], 2 * this.#bytes.length)
   }
 
   #integer(value: number): void {
@@ -170,15 +170,15 @@ export class ReferenceWriter {
   }
 }
 
-const malformed = (reason: string): PlatformError => damaged(`a reference ${reason}`)
+const malformed = (reason: string): PlatformError => corruptLog(`a reference ${reason}`)
 
 /** Throws dataDamaged, and dataVersion for a kind that this version does not know. */
 export function decodeReference(key: Buffer, value: Buffer): Reference {
   const base = runBaseOf(key)
   if (value.length < HEAD_BYTES || crc32c(value, keySum(key), 4) !== value.readUInt32BE(0))
-    throw damaged(`a reference of chunk ${base} does not match its checksum`)
+    throw corruptLog(`a reference of chunk ${base} does not match its checksum`)
   const kind = value[4]
-  if (kind === KIND.held) return decodeHeld(base, value)
+  if (kind === KIND.inline) return decodeInline(base, value)
   if (kind !== KIND.whole && kind !== KIND.pieces)
     throw new PlatformError(ERROR_CODES.dataVersion, `engine log: a reference of kind ${kind}, which this version does not know`)
   const reader = new ByteReader(value, malformed, HEAD_BYTES)

@@ -33,7 +33,7 @@ export interface AppliedEntry extends WrittenEntry {
   /** How many more operations the tables may add when the entry is written. */
   readonly deferredOperations?: number
   /** This replica is partial and does not store the batch's records. */
-  readonly isPassing?: boolean
+  readonly skipsRecords?: boolean
   /** Forces a chunk boundary at this entry. */
   readonly endsChunk?: boolean
 }
@@ -78,7 +78,7 @@ export class StateWriter {
   #writing = false
   #timer: Timer | undefined
   #syncWaiters: SyncWaiter[] = []
-  #roomWaiters: (() => void)[] = []
+  #backlogWaiters: (() => void)[] = []
   #appliedIndex = 0
   #appliedEnd: Position = 0
   #writtenIndex = 0
@@ -122,7 +122,7 @@ export class StateWriter {
   }
 
   /** Resumes from the stored state. */
-  begin(state: StoredState): void {
+  restore(state: StoredState): void {
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
     this.#appliedEnd = state.end
     this.#storedBytes = state.storedBytes
@@ -159,9 +159,9 @@ export class StateWriter {
   }
 
   /** Undefined while the backlog is within its limit; otherwise a promise that resolves when it is again. */
-  room(): Promise<void> | undefined {
+  backpressure(): Promise<void> | undefined {
     if (this.#backlogBytes <= this.#backlog.bytesMax) return undefined
-    return new Promise((resolve) => this.#roomWaiters.push(resolve))
+    return new Promise((resolve) => this.#backlogWaiters.push(resolve))
   }
 
   #schedule(): void {
@@ -190,9 +190,9 @@ export class StateWriter {
     const count = this.#countOfNext()
     const entries = this.#queue.splice(0, count)
     const last = entries.at(-1)
-    const whole = this.#queue.length === 0
-    const index = whole ? this.#appliedIndex : must(last, 'a write that leaves entries behind has some').index
-    const end = whole ? this.#appliedEnd : must(last, 'a write that leaves entries behind has some').end
+    const drainsQueue = this.#queue.length === 0
+    const index = drainsQueue ? this.#appliedIndex : must(last, 'a write that leaves entries behind has some').index
+    const end = drainsQueue ? this.#appliedEnd : must(last, 'a write that leaves entries behind has some').end
     const operations = this.#encode(entries)
     this.#saveTopics(operations, end)
     operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) })
@@ -203,7 +203,7 @@ export class StateWriter {
     this.#source.onStored(end)
     this.#syncWaiters = this.#syncWaiters.filter((waiter) => !covered.includes(waiter))
     for (const waiter of covered) waiter.done(index)
-    if (this.#backlogBytes <= this.#backlog.bytesMax) for (const resolve of this.#roomWaiters.splice(0)) resolve()
+    if (this.#backlogBytes <= this.#backlog.bytesMax) for (const resolve of this.#backlogWaiters.splice(0)) resolve()
   }
 
   #countOfNext(): number {
@@ -223,7 +223,7 @@ export class StateWriter {
       for (const operation of entry.operations) operations.push(operation)
       if (entry.endsChunk === true && !this.#chunk.isEmpty) this.#closeChunk(operations)
       if (entry.batch === undefined) continue
-      if (entry.isPassing === true) {
+      if (entry.skipsRecords === true) {
         this.#saveNames(entry.topics, operations)
         continue
       }

@@ -9,7 +9,7 @@ import { RecordBatch } from '#contract/record/record-batch'
 import type { ReplicatedTable } from '../state/replicated-table.ts'
 import {
   type Chunk,
-  damaged,
+  corruptLog,
   decodeChunk,
   decodeState,
   decodeTopic,
@@ -29,7 +29,7 @@ export interface StoredTopic {
 }
 
 /** Identifies a run by its topic and the base position of its chunk. */
-export interface RunPlace {
+export interface RunLocation {
   readonly topicId: number
   readonly base: Position
 }
@@ -78,7 +78,7 @@ export class StoredLog {
       for (const id of chunk.topicIds) {
         const topic = topics.get(id)
         if (topic === undefined && chunk.end > state.start)
-          throw damaged(`log ${this.log}: chunk ${chunk.base} has topic ${id}, which is unknown`)
+          throw corruptLog(`log ${this.log}: chunk ${chunk.base} has topic ${id}, which is unknown`)
         if (topic !== undefined) topic.last = Math.max(topic.last, chunk.end - 1)
       }
     }
@@ -144,16 +144,16 @@ export class StoredLog {
 
   /** The first Raft entry that holds a record at or after `position`, if any. Segment logs only. */
   async firstEntryFrom(position: Position): Promise<number | undefined> {
-    return (await this.firstWholeChunk(position))?.extent?.first
+    return (await this.firstChunkInRaftLog(position))?.extent?.first
   }
 
   /** The first chunk from `position` on whose records are in the Raft log, if any. Segment logs only. */
-  async firstWholeChunk(position: Position): Promise<Chunk | undefined> {
+  async firstChunkInRaftLog(position: Position): Promise<Chunk | undefined> {
     // Usually the very first chunk qualifies.
     for (let from = position, limit = 1; ; limit = PAGE_COUNT) {
       const chunks = await this.chunks(from, Number.MAX_SAFE_INTEGER, limit)
-      const whole = chunks.find(({ extent }) => extent !== undefined && extent.count > 0)
-      if (whole !== undefined || chunks.length < limit) return whole
+      const found = chunks.find(({ extent }) => extent !== undefined && extent.count > 0)
+      if (found !== undefined || chunks.length < limit) return found
       from = (chunks.at(-1) as Chunk).end
     }
   }
@@ -173,15 +173,15 @@ export class StoredLog {
   }
 
   /** The references at these locations; undefined for a removed one. Segment logs only. */
-  async referencesAt(places: readonly RunPlace[]): Promise<(Reference | undefined)[]> {
-    const keys = places.map(({ topicId, base }) => this.keys.run(topicId, base))
+  async referencesAt(locations: readonly RunLocation[]): Promise<(Reference | undefined)[]> {
+    const keys = locations.map(({ topicId, base }) => this.keys.run(topicId, base))
     const values = await this.#kv.getMany(keys)
     return values.map((value, at) => (value === undefined ? undefined : decodeReference(keys[at] as Buffer, value)))
   }
 
   /** The runs at these locations; undefined for a removed one. */
-  async runsAt(places: readonly RunPlace[]): Promise<(RecordBatch | undefined)[]> {
-    const values = await this.#kv.getMany(places.map(({ topicId, base }) => this.keys.run(topicId, base)))
+  async runsAt(locations: readonly RunLocation[]): Promise<(RecordBatch | undefined)[]> {
+    const values = await this.#kv.getMany(locations.map(({ topicId, base }) => this.keys.run(topicId, base)))
     return values.map((value) => (value === undefined ? undefined : RecordBatch.parse(value)))
   }
 

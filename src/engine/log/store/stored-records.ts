@@ -5,7 +5,7 @@ import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { TopicRuns } from '../read/topic-runs.ts'
 import type { Topic } from '../topic/topic.ts'
-import { type Chunk, damaged } from './key-layout.ts'
+import { type Chunk, corruptLog } from './key-layout.ts'
 import type { StoredLog } from './stored-log.ts'
 
 /** Batches with a common base position, for the caller to merge. They may hold more records than were requested. */
@@ -40,15 +40,17 @@ export class RunRecords implements StoredRecords {
   }
 
   async ofChunks(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<readonly RecordSet[]> {
-    const places = chunks.flatMap(({ base, topicIds: ids }) => ids.filter((id) => topicIds.has(id)).map((topicId) => ({ topicId, base })))
-    const runs = await this.#log.runsAt(places)
+    const locations = chunks.flatMap(({ base, topicIds: ids }) =>
+      ids.filter((id) => topicIds.has(id)).map((topicId) => ({ topicId, base })),
+    )
+    const runs = await this.#log.runsAt(locations)
     const sets: RecordBatch[][] = []
     for (const [at, run] of runs.entries()) {
-      const base = places[at]?.base ?? 0
+      const base = locations[at]?.base ?? 0
       const set = sets.at(-1)
       if (run === undefined) {
-        if (base >= this.#start() && (await this.#log.lists(base, places[at]?.topicId ?? 0)))
-          throw damaged(`log ${this.#log.log}: a run of chunk ${base} is missing`)
+        if (base >= this.#start() && (await this.#log.lists(base, locations[at]?.topicId ?? 0)))
+          throw corruptLog(`log ${this.#log.log}: a run of chunk ${base} is missing`)
       } else if (set?.[0]?.basePosition === base) set.push(run)
       else sets.push([run])
     }

@@ -27,7 +27,9 @@ export async function sharesOf(log: StoredLog, chunk: Chunk, topicIds: readonly 
 }
 
 async function read(log: StoredLog, { base, extent }: Chunk, topicIds: readonly number[]): Promise<readonly (TopicShare | undefined)[]> {
-  const places = topicIds.map((topicId) => ({ topicId, base }))
-  if (extent === undefined) return (await log.runsAt(places)).map((run) => run && { records: run.recordCount, bytes: run.bytes.length })
-  return (await log.referencesAt(places)).map((reference) => reference && { records: reference.recordCount, bytes: reference.recordBytes })
+  const locations = topicIds.map((topicId) => ({ topicId, base }))
+  if (extent === undefined) return (await log.runsAt(locations)).map((run) => run && { records: run.recordCount, bytes: run.bytes.length })
+  return (await log.referencesAt(locations)).map(
+    (reference) => reference && { records: reference.recordCount, bytes: reference.recordBytes },
+  )
 }

@@ -18,7 +18,7 @@ export async function sizeOfTopic(machine: StripeMachine, { log }: StripeStore, 
   const size = unstoredSize(machine, topic.name)
   let from = machine.start
   try {
-    for (let looked = 0; looked < all; looked += step) {
+    for (let scanned = 0; scanned < all; scanned += step) {
       const shares =
         machine.entries === undefined
           ? (await log.runs(topic.id, from, to, step)).map((run) => ({

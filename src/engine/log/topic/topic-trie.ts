@@ -68,25 +68,25 @@ function removeBelow(branch: Branch, topic: Topic, levels: readonly string[], at
 }
 
 /** `at` is the filter level that the children of `node` are compared with. */
-function visit(search: Search, place: Branch | Topic, at: number): void {
+function visit(search: Search, node: Branch | Topic, at: number): void {
   if (--search.visitsLeft < 0) return
   const level = search.levels[at]
-  if (level === undefined || level === '#') take(search, place)
-  if (level === undefined || !(place instanceof Branch)) return
+  if (level === undefined || level === '#') take(search, node)
+  if (level === undefined || !(node instanceof Branch)) return
   if (level === '#' || level === '+') {
-    for (const [name, child] of place.children) {
+    for (const [name, child] of node.children) {
       if (search.visitsLeft < 0) return
       // A wildcard in the first level leaves out names that begin with '$' [MQTT-4.7.2-1].
-      if (place === search.root && name.startsWith('$')) continue
+      if (node === search.root && name.startsWith('$')) continue
       visit(search, child, level === '#' ? at : at + 1)
     }
     return
   }
-  const child = place.children.get(level)
+  const child = node.children.get(level)
   if (child !== undefined) visit(search, child, at + 1)
 }
 
-function take(search: Search, place: Branch | Topic): void {
-  const topic = place instanceof Branch ? place.topic : place
+function take(search: Search, node: Branch | Topic): void {
+  const topic = node instanceof Branch ? node.topic : node
   if (topic !== undefined) search.found.push(topic)
 }

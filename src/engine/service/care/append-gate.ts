@@ -3,25 +3,25 @@
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
-interface Waiting {
+interface QueuedAppend {
   readonly log: LogId
   readonly batch: RecordBatch
   readonly done: (outcome: AppendOutcome) => void
 }
 
 export class AppendGate {
-  #waiting: Waiting[] = []
-  #isShut = false
+  #waiting: QueuedAppend[] = []
+  #isPaused = false
 
-  get isShut(): boolean {
-    return this.#isShut
+  get isPaused(): boolean {
+    return this.#isPaused
   }
 
-  shut(): void {
-    this.#isShut = true
+  pause(): void {
+    this.#isPaused = true
   }
 
-  wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
+  enqueue(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
     this.#waiting.push({ log, batch, done })
   }
 
@@ -31,8 +31,8 @@ export class AppendGate {
   }
 
   /** Resubmits the queued appends ahead of any new ones. */
-  open(append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void): void {
-    this.#isShut = false
+  resume(append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void): void {
+    this.#isPaused = false
     const waiting = this.#waiting
     this.#waiting = []
     for (const { log, batch, done } of waiting) append(log, batch, done)

@@ -1,48 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates the disk space manager and registers the initial stripes.
-import type { ClaimSource } from '#contract/client/claims'
+import type { RetentionHoldSource } from '#contract/client/claims'
 import type { LogId, StorageType } from '#contract/client/engine-client'
-import { Clearing } from '../../log/care/clearing.ts'
+import { LogPurger } from '../../log/care/clearing.ts'
 import type { SegmentStore } from '../../log/care/segment-retention.ts'
 import { keysOfLog } from '../../log/store/key-layout.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { EnginePorts } from '../engine-options.ts'
 import type { LogTable } from '../log-table.ts'
-import { RoomKeeper, type RoomOptions, type RoomServices } from './room-keeper.ts'
-import type { Upkeep } from './upkeep.ts'
+import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './room-keeper.ts'
+import type { Maintenance } from './upkeep.ts'
 
-export interface RoomKeeperParts extends Pick<RoomServices, 'shut' | 'open' | 'relieve'> {
+export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve'> {
   readonly table: LogTable
-  readonly upkeep: Upkeep
+  readonly maintenance: Maintenance
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
-  readonly claims: ClaimSource
+  readonly holds: RetentionHoldSource
   readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
 
-export function createRoomKeeper({ kv, clock, logger }: EnginePorts, options: RoomOptions, parts: RoomKeeperParts): RoomKeeper {
-  const { table, upkeep, segments, claims, metricsOf, relieve, shut, open } = parts
-  const keeper = new RoomKeeper(options, {
+export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options: DiskSpaceOptions, deps: DiskSpaceWiring): SpaceReclaimer {
+  const { table, maintenance, segments, holds, metricsOf, relieve, pause, resume } = deps
+  const reclaimer = new SpaceReclaimer(options, {
     clock,
     logger,
-    alone: (work) => upkeep.alone(work),
+    runExclusive: (work) => maintenance.runExclusive(work),
     ends: () => new Map(table.all.filter(({ isHeld }) => !isHeld).map(({ machine }) => [machine.log, machine.end])),
-    claims,
+    holds,
     tableBytes: () => kv.tableBytes?.() ?? 0,
     compact: async (log) => kv.compact?.(keysOfLog(log)),
     relieve,
-    shut,
-    open,
+    pause,
+    resume,
   })
   const machines = table.all.map(({ machine }) => machine)
   const ofType = (type: StorageType): readonly StripeMachine[] => machines.filter(({ storage }) => storage === type)
-  keeper.add({ clearings: clearingsOf(ofType('segment'), metricsOf), segments })
-  keeper.add({ clearings: clearingsOf(ofType('rocksdb'), metricsOf) })
-  return keeper
+  reclaimer.add({ purgers: purgersOf(ofType('segment'), metricsOf), segments })
+  reclaimer.add({ purgers: purgersOf(ofType('rocksdb'), metricsOf) })
+  return reclaimer
 }
 
-export const clearingsOf = (
+export const purgersOf = (
   machines: readonly StripeMachine[],
   metricsOf: (storage: StorageType) => StripeMetrics,
-): ReadonlyMap<LogId, Clearing> => new Map(machines.map((machine) => [machine.log, new Clearing(machine, metricsOf(machine.storage))]))
+): ReadonlyMap<LogId, LogPurger> => new Map(machines.map((machine) => [machine.log, new LogPurger(machine, metricsOf(machine.storage))]))

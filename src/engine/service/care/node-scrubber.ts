@@ -2,9 +2,9 @@
 // Scrubs the Raft log files and metadata of a node that runs no engine.
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { type ScrubbedPlaces, Scrubber } from '../../log/care/scrubber.ts'
-import { createScrubberMetrics, registerDamageGauges } from '../engine-metrics.ts'
-import type { UpkeepPorts } from './upkeep.ts'
+import { Scrubber, type ScrubTargets } from '../../log/care/scrubber.ts'
+import { createScrubberMetrics, registerCorruptionGauges } from '../engine-metrics.ts'
+import type { MaintenancePorts } from './upkeep.ts'
 
 export class NodeScrubber implements Component {
   readonly name = 'scrubber'
@@ -12,10 +12,10 @@ export class NodeScrubber implements Component {
   #bytesPerSecond: number
 
   /** A `bytesPerSecond` of 0 disables scrubbing. */
-  constructor(ports: UpkeepPorts, places: ScrubbedPlaces, bytesPerSecond: number) {
-    this.#scrubber = new Scrubber(places, { ...ports, logger: ports.logger.scope(this.name) }, createScrubberMetrics(ports.metrics))
+  constructor(ports: MaintenancePorts, targets: ScrubTargets, bytesPerSecond: number) {
+    this.#scrubber = new Scrubber(targets, { ...ports, logger: ports.logger.scope(this.name) }, createScrubberMetrics(ports.metrics))
     this.#bytesPerSecond = bytesPerSecond
-    registerDamageGauges(ports.metrics, { ranges: () => 0, places: () => this.#scrubber.damagedPlaces.length, blocked: () => 0 })
+    registerCorruptionGauges(ports.metrics, { ranges: () => 0, places: () => this.#scrubber.otherFindings.length, blocked: () => 0 })
   }
 
   async start(): Promise<void> {
@@ -32,6 +32,6 @@ export class NodeScrubber implements Component {
   }
 
   warnings(): readonly string[] {
-    return this.#scrubber.damagedPlaces
+    return this.#scrubber.otherFindings
   }
 }

@@ -16,7 +16,7 @@ const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
 /** Updated in place; each retention round reads the current values. */
 type Mutable = { -readonly [Key in keyof RetentionLimits]: RetentionLimits[Key] }
 
-interface OwnLimits extends Mutable {
+interface DedicatedLimits extends Mutable {
   readonly topic: string
 }
 
@@ -30,7 +30,7 @@ export class RetentionPlan {
   readonly #segment: Mutable = { ...UNLIMITED }
   readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
   readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
-  readonly #own = new Map<LogId, OwnLimits>()
+  readonly #dedicated = new Map<LogId, DedicatedLimits>()
 
   /** The byte limit of `cluster` covers all stripes of a storage type together. */
   constructor(cluster: RetentionLimits, topics: readonly TopicLimits[], metricsOf: (storage: StorageType) => StripeMetrics) {
@@ -75,9 +75,9 @@ export class RetentionPlan {
   /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
   add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
     if (machine.stored === undefined) return undefined
-    const limits: OwnLimits = { topic, ...UNLIMITED }
-    this.#own.set(machine.log, limits)
-    this.#fit(limits)
+    const limits: DedicatedLimits = { topic, ...UNLIMITED }
+    this.#dedicated.set(machine.log, limits)
+    this.#resolve(limits)
     if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
     const byAge = {
       get maxAgeMs() {
@@ -90,7 +90,7 @@ export class RetentionPlan {
   }
 
   remove(log: LogId): void {
-    this.#own.delete(log)
+    this.#dedicated.delete(log)
     this.#stripes.segment.delete(log)
     this.#rocksdbStripes.delete(log)
     if (this.#stripes.rocksdb.delete(log)) this.#apply()
@@ -98,8 +98,8 @@ export class RetentionPlan {
 
   /** For reports. */
   limitsOf({ log, storage }: StripeMachine): RetentionLimits {
-    const own = this.#own.get(log)
-    if (own !== undefined) return { maxAgeMs: own.maxAgeMs, maxBytes: own.maxBytes }
+    const dedicated = this.#dedicated.get(log)
+    if (dedicated !== undefined) return { maxAgeMs: dedicated.maxAgeMs, maxBytes: dedicated.maxBytes }
     if (storage === 'memory') return UNLIMITED
     return storage === 'rocksdb' ? this.#rocksdb : this.#cluster
   }
@@ -107,12 +107,12 @@ export class RetentionPlan {
   #apply(): void {
     const { maxAgeMs, maxBytes } = this.#cluster
     this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
-    const whole = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
-    this.#rocksdb.maxBytes = Math.ceil(maxBytes / Math.max(1, whole.length))
-    for (const limits of this.#own.values()) this.#fit(limits)
+    const fullReplicas = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
+    this.#rocksdb.maxBytes = Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
+    for (const limits of this.#dedicated.values()) this.#resolve(limits)
   }
 
-  #fit(limits: OwnLimits): void {
+  #resolve(limits: DedicatedLimits): void {
     const ofTopic = this.#topics.first(limits.topic)
     limits.maxAgeMs = ofTopic?.maxAgeMs || this.#cluster.maxAgeMs
     limits.maxBytes = ofTopic?.maxBytes || this.#cluster.maxBytes

@@ -7,14 +7,14 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Metrics } from '#base/port/metrics'
 import type { LogId, Position, ReadRequest, StorageType } from '#contract/client/engine-client'
-import { DamageRemoval } from '../../log/care/damage-removal.ts'
+import { CorruptionRemoval } from '../../log/care/damage-removal.ts'
 import { RunRemoval } from '../../log/care/run-removal.ts'
-import { type ScrubbedPlaces, Scrubber, type ScrubberPorts } from '../../log/care/scrubber.ts'
+import { Scrubber, type ScrubberPorts, type ScrubTargets } from '../../log/care/scrubber.ts'
 import { type TopicLimits, TopicRetention } from '../../log/care/topic-retention.ts'
 import { type BlockedReader, BlockedReaders } from '../../log/read/blocked-readers.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import { createScrubberMetrics, registerDamageGauges, registerIndexGauges } from '../engine-metrics.ts'
+import { createScrubberMetrics, registerCorruptionGauges, registerIndexGauges } from '../engine-metrics.ts'
 
 /**
  * Per-topic retention limits from `[[topic]]` tables. A table without limits still shadows later tables. An archived topic gets no
@@ -33,24 +33,24 @@ export interface RetentionRound {
   run(nowMs: number, stopped: () => boolean): Promise<unknown>
 }
 
-export interface UpkeepPorts extends ScrubberPorts {
+export interface MaintenancePorts extends ScrubberPorts {
   readonly metrics: Metrics
 }
 
-interface LogCare {
+interface MaintainedLog {
   readonly machine: StripeMachine
   readonly topics: TopicRetention
-  readonly damage: DamageRemoval
+  readonly corruption: CorruptionRemoval
   /** Set for a dedicated log, whose limits are its topic's. Stripes use the shared rounds. */
   readonly round: RetentionRound | undefined
 }
 
-export class Upkeep {
+export class Maintenance {
   readonly scrubber: Scrubber
   readonly #rounds: readonly RetentionRound[]
   readonly #metricsOf: (storage: StorageType) => StripeMetrics
   /** Stored logs only. */
-  readonly #logs = new Map<LogId, LogCare>()
+  readonly #logs = new Map<LogId, MaintainedLog>()
   readonly #blocked: BlockedReaders
   #limits: FilterList<TopicLimits>
   #last: Promise<unknown> = Promise.resolve()
@@ -60,21 +60,21 @@ export class Upkeep {
   constructor(
     machines: readonly StripeMachine[],
     rounds: readonly RetentionRound[],
-    ports: UpkeepPorts,
+    ports: MaintenancePorts,
     metricsOf: (storage: StorageType) => StripeMetrics,
     limits: readonly TopicLimits[],
-    places: ScrubbedPlaces,
+    targets: ScrubTargets,
   ) {
     this.#rounds = rounds
     this.#metricsOf = metricsOf
     this.#limits = new FilterList(limits)
-    this.scrubber = new Scrubber(places, ports, createScrubberMetrics(ports.metrics))
+    this.scrubber = new Scrubber(targets, ports, createScrubberMetrics(ports.metrics))
     this.#blocked = new BlockedReaders(ports.clock)
     for (const machine of machines) this.add(machine)
-    registerDamageGauges(ports.metrics, {
+    registerCorruptionGauges(ports.metrics, {
       blocked: () => this.blocked().length,
       ranges: () => this.scrubber.damaged.length,
-      places: () => this.scrubber.damagedPlaces.length,
+      places: () => this.scrubber.otherFindings.length,
     })
     registerIndexGauges(ports.metrics, {
       indexBytes: (storage) => this.#sum((machine) => (machine.storage === storage ? this.scrubber.indexBytes(machine.log) : 0)),
@@ -89,7 +89,7 @@ export class Upkeep {
     const metrics = this.#metricsOf(machine.storage)
     const removal = new RunRemoval(machine, metrics)
     const topics = new TopicRetention(machine, removal)
-    this.#logs.set(machine.log, { machine, topics, damage: new DamageRemoval(machine, removal, metrics), round })
+    this.#logs.set(machine.log, { machine, topics, corruption: new CorruptionRemoval(machine, removal, metrics), round })
     this.scrubber.add(machine)
   }
 
@@ -97,7 +97,7 @@ export class Upkeep {
   async remove(machine: StripeMachine): Promise<void> {
     if (!this.#logs.has(machine.log)) return
     await this.scrubber.forget(machine)
-    await this.alone(async () => void this.#logs.delete(machine.log))
+    await this.runExclusive(async () => void this.#logs.delete(machine.log))
   }
 
   /** Takes effect with the next round, or step. */
@@ -113,7 +113,7 @@ export class Upkeep {
 
   /** Runs retention on all logs. `copies` first evicts archived records. */
   retain(nowMs: number, copies?: RetentionRound): Promise<void> {
-    return this.alone(async () => {
+    return this.runExclusive(async () => {
       const stopped = (): boolean => this.#stopping
       await copies?.run(nowMs, stopped)
       // Topics come first, so that files they empty are freed in the same round.
@@ -125,16 +125,16 @@ export class Upkeep {
 
   /** False when the log does not know the topic, or is not stored. */
   removeTopic(log: LogId, topic: string): Promise<boolean> {
-    return this.alone(async () => (await this.#logs.get(log)?.topics.removeTopic(topic)) ?? false)
+    return this.runExclusive(async () => (await this.#logs.get(log)?.topics.removeTopic(topic)) ?? false)
   }
 
   /** Removes corrupt records in [from, to). Resolves with the known number of records lost. */
-  removeDamaged(log: LogId, from: Position, to: Position): Promise<number> {
-    return this.alone(async () => {
-      const care = this.#logs.get(log)
-      if (care === undefined) return 0
-      const count = await care.damage.remove(from, to)
-      await this.scrubber.lookAgain(care.machine, from, to)
+  removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
+    return this.runExclusive(async () => {
+      const entry = this.#logs.get(log)
+      if (entry === undefined) return 0
+      const count = await entry.corruption.remove(from, to)
+      await this.scrubber.reverify(entry.machine, from, to)
       return count
     })
   }
@@ -147,7 +147,7 @@ export class Upkeep {
       },
       (error: unknown) => {
         if (!isPlatformError(error, ERROR_CODES.dataDamaged)) return
-        if (reader !== undefined) this.#blocked.note(reader, log, from)
+        if (reader !== undefined) this.#blocked.record(reader, log, from)
         this.scrubber.examine(log, from)
       },
     )
@@ -155,13 +155,13 @@ export class Upkeep {
 
   /** Readers blocked by corruption, in one log or in all. */
   blocked(log?: LogId): readonly BlockedReader[] {
-    return this.#blocked.before(log === undefined ? this.scrubber.damaged : this.scrubber.damagedIn(log))
+    return this.#blocked.blockedBy(log === undefined ? this.scrubber.damaged : this.scrubber.corruptRangesOf(log))
   }
 
   /** Describes each corrupt range and the blocked readers. */
   warnings(): readonly string[] {
-    const { damaged, damagedPlaces } = this.scrubber
-    const records = damaged.map(
+    const { damaged: corrupt, otherFindings } = this.scrubber
+    const records = corrupt.map(
       ({ log, from, to, topics }) =>
         `log ${log}: records of ${topics.join(', ')} at positions ${from} to ${to} are damaged and not served; restore them from a copy, or remove the range or the topic`,
     )
@@ -169,7 +169,7 @@ export class Upkeep {
     const names = blocked.slice(0, READERS_SHOWN).map(({ reader, log, position }) => `${reader} (log ${log} from ${position})`)
     const more = blocked.length > names.length ? ` and ${blocked.length - names.length} more` : ''
     const held = names.length === 0 ? [] : [`readers wait for damaged records to be restored or removed: ${names.join(', ')}${more}`]
-    return [...records, ...damagedPlaces, ...held]
+    return [...records, ...otherFindings, ...held]
   }
 
   #sum(count: (machine: StripeMachine) => number): number {
@@ -180,11 +180,11 @@ export class Upkeep {
 
   /** Runs one step of a long job exclusively. Skips it, resolving with undefined, during shutdown. */
   step<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
-    return this.alone(async () => (this.#stopping ? undefined : await work()))
+    return this.runExclusive(async () => (this.#stopping ? undefined : await work()))
   }
 
   /** Serializes work, so that two jobs never modify a chunk concurrently. */
-  alone<Result>(work: () => Promise<Result>): Promise<Result> {
+  runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
     const done = this.#last.then(work)
     this.#last = done.then(
       () => undefined,

@@ -9,35 +9,35 @@ import type { ShareTable } from '../../interest/share-table.ts'
 import type { SegmentStore } from '../../log/care/segment-retention.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import { clearingsOf } from '../care/create-room-keeper.ts'
+import { purgersOf } from '../care/create-room-keeper.ts'
 import type { RetentionPlan } from '../care/retention-plan.ts'
-import type { RoomKeeper } from '../care/room-keeper.ts'
-import type { Upkeep } from '../care/upkeep.ts'
+import type { SpaceReclaimer } from '../care/room-keeper.ts'
+import type { Maintenance } from '../care/upkeep.ts'
 import type { EngineMeta } from '../engine-options.ts'
 import type { LogTable } from '../log-table.ts'
 import type { LogGrowth } from '../partition/log-growth.ts'
-import type { PartitionCare } from '../partition/partition-care.ts'
-import { IndependentLogs, type IndependentLogsPorts } from './independent-logs.ts'
-import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import type { PartitionRegistry } from '../partition/partition-care.ts'
+import { type DynamicLogsPorts, StandaloneLogs } from './independent-logs.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from './own-logs.ts'
 import { ReplicatedLogs } from './replicated-logs.ts'
 
-export interface LogCarers {
-  readonly create: LogCare['create']
-  readonly upkeep: Upkeep
+export interface LifecycleDeps {
+  readonly create: LogLifecycle['create']
+  readonly maintenance: Maintenance
   readonly retention: RetentionPlan
-  readonly partitions: PartitionCare
+  readonly partitions: PartitionRegistry
   readonly growth: LogGrowth
   readonly archiving: Archiving | undefined
   readonly shares: ShareTable
   readonly shareLog: (machine: StripeMachine) => ShareLog
   /** Undefined if disk space is not monitored. */
-  readonly room: RoomKeeper | undefined
+  readonly diskSpace: SpaceReclaimer | undefined
   /** The files that the stripes of type segment share. */
   readonly segments: SegmentStore
   readonly metricsOf: (storage: StorageType) => StripeMetrics
 }
 
-export interface OwnLogsParts {
+export interface DynamicLogsDeps {
   readonly meta: EngineMeta
   readonly groups: LogGroups
   readonly table: LogTable
@@ -47,18 +47,29 @@ export interface OwnLogsParts {
   readonly append: EngineClient['append']
 }
 
-export function createOwnLogs(ports: IndependentLogsPorts, parts: OwnLogsParts, carers: LogCarers): OwnLogs {
-  const { meta, groups, table, cluster, countMax, append } = parts
-  const care = createLogCare(table, carers)
-  if (cluster === undefined) return new IndependentLogs(ports, meta, groups, table, care, countMax)
-  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, groups, table, care)
+export function createDynamicLogs(ports: DynamicLogsPorts, deps: DynamicLogsDeps, lifecycleDeps: LifecycleDeps): DynamicLogs {
+  const { meta, groups, table, cluster, countMax, append } = deps
+  const lifecycle = createLifecycle(table, lifecycleDeps)
+  if (cluster === undefined) return new StandaloneLogs(ports, meta, groups, table, lifecycle, countMax)
+  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, groups, table, lifecycle)
 }
 
-function createLogCare(table: LogTable, carers: LogCarers): LogCare {
-  const { create, upkeep, retention, partitions, growth, shares, shareLog, room, segments: sharedFiles, metricsOf } = carers
+function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLifecycle {
+  const {
+    create,
+    maintenance,
+    retention,
+    partitions,
+    growth,
+    shares,
+    shareLog,
+    diskSpace,
+    segments: sharedFiles,
+    metricsOf,
+  } = lifecycleDeps
   return {
     create,
-    begins: ({ machine }) => shares.include(shareLog(machine), table.describe(machine.log)?.topic),
+    starting: ({ machine }) => shares.include(shareLog(machine), table.describe(machine.log)?.topic),
     opened: (stripe, segments) => {
       const { machine } = stripe
       const { topic, partition } = must(table.describe(machine.log), 'a log that is opened is in the table')
@@ -66,28 +77,28 @@ function createLogCare(table: LogTable, carers: LogCarers): LogCare {
         // A node without data has no files.
         if (segments === undefined) return
         const kept = partitions.add(stripe, partition, segments, metricsOf(machine.storage))
-        carers.archiving?.onLogOpened(stripe)
-        upkeep.add(machine, kept)
-        room?.addPartition(machine.log, kept, segments)
+        lifecycleDeps.archiving?.onLogOpened(stripe)
+        maintenance.add(machine, kept)
+        diskSpace?.addPartition(machine.log, kept, segments)
         return
       }
-      carers.archiving?.onLogOpened(stripe)
+      lifecycleDeps.archiving?.onLogOpened(stripe)
       const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)
-      if (topic !== undefined) upkeep.add(machine, retention.add(machine, topic, segments))
+      if (topic !== undefined) maintenance.add(machine, retention.add(machine, topic, segments))
       else {
         retention.addStripe(machine)
-        upkeep.add(machine)
+        maintenance.add(machine)
       }
-      if (machine.stored !== undefined) room?.add({ clearings: clearingsOf([machine], metricsOf), ...(files && { segments: files }) })
+      if (machine.stored !== undefined) diskSpace?.add({ purgers: purgersOf([machine], metricsOf), ...(files && { segments: files }) })
     },
     closed: async ({ machine }) => {
       shares.exclude(machine.log)
       retention.remove(machine.log)
       partitions.remove(machine.log)
-      room?.remove(machine.log)
-      carers.archiving?.onLogRemoved(machine)
-      if (machine.storage !== 'memory') growth.tell(machine.log)
-      await upkeep.remove(machine)
+      diskSpace?.remove(machine.log)
+      lifecycleDeps.archiving?.onLogRemoved(machine)
+      if (machine.storage !== 'memory') growth.notify(machine.log)
+      await maintenance.remove(machine)
     },
   }
 }

@@ -12,55 +12,55 @@ import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { LogsOnDisk } from './logs-on-disk.ts'
-import { OwnLogLimit, type OwnLogLimitPorts } from './own-log-limit.ts'
-import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { DedicatedLogLimit, type DedicatedLogLimitPorts } from './own-log-limit.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from './own-logs.ts'
 
-export interface IndependentLogsPorts extends OwnLogLimitPorts {
+export interface DynamicLogsPorts extends DedicatedLogLimitPorts {
   readonly kv: Kv
   readonly clock: Clock
   readonly crash: (reason: Error) => void
 }
 
-interface IndependentLog {
+interface StandaloneLog {
   readonly stripe: Stripe
   readonly entry: CataloguedLog
   isCatalogued: boolean
   /** The log may already have been removed from the catalogue. */
-  isDoomed: boolean
+  isRemoving: boolean
   /** The creation or removal in flight. Never rejects. */
   work: Promise<void> | undefined
 }
 
-export class IndependentLogs implements OwnLogs {
-  readonly #ports: IndependentLogsPorts
+export class StandaloneLogs implements DynamicLogs {
+  readonly #ports: DynamicLogsPorts
   readonly #meta: Pick<MetaClient, 'createLog' | 'removeLog' | 'logs'>
   readonly #groups: LogGroups
   readonly #table: LogTable
-  readonly #care: LogCare
-  readonly #limit: OwnLogLimit
+  readonly #lifecycle: LogLifecycle
+  readonly #limit: DedicatedLogLimit
   readonly #onDisk: LogsOnDisk
-  readonly #logs = new Map<LogId, IndependentLog>()
+  readonly #logs = new Map<LogId, StandaloneLog>()
   /** Creations and removals in flight. */
   readonly #work = new Set<Promise<void>>()
   #nextId: LogId
   #stopping = false
 
   constructor(
-    ports: IndependentLogsPorts,
+    ports: DynamicLogsPorts,
     meta: Pick<MetaClient, 'createLog' | 'removeLog' | 'logs'>,
     groups: LogGroups,
     table: LogTable,
-    care: LogCare,
+    lifecycle: LogLifecycle,
     countMax: number,
   ) {
     this.#ports = ports
     this.#meta = meta
     this.#groups = groups
     this.#table = table
-    this.#care = care
-    this.#limit = new OwnLogLimit(ports, countMax)
+    this.#lifecycle = lifecycle
+    this.#limit = new DedicatedLogLimit(ports, countMax)
     this.#onDisk = new LogsOnDisk(ports, groups)
-    this.#nextId = table.firstIndependent
+    this.#nextId = table.firstDynamicId
   }
 
   setCountMax(countMax: number): void {
@@ -69,7 +69,7 @@ export class IndependentLogs implements OwnLogs {
 
   async start(): Promise<void> {
     const { logs, nextId } = await this.#meta.logs()
-    const onDisk = new Set(await this.#onDisk.list(this.#table.firstIndependent))
+    const onDisk = new Set(await this.#onDisk.list(this.#table.firstDynamicId))
     this.#nextId = [...onDisk].reduce((next, log) => Math.max(next, log + 1), Math.max(this.#nextId, nextId))
     const opening: Promise<void>[] = []
     for (const entry of logs) {
@@ -84,11 +84,11 @@ export class IndependentLogs implements OwnLogs {
   }
 
   obtain(storage: StorageType, topic: string): LogId | undefined {
-    const own = this.#table.named(storage, topic)?.machine.log
-    if (own !== undefined || this.#stopping) return own
+    const existing = this.#table.named(storage, topic)?.machine.log
+    if (existing !== undefined || this.#stopping) return existing
     if (!this.#limit.admits({ existing: this.#logs.size - this.#table.partitionCount })) return undefined
     const log = this.#add({ id: this.#nextId++, storage, topic, createdAtMs: this.#ports.clock.realtime() })
-    this.#begin(log)
+    this.#create(log)
     return log.entry.id
   }
 
@@ -102,7 +102,7 @@ export class IndependentLogs implements OwnLogs {
     const log =
       this.#logs.get(this.#table.partitionOf(partition) ?? -1) ??
       this.#add({ id: this.#nextId++, storage: 'segment', topic: name, createdAtMs: this.#ports.clock.realtime() })
-    if (log.stripe.isHeld) this.#begin(log)
+    if (log.stripe.isHeld) this.#create(log)
     await log.work
     if (log.stripe.isHeld || !this.#logs.has(log.entry.id))
       throw new PlatformError(ERROR_CODES.notReady, `partition ${partition.index} of ${partition.topic} has no log yet; try again`)
@@ -134,17 +134,17 @@ export class IndependentLogs implements OwnLogs {
     return [...this.#logs.values()].filter(({ stripe, work }) => stripe.isHeld && work === undefined).map(({ entry }) => entry.id)
   }
 
-  #add(entry: CataloguedLog): IndependentLog {
-    const stripe = this.#care.create(entry.id, entry.storage)
-    const log: IndependentLog = { stripe, entry, isCatalogued: false, isDoomed: false, work: undefined }
-    stripe.hold(() => this.#begin(log))
+  #add(entry: CataloguedLog): StandaloneLog {
+    const stripe = this.#lifecycle.create(entry.id, entry.storage)
+    const log: StandaloneLog = { stripe, entry, isCatalogued: false, isRemoving: false, work: undefined }
+    stripe.hold(() => this.#create(log))
     this.#logs.set(entry.id, log)
     this.#table.add(stripe, entry.topic)
     return log
   }
 
   /** Starts creating the log unless that is in flight. A failure rejects the queued appends, and the next batch retries. */
-  #begin(log: IndependentLog): void {
+  #create(log: StandaloneLog): void {
     if (log.work !== undefined || this.#stopping) return
     this.#track(log, this.#open(log)).catch((error: unknown) => {
       if (!isPlatformError(error)) {
@@ -153,28 +153,28 @@ export class IndependentLogs implements OwnLogs {
       }
       const { id, storage, topic } = log.entry
       this.#ports.logger.log('warn', 'a log could not be created yet', { log: id, storage, topic, reason: messageOf(error) })
-      log.stripe.giveUp('busy')
+      log.stripe.rejectWaiting('busy')
     })
   }
 
-  #track(log: IndependentLog, work: Promise<void>): Promise<void> {
-    const over = (): void => {
+  #track(log: StandaloneLog, work: Promise<void>): Promise<void> {
+    const settle = (): void => {
       log.work = undefined
       this.#work.delete(tracked)
     }
-    const tracked = work.then(over, over)
+    const tracked = work.then(settle, settle)
     log.work = tracked
     this.#work.add(tracked)
     return work
   }
 
-  async #open(log: IndependentLog): Promise<void> {
+  async #open(log: StandaloneLog): Promise<void> {
     const { stripe, entry } = log
     if (!log.isCatalogued) {
       const creation = await this.#meta.createLog(entry)
       if (creation.kind !== 'created') {
         this.#ports.logger.log('warn', 'log creation aborted: its id is not free', { log: entry.id, topic: entry.topic })
-        await this.#forget(log)
+        await this.#unregister(log)
         return
       }
       log.isCatalogued = true
@@ -183,42 +183,42 @@ export class IndependentLogs implements OwnLogs {
     const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine)
     stripe.connect(proposer, entries)
     await leading
-    this.#care.opened(stripe, segments)
-    this.#care.begins(stripe)
+    this.#lifecycle.opened(stripe, segments)
+    this.#lifecycle.starting(stripe)
     stripe.serve()
   }
 
-  async #remove(log: IndependentLog): Promise<void> {
+  async #remove(log: StandaloneLog): Promise<void> {
     const { stripe, entry } = log
-    if (!log.isDoomed) stripe.close('busy')
-    log.isDoomed = true
+    if (!log.isRemoving) stripe.close('busy')
+    log.isRemoving = true
     await stripe.drained()
-    if (!(await this.#strike(entry))) {
-      log.isDoomed = false
+    if (!(await this.#unlist(entry))) {
+      log.isRemoving = false
       stripe.reopen()
       throw new PlatformError(
         ERROR_CODES.notReady,
         `log ${entry.id} of ${entry.topic} could not be removed now and is as it was; try again`,
       )
     }
-    await this.#forget(log)
+    await this.#unregister(log)
     await this.#onDisk.discard(entry.id, stripe)
     this.#ports.logger.log('info', 'removed a log', { log: entry.id, storage: entry.storage, topic: entry.topic })
   }
 
   /** Unregisters the log, so that its topic gets a new one. Resolves when only its Raft group is still active. */
-  async #forget({ stripe, entry }: IndependentLog): Promise<void> {
+  async #unregister({ stripe, entry }: StandaloneLog): Promise<void> {
     this.#logs.delete(entry.id)
     this.#table.remove(entry.id)
     stripe.abandon()
-    await this.#care.closed(stripe)
+    await this.#lifecycle.closed(stripe)
   }
 
   /**
    * False if the log is still in the catalogue. Rejects if the outcome is unknown; the log then refuses appends until a retry settles
    * it.
    */
-  async #strike(entry: CataloguedLog): Promise<boolean> {
+  async #unlist(entry: CataloguedLog): Promise<boolean> {
     try {
       await this.#meta.removeLog(entry)
       return true

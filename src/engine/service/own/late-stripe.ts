@@ -3,16 +3,16 @@
 // name that no topic can have.
 //
 //   name := '#' replicas '/' index
-export interface LateStripe {
+export interface DynamicStripe {
   readonly replicas: number
   /** The index of the initial stripe that the same topics hash to. */
   readonly index: number
 }
 
-export const nameOfStripe = ({ replicas, index }: LateStripe): string => `#${replicas}/${index}`
+export const nameOfStripe = ({ replicas, index }: DynamicStripe): string => `#${replicas}/${index}`
 
 /** Undefined for the name of a topic. */
-export function stripeNamed(name: string): LateStripe | undefined {
+export function stripeNamed(name: string): DynamicStripe | undefined {
   const [, replicas, index] = /^#(\d+)\/(\d+)$/.exec(name) ?? []
   return index === undefined ? undefined : { replicas: Number(replicas), index: Number(index) }
 }

@@ -3,19 +3,19 @@
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 
-export interface OwnLogLimitPorts {
+export interface DedicatedLogLimitPorts {
   readonly logger: Logger
   /** Counts fallbacks to a stripe. */
   readonly refused: Counter
 }
 
-export class OwnLogLimit {
-  readonly #ports: OwnLogLimitPorts
+export class DedicatedLogLimit {
+  readonly #ports: DedicatedLogLimitPorts
   #countMax: number
   /** Reset whenever the limit is set. */
   #hasWarned = false
 
-  constructor(ports: OwnLogLimitPorts, countMax: number) {
+  constructor(ports: DedicatedLogLimitPorts, countMax: number) {
     this.#ports = ports
     this.#countMax = countMax
   }

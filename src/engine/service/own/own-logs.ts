@@ -10,7 +10,7 @@ import type { SegmentStore } from '../../log/care/segment-retention.ts'
 import type { EntryReader } from '../../log/store/entry-batches.ts'
 import type { Stripe } from '../../log/stripe.ts'
 
-export interface OwnLogs {
+export interface DynamicLogs {
   /** Opens the catalogued logs and completes interrupted removals. Requires the meta service. */
   start(): Promise<void>
   /** Refuses new work and waits for work in flight. */
@@ -38,14 +38,14 @@ export interface OwnLogs {
 /** Opens and removes Raft groups at run time. */
 export interface LogGroups {
   /** Opens or creates a log's group. May be retried after a failure. Pass `shared` for a replicated log. */
-  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: SharedGroup): OpenedGroup
+  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup): OpenedGroup
   /** Stops a log's group and durably deletes its Raft log. Idempotent. */
   remove(log: LogId): Promise<void>
   /** Logs that have files on disk but no running group. */
   leftovers(): Promise<readonly LogId[]>
 }
 
-export interface SharedGroup {
+export interface ReplicatedGroup {
   /** Initial members of a new group. */
   readonly members: GroupMembers
   /** Stripes share their files. */
@@ -65,10 +65,10 @@ export interface OpenedGroup {
 }
 
 /** Hooks into the lifecycle of a dynamic log. */
-export interface LogCare {
+export interface LogLifecycle {
   create(log: LogId, storage: StorageType): Stripe
   /** Called before new batches are committed, so that shared subscriptions miss none. */
-  begins(stripe: Stripe): void
+  starting(stripe: Stripe): void
   /** Called when the log's state is recovered. `segments` are its own files, if any. */
   opened(stripe: Stripe, segments: SegmentStore | undefined): void
   /** Called on removal. Resolves when no work on the log is in flight. */

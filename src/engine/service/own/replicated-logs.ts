@@ -3,7 +3,7 @@
 // requester, opens a replica when it applies that change. Data is deleted only after the log is removed from the catalogue.
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { CataloguedLog, LogDirectory, LogFollower } from '#contract/client/cluster/log-catalogue'
+import type { CataloguedLog, CatalogueListener, LogDirectory } from '#contract/client/cluster/log-catalogue'
 import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
@@ -12,11 +12,11 @@ import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { STRIPE_REPLICAS } from '../replica-counts.ts'
-import type { IndependentLogsPorts } from './independent-logs.ts'
+import type { DynamicLogsPorts } from './independent-logs.ts'
 import { stripeNamed } from './late-stripe.ts'
 import { LogsOnDisk } from './logs-on-disk.ts'
-import { OwnLogLimit } from './own-log-limit.ts'
-import type { LogCare, LogGroups, OwnLogs } from './own-logs.ts'
+import { DedicatedLogLimit } from './own-log-limit.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from './own-logs.ts'
 
 export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
@@ -31,44 +31,44 @@ interface ReplicatedLog {
   readonly entry: CataloguedLog
   /** The opening or removal in flight. Rejects if the log cannot be opened. */
   work: Promise<void>
-  isGone: boolean
+  isRemoved: boolean
 }
 
 /** A log that this node has requested and that is not open yet. */
-interface WantedLog {
+interface PendingLog {
   /** Provisional. */
   readonly id: LogId
   readonly storage: StorageType
   /** Catalogue name. */
   readonly name: string
   readonly appends: WaitingAppends
-  isUnderWay: boolean
+  isInFlight: boolean
 }
 
-export class ReplicatedLogs implements OwnLogs, LogFollower {
-  readonly #ports: IndependentLogsPorts
+export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
+  readonly #ports: DynamicLogsPorts
   readonly #options: ReplicatedLogsOptions
   readonly #groups: LogGroups
   readonly #table: LogTable
-  readonly #care: LogCare
-  readonly #limit: OwnLogLimit
+  readonly #lifecycle: LogLifecycle
+  readonly #limit: DedicatedLogLimit
   readonly #onDisk: LogsOnDisk
   readonly #logs = new Map<LogId, ReplicatedLog>()
   /** By storage type and name. */
-  readonly #wanted = new Map<string, WantedLog>()
-  readonly #wantedById = new Map<LogId, WantedLog>()
+  readonly #pending = new Map<string, PendingLog>()
+  readonly #pendingById = new Map<LogId, PendingLog>()
   #nextProvisional = PROVISIONAL_LOGS
   /** Work in flight. The promises never reject. */
   readonly #work = new Set<Promise<void>>()
   #isStopping = false
 
-  constructor(ports: IndependentLogsPorts, options: ReplicatedLogsOptions, groups: LogGroups, table: LogTable, care: LogCare) {
+  constructor(ports: DynamicLogsPorts, options: ReplicatedLogsOptions, groups: LogGroups, table: LogTable, lifecycle: LogLifecycle) {
     this.#ports = ports
     this.#options = options
     this.#groups = groups
     this.#table = table
-    this.#care = care
-    this.#limit = new OwnLogLimit(ports, options.countMax)
+    this.#lifecycle = lifecycle
+    this.#limit = new DedicatedLogLimit(ports, options.countMax)
     this.#onDisk = new LogsOnDisk(ports, groups)
   }
 
@@ -77,8 +77,8 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   }
 
   async start(): Promise<void> {
-    const { logs, nextId } = await this.#options.directory.follow(this)
-    const onDisk = await this.#onDisk.list(this.#table.firstIndependent)
+    const { logs, nextId } = await this.#options.directory.watch(this)
+    const onDisk = await this.#onDisk.list(this.#table.firstDynamicId)
     this.added(logs)
     await Promise.all([...this.#logs.values()].map(({ work }) => work))
     const known = new Set(logs.map(({ id }) => id))
@@ -88,12 +88,12 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
 
   async stop(): Promise<void> {
     this.#isStopping = true
-    for (const { appends } of this.#wanted.values()) reject(appends, 'stopping')
+    for (const { appends } of this.#pending.values()) reject(appends, 'stopping')
     await Promise.all(this.#work)
   }
 
   get waiting(): readonly LogId[] {
-    return [...this.#wanted.values()].filter(({ isUnderWay }) => !isUnderWay).map(({ id }) => id)
+    return [...this.#pending.values()].filter(({ isInFlight }) => !isInFlight).map(({ id }) => id)
   }
 
   /** In-memory logs are local to each node, so their topics always use stripes. */
@@ -101,16 +101,16 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     if (storage === 'memory') return undefined
     const known = this.#knownAs(storage, topic)
     if (known !== undefined || this.#isStopping) return known
-    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.partitionCount, wanted: this.#wanted.size })) return undefined
-    return this.#want(storage, topic)
+    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.partitionCount, wanted: this.#pending.size })) return undefined
+    return this.#request(storage, topic)
   }
 
   share(storage: StorageType, topic: string): LogId {
-    const usual = this.#table.sharedOf(storage, topic).machine.log
+    const initial = this.#table.sharedOf(storage, topic).machine.log
     const replicas = this.#options.cluster.replicasOf(topic)
-    if (storage === 'memory' || replicas === STRIPE_REPLICAS) return usual
-    const name = this.#table.lateStripeOf(topic, replicas)
-    return this.#knownAs(storage, name) ?? (this.#isStopping ? usual : this.#want(storage, name))
+    if (storage === 'memory' || replicas === STRIPE_REPLICAS) return initial
+    const name = this.#table.dynamicStripeOf(topic, replicas)
+    return this.#knownAs(storage, name) ?? (this.#isStopping ? initial : this.#request(storage, name))
   }
 
   async createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
@@ -119,8 +119,8 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, `cannot create a log for ${topic}: this node is stopping`)
     if (this.#table.partitionOf(partition) === undefined) {
       cluster.requirePartitions()
-      await directory.enter({
-        firstId: this.#table.firstIndependent,
+      await directory.addLog({
+        firstId: this.#table.firstDynamicId,
         storage: 'segment',
         topic: nameOfPartition(partition),
         createdAtMs: this.#ports.clock.realtime(),
@@ -129,7 +129,7 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
     }
     const log = this.#logs.get(this.#table.partitionOf(partition) ?? -1)
     await log?.work
-    if (log === undefined || log.isGone)
+    if (log === undefined || log.isRemoved)
       throw new PlatformError(ERROR_CODES.notReady, `partition ${index} of ${topic} has no log yet; try again`)
     return log.entry.id
   }
@@ -139,41 +139,41 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   }
 
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
-    const wanted = this.#wantedById.get(log)
-    if (wanted === undefined) return false
+    const pending = this.#pendingById.get(log)
+    if (pending === undefined) return false
     const reason = this.#isStopping ? 'stopping' : 'busy'
-    if (this.#isStopping || !wanted.appends.add(batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason }))
-    else if (!wanted.isUnderWay) this.#enter(wanted)
+    if (this.#isStopping || !pending.appends.add(batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason }))
+    else if (!pending.isInFlight) this.#register(pending)
     return true
   }
 
   abandonAppends(): void {
-    for (const { appends } of this.#wanted.values()) reject(appends, 'busy')
+    for (const { appends } of this.#pending.values()) reject(appends, 'busy')
   }
 
   async remove(storage: StorageType, name: string): Promise<boolean> {
     const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
     if (log === undefined) return false
-    await this.#options.directory.strike(log.entry)
+    await this.#options.directory.removeLog(log.entry)
     await log.work
     return true
   }
 
   added(logs: readonly CataloguedLog[]): void {
     if (this.#isStopping) return
-    for (const entry of logs) if (entry.storage !== 'memory' && !this.#logs.has(entry.id)) this.#begin(entry)
+    for (const entry of logs) if (entry.storage !== 'memory' && !this.#logs.has(entry.id)) this.#open(entry)
   }
 
   removed(id: LogId): void {
     const log = this.#logs.get(id)
     if (log === undefined || this.#isStopping) return
     const { stripe, entry } = log
-    log.isGone = true
+    log.isRemoved = true
     this.#logs.delete(id)
     this.#table.remove(id)
     stripe.abandon()
     this.#options.cluster.remove(id)
-    const closed = this.#care.closed(stripe)
+    const closed = this.#lifecycle.closed(stripe)
     log.work = this.#track(
       Promise.all([log.work, closed]).then(async () => {
         await this.#onDisk.discard(id, stripe)
@@ -183,64 +183,64 @@ export class ReplicatedLogs implements OwnLogs, LogFollower {
   }
 
   #knownAs(storage: StorageType, name: string): LogId | undefined {
-    return this.#table.named(storage, name)?.machine.log ?? this.#wanted.get(keyOf(storage, name))?.id
+    return this.#table.named(storage, name)?.machine.log ?? this.#pending.get(keyOf(storage, name))?.id
   }
 
-  #want(storage: StorageType, name: string): LogId {
-    const wanted: WantedLog = { id: this.#nextProvisional++, storage, name, appends: new WaitingAppends(), isUnderWay: false }
-    this.#wanted.set(keyOf(storage, name), wanted)
-    this.#wantedById.set(wanted.id, wanted)
-    this.#enter(wanted)
-    return wanted.id
+  #request(storage: StorageType, name: string): LogId {
+    const pending: PendingLog = { id: this.#nextProvisional++, storage, name, appends: new WaitingAppends(), isInFlight: false }
+    this.#pending.set(keyOf(storage, name), pending)
+    this.#pendingById.set(pending.id, pending)
+    this.#register(pending)
+    return pending.id
   }
 
-  #begin(entry: CataloguedLog): void {
+  #open(entry: CataloguedLog): void {
     const { id, storage, topic: name, replication } = entry
     const isStripe = stripeNamed(name) !== undefined
-    const stripe = this.#care.create(id, storage)
+    const stripe = this.#lifecycle.create(id, storage)
     const members = replication ?? this.#options.cluster.inherited()
     const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, { members, isStripe })
     stripe.connect(proposer, entries, true)
     if (replica !== undefined) this.#options.cluster.add(id, replica)
     this.#table.add(stripe, name)
-    this.#care.begins(stripe)
-    const log: ReplicatedLog = { stripe, entry, work: Promise.resolve(), isGone: false }
+    this.#lifecycle.starting(stripe)
+    const log: ReplicatedLog = { stripe, entry, work: Promise.resolve(), isRemoved: false }
     this.#logs.set(id, log)
-    log.work = this.#track(leading.then(() => void (log.isGone || this.#care.opened(stripe, segments))))
-    this.#serve(entry)
+    log.work = this.#track(leading.then(() => void (log.isRemoved || this.#lifecycle.opened(stripe, segments))))
+    this.#flushPending(entry)
   }
 
   /** Submits the batches queued for a new log, in order and ahead of later ones. */
-  #serve({ id, storage, topic: name }: CataloguedLog): void {
-    const wanted = this.#wanted.get(keyOf(storage, name))
-    if (wanted === undefined) return
-    this.#wanted.delete(keyOf(storage, name))
-    this.#wantedById.delete(wanted.id)
-    this.#table.alias(wanted.id, id)
-    for (const { batch, done } of wanted.appends.take()) this.#options.append(id, batch, done)
+  #flushPending({ id, storage, topic: name }: CataloguedLog): void {
+    const pending = this.#pending.get(keyOf(storage, name))
+    if (pending === undefined) return
+    this.#pending.delete(keyOf(storage, name))
+    this.#pendingById.delete(pending.id)
+    this.#table.alias(pending.id, id)
+    for (const { batch, done } of pending.appends.take()) this.#options.append(id, batch, done)
   }
 
   /** Adds the log to the catalogue. A failure rejects the queued appends, and the next batch retries. */
-  #enter(wanted: WantedLog): void {
-    const { storage, name, appends } = wanted
+  #register(pending: PendingLog): void {
+    const { storage, name, appends } = pending
     const { directory, cluster } = this.#options
     const replicas = stripeNamed(name)?.replicas ?? cluster.replicasOf(name)
     const createdAtMs = this.#ports.clock.realtime()
-    wanted.isUnderWay = true
-    const entry = { firstId: this.#table.firstIndependent, storage, topic: name, createdAtMs }
-    const enter = async (): Promise<unknown> => await directory.enter({ ...entry, replication: cluster.replicate(replicas) })
-    const over = (reason: string): void => {
-      wanted.isUnderWay = false
-      if (this.#wantedById.get(wanted.id) !== wanted) return
+    pending.isInFlight = true
+    const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }
+    const enter = async (): Promise<unknown> => await directory.addLog({ ...entry, replication: cluster.replicate(replicas) })
+    const settle = (reason: string): void => {
+      pending.isInFlight = false
+      if (this.#pendingById.get(pending.id) !== pending) return
       this.#ports.logger.log('warn', 'a log could not be created yet', { storage, name, reason })
       reject(appends, 'busy')
     }
     void this.#track(
       enter().then(
-        () => over('it was removed at once'),
+        () => settle('it was removed at once'),
         (error: unknown) => {
           if (!isPlatformError(error)) throw error
-          over(messageOf(error))
+          settle(messageOf(error))
         },
       ),
     )

@@ -6,29 +6,29 @@ import type { Counter } from '#base/port/metrics'
 import { LogCompaction } from '../../log/compaction/log-compaction.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
-import type { Upkeep } from '../care/upkeep.ts'
+import type { Maintenance } from '../care/upkeep.ts'
 import type { EnginePorts } from '../engine-options.ts'
-import type { PartitionCare } from './partition-care.ts'
+import type { PartitionRegistry } from './partition-care.ts'
 
 export class Compactor {
   readonly #ports: EnginePorts
-  readonly #care: PartitionCare
-  readonly #upkeep: Upkeep
+  readonly #registry: PartitionRegistry
+  readonly #maintenance: Maintenance
   readonly #unpacker: Unpacker
   readonly #compactions = new WeakMap<StripeMachine, LogCompaction>()
   readonly #bytes: Counter
   #isRunning = false
 
-  constructor(ports: EnginePorts, care: PartitionCare, upkeep: Upkeep, unpacker: Unpacker) {
+  constructor(ports: EnginePorts, registry: PartitionRegistry, maintenance: Maintenance, unpacker: Unpacker) {
     this.#ports = ports
-    this.#care = care
-    this.#upkeep = upkeep
+    this.#registry = registry
+    this.#maintenance = maintenance
     this.#unpacker = unpacker
     this.#bytes = ports.metrics.counter('robustmq_engine_compaction_bytes_total', 'Bytes removed by the compaction of partitions.')
   }
 
   /** Starts a pass over all partitions unless one is running. The pass ends when maintenance stops. */
-  begin(): void {
+  start(): void {
     if (this.#isRunning) return
     this.#isRunning = true
     this.#compactAll().then(
@@ -43,14 +43,16 @@ export class Compactor {
     const { kv, clock, logger } = this.#ports
     const { format } = this.#unpacker
     if (format === undefined) return
-    for (const { machine, files, keeping } of this.#care.all()) {
-      const rules = keeping()?.compaction
+    for (const { machine, files, policy } of this.#registry.all()) {
+      const rules = policy()?.compaction
       if (rules === undefined) continue
       const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, { kv, clock, files })
       this.#compactions.set(machine, compaction)
       try {
         // Recheck the policy at each step, so that an operator can undo a mistake at once.
-        const bytes = await compaction.run(rules, format, (work) => this.#upkeep.step(async () => keeping()?.compaction && (await work())))
+        const bytes = await compaction.run(rules, format, (work) =>
+          this.#maintenance.step(async () => policy()?.compaction && (await work())),
+        )
         this.#bytes.add(bytes)
         if (bytes > 0) logger.log('debug', 'compacted a log', { log: machine.log, bytes })
       } catch (error) {

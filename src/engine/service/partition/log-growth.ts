@@ -7,26 +7,26 @@ import type { CommitListener } from '../../log/stripe-machine.ts'
 export class LogGrowth {
   #grown: ((log: LogId) => void) | undefined
 
-  follow(grown: (log: LogId) => void): void {
+  watch(grown: (log: LogId) => void): void {
     assert(this.#grown === undefined, 'log growth has one watcher')
     this.#grown = grown
   }
 
-  tell(log: LogId): void {
+  notify(log: LogId): void {
     this.#grown?.(log)
   }
 
   /** A commit listener that calls the feed and the partition registry before the watcher. */
-  after(feed: Required<CommitListener>, care: CommitListener): CommitListener {
+  after(feed: Required<CommitListener>, registry: CommitListener): CommitListener {
     return {
       onCommitted: (log, batch) => {
         feed.onCommitted(log, batch)
-        care.onCommitted(log, batch)
-        this.tell(log)
+        registry.onCommitted(log, batch)
+        this.notify(log)
       },
       onSkipped: (log, from) => {
         feed.onSkipped(log, from)
-        this.tell(log)
+        this.notify(log)
       },
     }
   }

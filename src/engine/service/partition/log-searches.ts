@@ -9,36 +9,36 @@ import type { LogSearches } from '../../cluster/distant-reads.ts'
 import { lastMatch, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
-import type { PartitionCare } from './partition-care.ts'
+import type { PartitionRegistry } from './partition-care.ts'
 
 /** Methods reject with notReady if the replica is partial or lagging, so that the caller tries another node. */
-export class SearchesHere implements LogSearches {
+export class LocalSearches implements LogSearches {
   readonly #clock: Clock
   readonly #table: LogTable
-  readonly #care: PartitionCare
+  readonly #registry: PartitionRegistry
   readonly #archived: ArchivedSearches | undefined
 
-  constructor(clock: Clock, table: LogTable, care: PartitionCare, archived: ArchivedSearches | undefined) {
+  constructor(clock: Clock, table: LogTable, registry: PartitionRegistry, archived: ArchivedSearches | undefined) {
     this.#archived = archived
     this.#clock = clock
     this.#table = table
-    this.#care = care
+    this.#registry = registry
   }
 
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
-    const machine = this.#whole(log, 0)
-    const times = this.#care.timesOf(machine.log)
+    const machine = this.#requireFull(log, 0)
+    const times = this.#registry.timesOf(machine.log)
     if (times === undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${log} is not open as a partition on this node`)
     return await (this.#archived?.packedAt(machine, timeMs, (ms) => times.find(ms)) ?? times.find(timeMs))
   }
 
   async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
-    const machine = this.#whole(log, range.to)
+    const machine = this.#requireFull(log, range.to)
     const local = await lastMatch(machine, this.#clock, filter, range)
     return this.#archived === undefined ? local : await this.#archived.lastMatch(machine, filter, range, local)
   }
 
-  #whole(log: LogId, end: Position): StripeMachine {
+  #requireFull(log: LogId, end: Position): StripeMachine {
     const machine = this.#table.get(log)?.machine
     if (machine !== undefined && !machine.isPartial && machine.end >= end) return machine
     throw new PlatformError(ERROR_CODES.notReady, `this node does not have all records of log ${log}`)

@@ -2,12 +2,12 @@
 // Finds the end of a log's records that match one filter. The result is cached, so later calls scan only new batches (D-815).
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
-import { Exclusive } from '../../log/care/exclusive.ts'
+import { Mutex } from '../../log/care/exclusive.ts'
 import { lastMatchInTail, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 
 /** The cached record is rechecked after this long, because removing it sends no notification. */
-const TRUSTED_MS = 1_000
+const CACHE_TTL_MS = 1_000
 
 export class MatchingEnd {
   readonly #machine: StripeMachine
@@ -15,10 +15,10 @@ export class MatchingEnd {
   readonly #filter: string
   /** Searches a full replica, local or remote. */
   readonly #search: (range: Range) => Promise<Position | undefined>
-  readonly #alone = new Exclusive()
+  readonly #mutex = new Mutex()
   /** Position after the last matching record before `#scannedTo`. */
   #end: Position | undefined
-  #lookedTo: Position = 0
+  #scannedTo: Position = 0
   #seenAtMs = 0
 
   constructor(machine: StripeMachine, clock: Clock, filter: string, search: (range: Range) => Promise<Position | undefined>) {
@@ -29,22 +29,22 @@ export class MatchingEnd {
   }
 
   async get(): Promise<Position | undefined> {
-    if (this.#lookedTo !== this.#machine.end || this.#isDoubtful) await this.#alone.run(() => this.#update())
+    if (this.#scannedTo !== this.#machine.end || this.#isStale) await this.#mutex.run(() => this.#update())
     return this.#end !== undefined && this.#end > this.#machine.oldest ? this.#end : undefined
   }
 
-  get #isDoubtful(): boolean {
-    return this.#end !== undefined && this.#clock.monotonic() - this.#seenAtMs >= TRUSTED_MS
+  get #isStale(): boolean {
+    return this.#end !== undefined && this.#clock.monotonic() - this.#seenAtMs >= CACHE_TTL_MS
   }
 
   async #update(): Promise<void> {
     const { end: to, oldest: first, tail } = this.#machine
-    const from = Math.max(first, this.#lookedTo)
+    const from = Math.max(first, this.#scannedTo)
     const { end: inTail, clearFrom } = lastMatchInTail(tail, this.#filter, from)
     const later = inTail ?? (clearFrom > from ? await this.#search({ from, to: clearFrom }) : undefined)
     if (later !== undefined) this.#found(later)
-    else if (this.#end !== undefined && this.#isDoubtful) this.#found(await this.#lastUpTo(this.#end))
-    this.#lookedTo = to
+    else if (this.#end !== undefined && this.#isStale) this.#found(await this.#lastUpTo(this.#end))
+    this.#scannedTo = to
   }
 
   async #lastUpTo(end: Position): Promise<Position | undefined> {

@@ -4,33 +4,33 @@
 import { must } from '#base/assert'
 import { isPlatformError } from '#base/error'
 import type { Position } from '#contract/client/engine-client'
-import type { PartitionKeeping } from '#contract/client/partition-client'
-import type { Claims, ClearingGoal } from '../../log/care/clearing.ts'
+import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
+import type { PurgeGoal, RetentionHolds } from '../../log/care/clearing.ts'
 import { Retention, type RetentionLimits } from '../../log/care/retention.ts'
 import type { SegmentStore } from '../../log/care/segment-retention.ts'
-import type { PackedTimes } from '../../log/search/packed-times.ts'
+import type { TimestampIndex } from '../../log/search/packed-times.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeStore } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
-import type { RoomClearing } from '../care/room-keeper.ts'
+import type { Purger } from '../care/room-keeper.ts'
 import type { RetentionRound } from '../care/upkeep.ts'
 
 /** While retention is removing records, a file is rolled at this fraction of the log's size, which bounds the disk overhead. */
-const FILE_PART = 1 / 4
+const ROLL_FRACTION = 1 / 4
 const FILE_BYTES_MIN = 1024 * 1024
 
-export interface PartitionRetentionParts {
+export interface PartitionRetentionDeps {
   readonly files: SegmentStore
-  readonly times: PackedTimes
+  readonly times: TimestampIndex
   readonly metrics: StripeMetrics
   /** Everything is retained while the policy is undefined. */
-  readonly keeping: () => PartitionKeeping | undefined
+  readonly policy: () => PartitionRetentionPolicy | undefined
 }
 
 export class PartitionRetention implements RetentionRound {
   readonly #stripe: Stripe
   readonly #store: StripeStore
-  readonly #parts: PartitionRetentionParts
+  readonly #deps: PartitionRetentionDeps
   readonly #limits = { maxAgeMs: 0, maxBytes: 0 }
   readonly #retention: Retention
   /** Cached append time of the oldest chunk, valid for this start position. */
@@ -40,22 +40,22 @@ export class PartitionRetention implements RetentionRound {
   /** Total bytes written when a file was last rolled. */
   #writtenAtClose = 0
 
-  constructor(stripe: Stripe, parts: PartitionRetentionParts) {
+  constructor(stripe: Stripe, deps: PartitionRetentionDeps) {
     this.#stripe = stripe
     this.#store = must(stripe.machine.stored, 'a partition with files is stored')
-    this.#parts = parts
-    this.#retention = new Retention(stripe.machine, this.#limits, parts.metrics)
+    this.#deps = deps
+    this.#retention = new Retention(stripe.machine, this.#limits, deps.metrics)
   }
 
   get limits(): RetentionLimits {
-    const { maxAgeMs = 0, maxBytes = 0 } = this.#parts.keeping() ?? {}
+    const { maxAgeMs = 0, maxBytes = 0 } = this.#deps.policy() ?? {}
     return { maxAgeMs, maxBytes }
   }
 
   /** Whether low disk space may drop records. Never for a compacted partition or one with unlimited retention. */
   get mayLose(): boolean {
-    const keeping = this.#parts.keeping()
-    return keeping !== undefined && keeping.compaction === undefined && (keeping.maxAgeMs > 0 || keeping.maxBytes > 0)
+    const policy = this.#deps.policy()
+    return policy !== undefined && policy.compaction === undefined && (policy.maxAgeMs > 0 || policy.maxBytes > 0)
   }
 
   /** Every record that retention may remove is archived. */
@@ -65,13 +65,13 @@ export class PartitionRetention implements RetentionRound {
   }
 
   /** Used by the disk space manager. Consumers are unknown, so unarchived records count as unread. */
-  readonly clearing: RoomClearing = {
+  readonly purger: Purger = {
     oldestMs: async () =>
       (this.mayLose || this.isArchived) && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY,
-    run: async (_claims: Claims, { through, givesUp }: ClearingGoal) => {
+    run: async (_holds: RetentionHolds, { through, dropsHeld }: PurgeGoal) => {
       const { machine } = this.#stripe
       const { start } = machine
-      if (!(givesUp && this.mayLose) && !this.isArchived) return { bytes: 0, lost: 0 }
+      if (!(dropsHeld && this.mayLose) && !this.isArchived) return { bytes: 0, lost: 0 }
       const isLoss = !this.isArchived
       await this.#store.writer.persist()
       const { storedBytes } = this.#store.writer
@@ -87,10 +87,10 @@ export class PartitionRetention implements RetentionRound {
     if (stopped() || machine.isAbandoned || !(await this.#isDue(nowMs))) return
     const { start: before, end } = machine
     await this.#retention.run(nowMs, stopped)
-    if (machine.start > before) this.#tellStart()
-    await this.#parts.times.removeOld()
-    await this.#closeFile(machine.start > (this.#seen?.start ?? 0) || machine.isPartial)
-    await this.#parts.files.reclaim()
+    if (machine.start > before) this.#replicateStart()
+    await this.#deps.times.removeOld()
+    await this.#rollFile(machine.start > (this.#seen?.start ?? 0) || machine.isPartial)
+    await this.#deps.files.reclaim()
     this.#seen = { start: machine.start, end }
   }
 
@@ -112,7 +112,7 @@ export class PartitionRetention implements RetentionRound {
   }
 
   /** Replicates the new start, so that all nodes report the same first offset. Best effort: replicas also run their own retention. */
-  #tellStart(): void {
+  #replicateStart(): void {
     const stripe = this.#stripe
     const { oldest, tables } = stripe.machine
     if (!stripe.leading || oldest <= tables.trim.position) return
@@ -125,12 +125,12 @@ export class PartitionRetention implements RetentionRound {
    * Rolls the active file, because only closed files can be deleted. `hasDropped` means that records were removed since the last
    * round.
    */
-  async #closeFile(hasGivenUp: boolean): Promise<void> {
-    if (!hasGivenUp) return
-    const { files } = this.#parts
+  async #rollFile(hasDropped: boolean): Promise<void> {
+    if (!hasDropped) return
+    const { files } = this.#deps
     const { start, end, isPartial } = this.#stripe.machine
     const { bytes, freedBytes } = files.pressure()
-    const isWorthIt = bytes + freedBytes - this.#writtenAtClose >= Math.max(FILE_BYTES_MIN, this.#store.writer.storedBytes * FILE_PART)
+    const isWorthIt = bytes + freedBytes - this.#writtenAtClose >= Math.max(FILE_BYTES_MIN, this.#store.writer.storedBytes * ROLL_FRACTION)
     if (!isWorthIt && (start < end || isPartial)) return
     this.#writtenAtClose = bytes + freedBytes
     await files.beginFile?.()

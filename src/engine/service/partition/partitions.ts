@@ -6,46 +6,46 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
-import type { LastProduced, LogPlace, PartitionClient, PartitionKeeping } from '#contract/client/partition-client'
+import type { LastProduced, LogReplicaSet, PartitionClient, PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { SEQUENCE_MAX } from '#contract/record/packed-record'
 import type { LogSearches } from '../../cluster/distant-reads.ts'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
-import type { OwnLogs } from '../own/own-logs.ts'
+import type { DynamicLogs } from '../own/own-logs.ts'
 import type { LogGrowth } from './log-growth.ts'
 import { MatchingEnd } from './matching-end.ts'
-import type { PartitionCare } from './partition-care.ts'
+import type { PartitionRegistry } from './partition-care.ts'
 import { nameOfPartition, partitionNamed } from './partition-name.ts'
 
 /** Cached filter ends per log. The cache is cleared when full. */
 const FILTERS_MAX = 16_384
 
-export interface PartitionsParts {
+export interface PartitionsDeps {
   readonly clock: Clock
   readonly node: NodeId
   readonly table: LogTable
-  readonly logs: OwnLogs
+  readonly logs: DynamicLogs
   /** Undefined on a standalone node. */
   readonly cluster: EngineCluster | undefined
   readonly growth: LogGrowth
-  readonly care: PartitionCare
+  readonly registry: PartitionRegistry
   /** Searches local replicas. */
   readonly searches: LogSearches
 }
 
 export class Partitions implements PartitionClient {
-  readonly #parts: PartitionsParts
+  readonly #deps: PartitionsDeps
   /** Creations in flight, by catalogue name. */
   readonly #creations = new Map<string, Promise<LogId>>()
   readonly #matchingEnds = new WeakMap<StripeMachine, Map<string, MatchingEnd>>()
 
-  constructor(parts: PartitionsParts) {
-    this.#parts = parts
+  constructor(deps: PartitionsDeps) {
+    this.#deps = deps
   }
 
   find(partition: PartitionName): LogId | undefined {
-    return this.#parts.table.partitionOf(partition)
+    return this.#deps.table.partitionOf(partition)
   }
 
   create(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
@@ -53,7 +53,7 @@ export class Partitions implements PartitionClient {
     assert(partitionNamed(name) !== undefined, 'a partition has a topic, an index, and a topic id of 32 hexadecimal digits')
     let creation = this.#creations.get(name)
     if (creation === undefined) {
-      creation = this.#parts.logs.createPartition(partition, replicas).finally(() => this.#creations.delete(name))
+      creation = this.#deps.logs.createPartition(partition, replicas).finally(() => this.#creations.delete(name))
       this.#creations.set(name, creation)
     }
     return creation
@@ -64,45 +64,45 @@ export class Partitions implements PartitionClient {
     await Promise.allSettled([this.#creations.get(name)])
     // Another node may have made it a moment ago.
     if (this.find(partition) === undefined) await this.catchUp([])
-    await this.#parts.logs.remove('segment', name)
+    await this.#deps.logs.remove('segment', name)
   }
 
-  keepBy(keeping: (partition: PartitionName) => PartitionKeeping | undefined): void {
-    this.#parts.care.keepBy(keeping)
+  setRetentionLookup(policy: (partition: PartitionName) => PartitionRetentionPolicy | undefined): void {
+    this.#deps.registry.setRetentionLookup(policy)
   }
 
-  placeOf(log: LogId): LogPlace {
-    const { cluster, node, table } = this.#parts
+  replicaSetOf(log: LogId): LogReplicaSet {
+    const { cluster, node, table } = this.#deps
     if (table.get(log) === undefined) return { leader: undefined, replicas: [] }
     return cluster?.has(log) === true ? cluster.placeOf(log) : { leader: node, replicas: [node] }
   }
 
   /** A partition's replication factor. Undefined for other logs, and for a partition created on a standalone node. */
   replicasOf(log: LogId): number | undefined {
-    return this.#parts.table.describe(log)?.partition && this.#parts.logs.replicasOf(log)
+    return this.#deps.table.describe(log)?.partition && this.#deps.logs.replicasOf(log)
   }
 
   bytesOf(log: LogId): number {
-    return this.#parts.care.bytesOf(log)
+    return this.#deps.registry.bytesOf(log)
   }
 
   producersOf(log: LogId): readonly LastProduced[] {
-    return (this.#parts.table.get(log)?.machine.tables.producers.all() ?? []).map(({ id, epoch, appendTimeMs, batches }) => {
+    return (this.#deps.table.get(log)?.machine.tables.producers.all() ?? []).map(({ id, epoch, appendTimeMs, batches }) => {
       const { firstSequence, count } = must(batches.at(-1), 'a producer that is remembered has a batch')
       return { producer: id, epoch, sequence: (firstSequence + count - 1) % (SEQUENCE_MAX + 1), appendTimeMs }
     })
   }
 
   async catchUp(logs: readonly LogId[]): Promise<void> {
-    await this.#parts.cluster?.requireCaughtUp(logs)
+    await this.#deps.cluster?.requireCaughtUp(logs)
   }
 
-  follow(grown: (log: LogId) => void): void {
-    this.#parts.growth.follow(grown)
+  watch(grown: (log: LogId) => void): void {
+    this.#deps.growth.watch(grown)
   }
 
   async trim(log: LogId, position: Position): Promise<void> {
-    const { table } = this.#parts
+    const { table } = this.#deps
     const stripe = table.get(log)
     if (stripe === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no log ${log}`)
     assert(table.describe(log)?.partition !== undefined, 'only partitions are trimmed')
@@ -112,14 +112,14 @@ export class Partitions implements PartitionClient {
   }
 
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
-    const { table } = this.#parts
+    const { table } = this.#deps
     const machine = table.get(log)?.machine
     if (machine === undefined || machine.oldest === machine.end || table.describe(log)?.partition === undefined) return undefined
     return await this.#searchesOf(machine).packedAt(machine.log, timeMs)
   }
 
   async endOfMatching(log: LogId, filter: string): Promise<Position | undefined> {
-    const machine = this.#parts.table.get(log)?.machine
+    const machine = this.#deps.table.get(log)?.machine
     return machine && (await this.#matchingEndOf(machine, filter).get())
   }
 
@@ -128,7 +128,7 @@ export class Partitions implements PartitionClient {
     const known = ends?.get(filter)
     if (known !== undefined) return known
     if (ends === undefined || ends.size >= FILTERS_MAX) ends = new Map()
-    const end = new MatchingEnd(machine, this.#parts.clock, filter, (range) =>
+    const end = new MatchingEnd(machine, this.#deps.clock, filter, (range) =>
       this.#searchesOf(machine).lastMatch(machine.log, filter, range),
     )
     this.#matchingEnds.set(machine, ends.set(filter, end))
@@ -136,7 +136,7 @@ export class Partitions implements PartitionClient {
   }
 
   #searchesOf(machine: StripeMachine): LogSearches {
-    const { cluster, searches } = this.#parts
+    const { cluster, searches } = this.#deps
     return machine.isPartial && cluster !== undefined ? cluster.reads : searches
   }
 }

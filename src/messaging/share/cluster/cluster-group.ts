@@ -6,44 +6,44 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSource, UnsavedCursors } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
-import { asUnsent, type HeldRecord, type Holdings, type LastingRecord, type SessionEpoch } from '../held-record.ts'
+import { asUnsent, type HeldRecord, type Holdings, type SessionEpoch, type SessionHeldRecord } from '../held-record.ts'
 import type { SharedFilter } from '../share-filter.ts'
-import type { DeskWatch, JoinedGroup, SharingMember } from '../share-group.ts'
-import type { Desk, MemberSeat } from './desk.ts'
-import type { LineGroup } from './desk-line.ts'
+import type { DispatcherWatch, JoinedGroup, SessionMember } from '../share-group.ts'
+import type { Dispatcher, Membership } from './desk.ts'
+import type { DispatchReceiver } from './desk-line.ts'
 
 /** Services shared by the groups of a node. */
-export interface GroupSurroundings {
+export interface ClusterGroupDeps {
   /** Allocates a membership number. */
-  nextSeat(): number
+  nextMemberNumber(): number
   /** Members whose client is connected to this node, over all groups. */
-  readonly seats: { count: number }
+  readonly connectedMembers: { count: number }
   nowMs(): number
   /** A QoS 0 message was dropped because its member was congested. */
   dropped(shared: SharedFilter, topic: string): void
   /** Finds the group's dispatcher, taking ownership if necessary. Rejects on timeout. */
-  deskOf(group: ClusterGroup): Promise<Desk>
+  dispatcherOf(group: ClusterGroup): Promise<Dispatcher>
   /** Starts looking for a new dispatcher. */
-  deskGone(group: ClusterGroup): void
+  dispatcherLost(group: ClusterGroup): void
   /** Checks that this broker still owns the group, and detaches the dispatcher if not. */
   confirm(group: ClusterGroup): Promise<void>
   /** Releases the group if nothing on this node needs it. */
-  review(group: ClusterGroup): void
+  releaseIfUnused(group: ClusterGroup): void
 }
 
-interface Waiting {
+interface QueuedRecord {
   readonly log: LogId
   readonly position: Position
   /** A batch holding only this record. */
   readonly batch: RecordBatch
 }
 
-interface Seat extends MemberSeat {
+interface MembershipState extends Membership {
   target: Target
   /** Highest QoS ever granted; the dispatcher may not know of a downgrade yet. */
   qosMax: number
   /** Records that the client could not accept yet. */
-  readonly waiting: Waiting[]
+  readonly waiting: QueuedRecord[]
 }
 
 const NO_RECORDS: readonly HeldRecord[] = Object.freeze([])
@@ -51,7 +51,7 @@ const NOTHING: UnsavedCursors = Object.freeze({ cursors: [], mark: 0 })
 /** Length of `#finished` (two numbers per record) at which a save is requested. */
 const FINISHED_MAX = 2 * 1_000
 
-export class ClusterGroup implements JoinedGroup, LineGroup {
+export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   readonly number: number
   readonly shared: SharedFilter
   readonly before: readonly CursorSource[] = []
@@ -59,37 +59,37 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   readonly stored = true
   readonly epoch = 0
   /** Subscribe operations in progress. */
-  claims = 0
+  pins = 0
   /** Whether this node pins the group at its dispatcher. */
-  hasClaim = false
-  readonly #around: GroupSurroundings
-  #desk: Desk | undefined
+  isPinned = false
+  readonly #deps: ClusterGroupDeps
+  #dispatcher: Dispatcher | undefined
   #recordUid: number | undefined
-  readonly #seats = new Map<number, Seat>()
-  readonly #byNumber = new Map<number, Seat>()
-  readonly #waiting = new Set<Seat>()
+  readonly #memberships = new Map<number, MembershipState>()
+  readonly #byNumber = new Map<number, MembershipState>()
+  readonly #waiting = new Set<MembershipState>()
   /** Calls queued for the next dispatcher, and the records they refer to. */
-  #untold: ((desk: Desk) => void)[] = []
-  #untoldRecords: HeldRecord[] = []
+  #queuedCalls: ((dispatcher: Dispatcher) => void)[] = []
+  #queuedRecords: HeldRecord[] = []
   /** The queued records that stay with offline sessions. */
-  #untoldLasting: LastingRecord[] = []
+  #queuedSessionRecords: SessionHeldRecord[] = []
   /** The epochs of those sessions, by uid. */
-  readonly #untoldEpochs = new Map<number, number>()
+  readonly #queuedEpochs = new Map<number, number>()
   /** Epochs, by uid, of local connections that were already superseded when this broker took the group over. */
   #outdated: ReadonlyMap<number, number> | undefined
   /** (log, position) pairs finished here and not yet known to be saved. */
   #finished: number[] = []
   #finishedBefore = 0
-  #isConfirming = false
+  #isSaving = false
   /** Records in flight to members that have unsubscribed. */
-  readonly #loose = new Set<string>()
+  readonly #unsubscribed = new Set<string>()
   readonly #held = new Map<number, readonly HeldRecord[]>()
   readonly #watches = new Set<{ readonly session: SessionEpoch; isOver: boolean }>()
 
-  constructor(number: number, shared: SharedFilter, around: GroupSurroundings) {
+  constructor(number: number, shared: SharedFilter, deps: ClusterGroupDeps) {
     this.number = number
     this.shared = shared
-    this.#around = around
+    this.#deps = deps
   }
 
   get uid(): number {
@@ -100,56 +100,56 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     return this.#recordUid
   }
 
-  get desk(): Desk | undefined {
-    return this.#desk
+  get dispatcher(): Dispatcher | undefined {
+    return this.#dispatcher
   }
 
   /** Whether the group has local members, or is about to. */
   get isWanted(): boolean {
-    return this.claims > 0 || this.#seats.size > 0
+    return this.pins > 0 || this.#memberships.size > 0
   }
 
   /** Whether any local state still refers to the group. */
   get isNeeded(): boolean {
-    return this.isWanted || this.#loose.size > 0 || this.#untold.length > 0 || this.#watches.size > 0
+    return this.isWanted || this.#unsubscribed.size > 0 || this.#queuedCalls.length > 0 || this.#watches.size > 0
   }
 
   // ---- dispatcher
 
-  attach(desk: Desk): void {
-    this.#desk = desk
-    this.#recordUid = desk.recordUid
-    this.hasClaim = true
-    for (let at = 0; at < this.#finished.length; at += 2) desk.finish(this.#finished[at] as number, this.#finished[at + 1] as number)
-    const untold = this.#untold
-    this.#untold = []
-    this.#untoldRecords = []
-    this.#untoldLasting = []
-    this.#untoldEpochs.clear()
-    for (const act of untold) act(desk)
-    for (const seat of this.#seats.values()) desk.seat(seat, seat.member.holds(this.number))
-    desk.settled()
+  attach(dispatcher: Dispatcher): void {
+    this.#dispatcher = dispatcher
+    this.#recordUid = dispatcher.recordUid
+    this.isPinned = true
+    for (let at = 0; at < this.#finished.length; at += 2) dispatcher.finish(this.#finished[at] as number, this.#finished[at + 1] as number)
+    const calls = this.#queuedCalls
+    this.#queuedCalls = []
+    this.#queuedRecords = []
+    this.#queuedSessionRecords = []
+    this.#queuedEpochs.clear()
+    for (const call of calls) call(dispatcher)
+    for (const addMember of this.#memberships.values()) dispatcher.addMember(addMember, addMember.member.holds(this.number))
+    dispatcher.synced()
   }
 
-  deskGone(desk: Desk | undefined = this.#desk): void {
-    if (desk === undefined || this.#desk !== desk) return
-    this.#desk = undefined
+  dispatcherLost(dispatcher: Dispatcher | undefined = this.#dispatcher): void {
+    if (dispatcher === undefined || this.#dispatcher !== dispatcher) return
+    this.#dispatcher = undefined
     for (const watch of this.#watches) watch.isOver = true
-    this.hasClaim = false
-    desk.forsake([...this.#seats.values()])
+    this.isPinned = false
+    dispatcher.detach([...this.#memberships.values()])
     // The next dispatcher sends them again.
     for (const { waiting } of this.#waiting) waiting.length = 0
     this.#waiting.clear()
-    this.#around.deskGone(this)
+    this.#deps.dispatcherLost(this)
   }
 
-  watchDesk(session: SessionEpoch): DeskWatch {
+  watchDispatcher(session: SessionEpoch): DispatcherWatch {
     const watch = {
       session,
       isOver: false,
       end: (): void => {
         watch.isOver = true
-        if (this.#watches.delete(watch)) this.#around.review(this)
+        if (this.#watches.delete(watch)) this.#deps.releaseIfUnused(this)
       },
     }
     this.#watches.add(watch)
@@ -157,41 +157,41 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   }
 
   /** Releases this node's pin while it has no members. */
-  part(): void {
-    if (!this.hasClaim) return
-    this.hasClaim = false
-    this.#desk?.part()
+  unpin(): void {
+    if (!this.isPinned) return
+    this.isPinned = false
+    this.#dispatcher?.unpin()
   }
 
   /** Detaches for good, so that losing the dispatcher starts no new search. */
   drop(): void {
-    this.#desk?.forsake([])
-    this.#desk = undefined
+    this.#dispatcher?.detach([])
+    this.#dispatcher = undefined
   }
 
   /** The local state that a new owner needs. */
   holdings(): Holdings {
-    const members = [...this.#seats.values()].map(({ member }) => member)
+    const members = [...this.#memberships.values()].map(({ member }) => member)
     const done: HeldRecord[] = []
     for (let at = 0; at < this.#finished.length; at += 2)
       done.push({ log: this.#finished[at] as number, position: this.#finished[at + 1] as number, qos: 1 })
     return {
       uids: new Set(members.map(({ uid }) => uid)),
       epochs: new Map([
-        ...this.#untoldEpochs,
+        ...this.#queuedEpochs,
         ...members.filter(({ persistent }) => persistent).map(({ uid, epoch }) => [uid, epoch] as const),
       ]),
-      held: [...members.flatMap((member) => member.holds(this.number)), ...this.#untoldRecords],
+      held: [...members.flatMap((member) => member.holds(this.number)), ...this.#queuedRecords],
       done,
     }
   }
 
   /** The QoS 2 records of `holdings` that stay with a session if this node dies. Some of them may not be saved yet, and so not sent. */
-  lastingRecords(): readonly LastingRecord[] {
-    const seated = [...this.#seats.values()].flatMap(({ member }) =>
+  sessionRecords(): readonly SessionHeldRecord[] {
+    const connected = [...this.#memberships.values()].flatMap(({ member }) =>
       member.persistent ? ofSession(member.uid, member.holds(this.number)) : [],
     )
-    return [...seated, ...this.#untoldLasting].filter(({ qos }) => qos === 2)
+    return [...connected, ...this.#queuedSessionRecords].filter(({ qos }) => qos === 2)
   }
 
   /**
@@ -203,110 +203,110 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   }
 
   /** Marks connections as superseded at a takeover: their QoS 2 records are not reported when they close. */
-  disregard(outdated: ReadonlyMap<number, number>): void {
+  ignoreSuperseded(outdated: ReadonlyMap<number, number>): void {
     this.#outdated = outdated
   }
 
-  #tell(act: (desk: Desk) => void, records: readonly HeldRecord[] = NO_RECORDS): void {
-    if (this.#desk !== undefined) act(this.#desk)
+  #call(call: (dispatcher: Dispatcher) => void, records: readonly HeldRecord[] = NO_RECORDS): void {
+    if (this.#dispatcher !== undefined) call(this.#dispatcher)
     else {
-      this.#untold.push(act)
-      this.#untoldRecords.push(...records)
+      this.#queuedCalls.push(call)
+      this.#queuedRecords.push(...records)
     }
   }
 
-  #tellHold(uid: number, records: readonly HeldRecord[]): void {
-    const epoch = this.#seats.get(uid)?.member.epoch
-    if (this.#desk === undefined) {
-      this.#untoldLasting.push(...ofSession(uid, records))
-      if (epoch !== undefined) this.#untoldEpochs.set(uid, epoch)
+  #callHold(uid: number, records: readonly HeldRecord[]): void {
+    const epoch = this.#memberships.get(uid)?.member.epoch
+    if (this.#dispatcher === undefined) {
+      this.#queuedSessionRecords.push(...ofSession(uid, records))
+      if (epoch !== undefined) this.#queuedEpochs.set(uid, epoch)
     }
-    this.#tell((desk) => {
+    this.#call((dispatcher) => {
       const isOutdated = epoch !== undefined && this.#outdated?.get(uid) === epoch
-      desk.hold(uid, isOutdated ? records.filter(({ qos }) => qos === 1) : records, epoch)
+      dispatcher.hold(uid, isOutdated ? records.filter(({ qos }) => qos === 1) : records, epoch)
     }, records)
   }
 
   // ---- members
 
-  seat(member: SharingMember, target: Target): void {
-    let seat = this.#seats.get(member.uid)
-    if (seat === undefined) {
-      seat = { number: this.#around.nextSeat(), member, target, qosMax: target.qos, waiting: [] }
-      this.#seats.set(member.uid, seat)
-      this.#byNumber.set(seat.number, seat)
-      this.#around.seats.count++
+  addMember(member: SessionMember, target: Target): void {
+    let addMember = this.#memberships.get(member.uid)
+    if (addMember === undefined) {
+      addMember = { number: this.#deps.nextMemberNumber(), member, target, qosMax: target.qos, waiting: [] }
+      this.#memberships.set(member.uid, addMember)
+      this.#byNumber.set(addMember.number, addMember)
+      this.#deps.connectedMembers.count++
     }
-    seat.target = target
-    seat.qosMax = Math.max(seat.qosMax, target.qos)
+    addMember.target = target
+    addMember.qosMax = Math.max(addMember.qosMax, target.qos)
     // Without a dispatcher, `attach` adds the member later.
-    this.#desk?.seat(seat, member.holds(this.number))
+    this.#dispatcher?.addMember(addMember, member.holds(this.number))
   }
 
-  seatAway(uid: number, qos: number): void {
-    this.#vacate(uid)
-    this.#tell((desk) => desk.seatAway(uid, qos))
+  markOffline(uid: number, qos: number): void {
+    this.#detachMember(uid)
+    this.#call((dispatcher) => dispatcher.markOffline(uid, qos))
   }
 
   leave(uid: number): void {
-    this.#vacate(uid)
-    this.#tell((desk) => desk.leave(uid))
+    this.#detachMember(uid)
+    this.#call((dispatcher) => dispatcher.leave(uid))
   }
 
-  hasSeat(uid: number): boolean {
-    return this.#seats.has(uid)
+  hasMember(uid: number): boolean {
+    return this.#memberships.has(uid)
   }
 
-  #vacate(uid: number): void {
-    const seat = this.#seats.get(uid)
-    if (seat === undefined) return
-    this.#seats.delete(uid)
-    this.#byNumber.delete(seat.number)
-    this.#waiting.delete(seat)
-    this.#around.seats.count--
-    const held = seat.member.holds(this.number)
-    for (const { log, position } of held) this.#loose.add(`${log} ${position}`)
-    this.#desk?.vacate(seat, held)
+  #detachMember(uid: number): void {
+    const addMember = this.#memberships.get(uid)
+    if (addMember === undefined) return
+    this.#memberships.delete(uid)
+    this.#byNumber.delete(addMember.number)
+    this.#waiting.delete(addMember)
+    this.#deps.connectedMembers.count--
+    const held = addMember.member.holds(this.number)
+    for (const { log, position } of held) this.#unsubscribed.add(`${log} ${position}`)
+    this.#dispatcher?.detachMember(addMember, held)
   }
 
   // ---- records
 
-  take(number: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
-    const seat = this.#byNumber.get(number)
-    if (seat === undefined) return
-    if (seat.waiting.length === 0 || cursor.qos === 0) {
-      if (this.#offer(seat, log, batch, cursor)) return
-      if (Math.min(cursor.qos, seat.target.qos) === 0) {
-        this.#around.dropped(this.shared, batch.topics[cursor.topic] as string)
-        if (cursor.qos > 0 && seat.qosMax > 0) this.finish(log, cursor.position)
+  deliver(number: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
+    const addMember = this.#byNumber.get(number)
+    if (addMember === undefined) return
+    if (addMember.waiting.length === 0 || cursor.qos === 0) {
+      if (this.#offer(addMember, log, batch, cursor)) return
+      if (Math.min(cursor.qos, addMember.target.qos) === 0) {
+        this.#deps.dropped(this.shared, batch.topics[cursor.topic] as string)
+        if (cursor.qos > 0 && addMember.qosMax > 0) this.finish(log, cursor.position)
         return
       }
     }
-    seat.waiting.push({ log, position: cursor.position, batch: alone(batch, cursor) })
-    this.#waiting.add(seat)
+    addMember.waiting.push({ log, position: cursor.position, batch: copyRecord(batch, cursor) })
+    this.#waiting.add(addMember)
   }
 
   /** Call when a member has capacity again. */
   resume(): void {
-    this.#desk?.resume()
-    for (const seat of this.#waiting) {
+    this.#dispatcher?.resume()
+    for (const addMember of this.#waiting) {
       const record = new RecordCursor()
       let sent = 0
-      for (; sent < seat.waiting.length; sent++) {
-        const { log, batch } = seat.waiting[sent] as Waiting
+      for (; sent < addMember.waiting.length; sent++) {
+        const { log, batch } = addMember.waiting[sent] as QueuedRecord
         record.reset(batch)
         record.next()
-        if (!this.#offer(seat, log, batch, record)) break
+        if (!this.#offer(addMember, log, batch, record)) break
       }
-      seat.waiting.splice(0, sent)
-      if (seat.waiting.length === 0) this.#waiting.delete(seat)
+      addMember.waiting.splice(0, sent)
+      if (addMember.waiting.length === 0) this.#waiting.delete(addMember)
     }
   }
 
   /** Returns false under backpressure. */
-  #offer({ member, target, qosMax }: Seat, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
+  #offer({ member, target, qosMax }: MembershipState, log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
     const { position, qos, expiryMs } = cursor
-    const isExpired = expiryMs !== 0 && expiryMs <= this.#around.nowMs()
+    const isExpired = expiryMs !== 0 && expiryMs <= this.#deps.nowMs()
     if (!isExpired && !member.offer(target, log, batch, cursor, this.number)) return false
     // No acknowledgement will follow.
     if (qos > 0 && qosMax > 0 && (isExpired || target.qos === 0)) this.finish(log, position)
@@ -316,27 +316,27 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   finish(log: LogId, position: Position): void {
     // Also remembered locally, because ownership may have moved.
     this.#finished.push(log, position)
-    if (this.#finished.length >= FINISHED_MAX) this.#confirm()
-    this.#desk?.finish(log, position)
-    if (this.#loose.size > 0 && this.#loose.delete(`${log} ${position}`)) this.#around.review(this)
+    if (this.#finished.length >= FINISHED_MAX) this.#saveInBackground()
+    this.#dispatcher?.finish(log, position)
+    if (this.#unsubscribed.size > 0 && this.#unsubscribed.delete(`${log} ${position}`)) this.#deps.releaseIfUnused(this)
   }
 
-  giveUp(records: readonly HeldRecord[]): void {
-    this.#tighten(records)
-    this.#tell((desk) => desk.giveUp(records), records)
+  abandon(records: readonly HeldRecord[]): void {
+    this.#forgetUnsubscribed(records)
+    this.#call((dispatcher) => dispatcher.abandon(records), records)
   }
 
-  #tighten(records: readonly HeldRecord[]): void {
-    if (this.#loose.size > 0) for (const { log, position } of records) this.#loose.delete(`${log} ${position}`)
+  #forgetUnsubscribed(records: readonly HeldRecord[]): void {
+    if (this.#unsubscribed.size > 0) for (const { log, position } of records) this.#unsubscribed.delete(`${log} ${position}`)
   }
 
   // ---- disconnect and reconnect
 
   hold(uid: number, records: readonly HeldRecord[]): void {
     if (records.length === 0) return
-    this.#tighten(records)
+    this.#forgetUnsubscribed(records)
     this.#held.set(uid, [...this.held(uid), ...records])
-    this.#tellHold(uid, records)
+    this.#callHold(uid, records)
   }
 
   /** The records of a session that is disconnecting or was recalled. */
@@ -347,13 +347,13 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   /** The session has gone offline. */
   left(uid: number, clientId: string): void {
     this.#held.delete(uid)
-    this.#tell((desk) => desk.left(uid, clientId))
+    this.#call((dispatcher) => dispatcher.left(uid, clientId))
   }
 
   /** Fetches the records held for a resuming session; `held` then returns them. */
   async recall(session: SessionEpoch): Promise<void> {
     let records: readonly HeldRecord[] | undefined
-    while (records === undefined) records = await (await this.#around.deskOf(this)).recall(session)
+    while (records === undefined) records = await (await this.#deps.dispatcherOf(this)).recall(session)
     this.#held.set(session.uid, records)
   }
 
@@ -362,13 +362,13 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
     const records = this.held(uid)
     this.#held.delete(uid)
     const known = new Set(
-      this.#seats
+      this.#memberships
         .get(uid)
         ?.member.holds(this.number)
         .map(({ log, position }) => `${log} ${position}`),
     )
     const unknown = records.filter(({ log, position }) => !known.has(`${log} ${position}`))
-    if (unknown.length > 0) this.giveUp(unknown.map(asUnsent))
+    if (unknown.length > 0) this.abandon(unknown.map(asUnsent))
     return records
   }
 
@@ -376,42 +376,42 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
   holdAgain(uid: number, clientId: string): void {
     const records = this.held(uid)
     this.#held.delete(uid)
-    if (records.length > 0) this.#tellHold(uid, records)
+    if (records.length > 0) this.#callHold(uid, records)
     this.left(uid, clientId)
   }
 
   // ---- persistence
 
   async confirm(): Promise<void> {
-    if (this.#desk?.isLocal === true) await this.#around.confirm(this)
+    if (this.#dispatcher?.isLocal === true) await this.#deps.confirm(this)
   }
 
   /** Returns true if the dispatcher changed, in which case unsent records from the previous one were withdrawn. */
   async save(): Promise<boolean> {
-    const before = this.#desk
-    let hasClaimed = false
+    const before = this.#dispatcher
+    let hasPinned = false
     try {
       for (;;) {
         // A group taken over for this save must stay open until it completes.
-        if (this.#desk === undefined && !hasClaimed) {
-          hasClaimed = true
-          this.claims++
+        if (this.#dispatcher === undefined && !hasPinned) {
+          hasPinned = true
+          this.pins++
         }
-        if (await this.#saveAt(await this.#around.deskOf(this))) return this.#seats.size > 0 && this.#desk !== before
+        if (await this.#saveAt(await this.#deps.dispatcherOf(this))) return this.#memberships.size > 0 && this.#dispatcher !== before
       }
     } finally {
-      if (hasClaimed) {
-        this.claims--
-        this.#around.review(this)
+      if (hasPinned) {
+        this.pins--
+        this.#deps.releaseIfUnused(this)
       }
     }
   }
 
   /** Returns false if the dispatcher no longer owns the group. */
-  async #saveAt(desk: Desk): Promise<boolean> {
+  async #saveAt(dispatcher: Dispatcher): Promise<boolean> {
     const finished = this.#finishedBefore + this.#finished.length
-    if (!(await desk.save())) {
-      this.deskGone(desk)
+    if (!(await dispatcher.save())) {
+      this.dispatcherLost(dispatcher)
       return false
     }
     if (finished > this.#finishedBefore) {
@@ -427,22 +427,22 @@ export class ClusterGroup implements JoinedGroup, LineGroup {
 
   saved(): void {}
 
-  #confirm(): void {
-    if (this.#isConfirming) return
-    this.#isConfirming = true
+  #saveInBackground(): void {
+    if (this.#isSaving) return
+    this.#isSaving = true
     const done = (): void => {
-      this.#isConfirming = false
+      this.#isSaving = false
     }
     // After a failure, the next finished record retries.
     this.save().then(done, done)
   }
 }
 
-const ofSession = (uid: number, records: readonly HeldRecord[]): readonly LastingRecord[] =>
+const ofSession = (uid: number, records: readonly HeldRecord[]): readonly SessionHeldRecord[] =>
   records.map(({ log, position, qos }) => ({ uid, log, position, qos }))
 
 /** Copies a record into its own batch, so that a long wait does not retain the original batch. */
-function alone(batch: RecordBatch, cursor: RecordCursor): RecordBatch {
+function copyRecord(batch: RecordBatch, cursor: RecordCursor): RecordBatch {
   const builder = new RecordBatchBuilder(cursor.end - cursor.start + 256)
   builder.copy(batch, cursor, builder.topic(batch.topics[cursor.topic] as string), cursor.position)
   const own = builder.build()

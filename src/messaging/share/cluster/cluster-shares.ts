@@ -6,8 +6,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { ClaimSink } from '#contract/client/claims'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { RetentionHoldSink } from '#contract/client/claims'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { SessionWatch } from '#contract/client/cluster/state-watch'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -18,18 +18,18 @@ import { parseShared, type SharedFilter } from '../share-filter.ts'
 import type { JoinedGroup, ShareGroup } from '../share-group.ts'
 import type { RegistryServices, ShareGroups } from '../share-groups.ts'
 import type { ShareRegistry, Subscribed } from '../share-registry.ts'
-import { ClusterGroup, type GroupSurroundings } from './cluster-group.ts'
-import { type Desk, LocalDesk } from './desk.ts'
-import { DeskLines } from './desk-lines.ts'
-import { type HandedOver, holdingsHandler, LeftBehinds, NOTHING_LEFT, withoutSessions } from './left-behind.ts'
-import { ShareDesk } from './share-desk.ts'
+import { ClusterGroup, type ClusterGroupDeps } from './cluster-group.ts'
+import { type Dispatcher, LocalDispatcher } from './desk.ts'
+import { DispatchClientPool } from './desk-lines.ts'
+import { EMPTY_STATE, type HoldingsReport, holdingsHandler, ShareRecovery, withoutSessions } from './left-behind.ts'
+import { DispatchServer } from './share-desk.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
 
 /** The cluster services that shared subscriptions need. */
-export interface ShareSide {
-  readonly standing: ClusterStanding
-  readonly sessionWatch: Pick<SessionWatch, 'follow' | 'groupOf'>
+export interface ClusterShareDeps {
+  readonly liveness: ClusterLiveness
+  readonly sessionWatch: Pick<SessionWatch, 'watch' | 'groupOf'>
   readonly server: RpcServer
   readonly client: Pick<RpcClient, 'unary' | 'duplex'>
   /** The current ids of the other nodes. */
@@ -40,65 +40,65 @@ type ClusterMeta = Pick<MetaClient, 'openOwnSession' | 'closeSession' | 'session
 
 const RETRY_MS = 50
 /** How long a subscriber waits for a dispatcher. */
-const PATIENCE_MS = 15_000
+const FIND_TIMEOUT_MS = 15_000
 /** Grace period in which only brokers with members take over an ownerless group. */
 const ORPHANED_MS = 3_000
 
-export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersListener {
-  readonly seats = { count: 0 }
+export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersListener {
+  readonly connectedMembers = { count: 0 }
   readonly #shares: ShareGroups
   readonly #meta: ClusterMeta
   readonly #services: RegistryServices
-  readonly #side: ShareSide
+  readonly #deps: ClusterShareDeps
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #owners: ShareOwners
-  readonly #desk: ShareDesk
-  readonly #lines: DeskLines
-  readonly #leftBehinds: LeftBehinds
+  readonly #server: DispatchServer
+  readonly #clients: DispatchClientPool
+  readonly #recovery: ShareRecovery
   readonly #byName = new Map<string, ClusterGroup>()
   readonly #byNumber = new Map<number, ClusterGroup>()
   readonly #byUid = new Map<number, ClusterGroup>()
-  readonly #finding = new Map<ClusterGroup, Promise<Desk>>()
+  readonly #finding = new Map<ClusterGroup, Promise<Dispatcher>>()
   /** Groups that this broker is taking over. */
   readonly #taking = new Set<string>()
   /** Groups whose ownership this broker is releasing. */
   readonly #disowning = new Set<string>()
   /** Groups whose first save after a takeover failed. The takeover's pin keeps them open until a dispatcher has its own. */
-  readonly #awaitingDesk = new WeakSet<ShareGroup>()
+  readonly #awaitingDispatcher = new WeakSet<ShareGroup>()
   /** The groups recalled by each resuming session, by uid. */
   readonly #recalled = new Map<number, Set<ClusterGroup>>()
   #lastGroup = 0
-  #lastSeat = 0
+  #lastMemberNumber = 0
   #orphanTimer: Timer | undefined
   #isStopped = false
 
   /** `shares` holds the groups that this broker owns. */
-  constructor(shares: ShareGroups, meta: ClusterMeta, services: RegistryServices, side: ShareSide) {
+  constructor(shares: ShareGroups, meta: ClusterMeta, services: RegistryServices, deps: ClusterShareDeps) {
     const { clock, logger, saver } = services
-    const { standing, client, server, others } = side
+    const { liveness, client, server, others } = deps
     this.#shares = shares
     this.#meta = meta
     this.#services = services
-    this.#side = side
+    this.#deps = deps
     this.#clock = clock
     this.#logger = logger
-    this.#owners = new ShareOwners(meta, standing, (key) => side.sessionWatch.groupOf(key), this)
+    this.#owners = new ShareOwners(meta, liveness, (key) => deps.sessionWatch.groupOf(key), this)
     const isTaking = (name: string): boolean => this.#taking.has(name)
-    this.#desk = new ShareDesk({ shares, saver, clock, standing, isTaking, missed: (name) => void this.#disown(name) })
-    this.#lines = new DeskLines(client, clock, () => standing.life, others)
-    this.#leftBehinds = new LeftBehinds(meta, side, clock, logger)
+    this.#server = new DispatchServer({ shares, saver, clock, liveness, isTaking, missed: (name) => void this.#disown(name) })
+    this.#clients = new DispatchClientPool(client, clock, () => liveness.incarnation, others)
+    this.#recovery = new ShareRecovery(meta, deps, clock, logger)
     const holdings = holdingsHandler(
-      () => standing.life,
-      (name) => this.#handOver(name),
+      () => liveness.incarnation,
+      (name) => this.#reportToNewOwner(name),
     )
     server.register(SHARE_SERVICE, {
       unary: new Map([
         [SHARE_METHOD.holdings as string, holdings],
-        [SHARE_METHOD.reach, this.#lines.answerReach],
+        [SHARE_METHOD.reach, this.#clients.handleProbe],
       ]),
       serverStream: new Map(),
-      duplex: new Map([[SHARE_METHOD.seats, this.#desk.serve]]),
+      duplex: new Map([[SHARE_METHOD.dispatch, this.#server.serve]]),
     })
   }
 
@@ -107,7 +107,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 
   get memberCount(): number {
-    return this.seats.count
+    return this.connectedMembers.count
   }
 
   page(after: string | undefined, count: number): readonly ShareGroup[] {
@@ -115,17 +115,18 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 
   async start(): Promise<void> {
-    const { standing, sessionWatch } = this.#side
-    standing.follow({ fenced: () => this.#reviewLives(), cutOff: () => undefined })
-    await sessionWatch.follow(this.#owners)
+    const { liveness, sessionWatch } = this.#deps
+    liveness.watch({ fenced: () => this.#onFenced(), cutOff: () => undefined })
+    await sessionWatch.watch(this.#owners)
     this.#sweepLater()
   }
 
   /** Detaches from fenced brokers, because a hung process may keep its streams open. */
-  #reviewLives(): void {
-    this.#desk.review()
+  #onFenced(): void {
+    this.#server.releaseFenced()
     for (const group of this.#byName.values())
-      if (group.desk?.isLocal === false && this.#owners.ownerOf(this.#owners.record(group.shared.name)) === undefined) group.deskGone()
+      if (group.dispatcher?.isLocal === false && this.#owners.ownerOf(this.#owners.record(group.shared.name)) === undefined)
+        group.dispatcherLost()
     this.#sweepLater()
   }
 
@@ -133,26 +134,26 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#orphanTimer?.cancel()
-    this.#lines.close()
+    this.#clients.close()
     const groups = this.#shares.page('', Number.POSITIVE_INFINITY)
-    const outcomes = await Promise.allSettled(groups.map((group) => this.#leaveToOthers(group)))
+    const outcomes = await Promise.allSettled(groups.map((group) => this.#releaseOwnership(group)))
     for (const outcome of outcomes) if (outcome.status === 'rejected' && !isPlatformError(outcome.reason)) throw outcome.reason
     await this.#shares.stop()
   }
 
   // ---- subscriptions
 
-  async claim(shared: SharedFilter): Promise<ClusterGroup | undefined> {
+  async pin(shared: SharedFilter): Promise<ClusterGroup | undefined> {
     const known = this.#byName.get(shared.name)
-    if (known === undefined && this.#owners.record(shared.name) === undefined && !this.#shares.makeRoom()) return undefined
+    if (known === undefined && this.#owners.record(shared.name) === undefined && !this.#shares.ensureCapacity()) return undefined
     const group = known ?? this.#create(shared)
-    group.claims++
+    group.pins++
     try {
-      await this.deskOf(group)
+      await this.dispatcherOf(group)
       return group
     } catch (error) {
-      group.claims--
-      this.review(group)
+      group.pins--
+      this.releaseIfUnused(group)
       throw error
     }
   }
@@ -163,20 +164,20 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     this.#recalled.set(session.uid, groups.add(group))
   }
 
-  settle(group: ClusterGroup, _persistent: boolean, { uid, clientId }: Subscribed): void {
+  unpin(group: ClusterGroup, _persistent: boolean, { uid, clientId }: Subscribed): void {
     const recalled = this.#recalled.get(uid)
     // The resuming client disconnected before it was added.
-    if (recalled?.has(group) === true && !group.hasSeat(uid)) {
+    if (recalled?.has(group) === true && !group.hasMember(uid)) {
       recalled.delete(group)
       group.holdAgain(uid, clientId)
     }
-    group.claims--
-    this.review(group)
+    group.pins--
+    this.releaseIfUnused(group)
   }
 
   leave(group: ClusterGroup, uid: number): void {
     group.leave(uid)
-    this.review(group)
+    this.releaseIfUnused(group)
   }
 
   finish(number: number, log: LogId, position: Position): void {
@@ -194,7 +195,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   left(uid: number, clientId: string, groups: ReadonlySet<ClusterGroup>): void {
     for (const group of groups) {
       group.left(uid, clientId)
-      this.review(group)
+      this.releaseIfUnused(group)
     }
   }
 
@@ -213,7 +214,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 
   /** Reads the stored cursors instead of asking the owners, because ownership may move meanwhile. */
-  async tellClaims(sink: ClaimSink): Promise<void> {
+  async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
     for (const name of this.#owners.names) {
       const shared = parseShared(name)
       if (shared === undefined) continue
@@ -228,8 +229,8 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
 
   // ---- ClusterGroupDeps
 
-  nextSeat(): number {
-    return ++this.#lastSeat
+  nextMemberNumber(): number {
+    return ++this.#lastMemberNumber
   }
 
   nowMs(): number {
@@ -242,15 +243,15 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     if (events.isOn('messageDropped')) events.tell('messageDropped', '', { share: name, reason: 'queue_full', topic, count: 1 })
   }
 
-  deskGone(group: ClusterGroup): void {
-    this.deskOf(group).catch((error: unknown) => {
+  dispatcherLost(group: ClusterGroup): void {
+    this.dispatcherOf(group).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
       if (this.#isStopped) return
       this.#logger.log('warn', 'shared subscription has no dispatcher, retrying', {
         share: group.shared.name,
         reason: error.message,
       })
-      this.deskGone(group)
+      this.dispatcherLost(group)
     })
   }
 
@@ -262,22 +263,22 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     if (stored?.session.epoch !== epoch && own.record?.epoch === epoch) this.#lose(own)
   }
 
-  deskOf(group: ClusterGroup): Promise<Desk> {
-    if (group.desk !== undefined && (group.hasClaim || !group.isWanted)) return Promise.resolve(group.desk)
+  dispatcherOf(group: ClusterGroup): Promise<Dispatcher> {
+    if (group.dispatcher !== undefined && (group.isPinned || !group.isWanted)) return Promise.resolve(group.dispatcher)
     let finding = this.#finding.get(group)
     if (finding === undefined) {
       finding = this.#find(group).finally(() => {
         this.#finding.delete(group)
-        this.review(group)
+        this.releaseIfUnused(group)
       })
       this.#finding.set(group, finding)
     }
     return finding
   }
 
-  review(group: ClusterGroup): void {
+  releaseIfUnused(group: ClusterGroup): void {
     if (group.isWanted) return
-    group.part()
+    group.unpin()
     if (group.isNeeded || this.#finding.has(group)) return
     group.drop()
     if (this.#byName.get(group.shared.name) !== group) return
@@ -295,41 +296,41 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
 
   // ---- ownership
 
-  async #find(group: ClusterGroup): Promise<Desk> {
-    const giveUpAtMs = this.#clock.monotonic() + PATIENCE_MS
+  async #find(group: ClusterGroup): Promise<Dispatcher> {
+    const deadlineMs = this.#clock.monotonic() + FIND_TIMEOUT_MS
     const { name } = group.shared
     for (;;) {
       if (this.#isStopped) throw new PlatformError(ERROR_CODES.stopping, `the broker is stopping and has left '${name}'`)
-      const desk = await this.#lookForDesk(group).catch(ignoreFailure)
-      if (desk !== undefined) {
-        group.attach(desk)
+      const dispatcher = await this.#tryFind(group).catch(ignoreFailure)
+      if (dispatcher !== undefined) {
+        group.attach(dispatcher)
         // A closed session may still be saving a dropped proxy, while open sessions use a new one with the same name.
-        if (this.#byName.get(name) === group) this.#byUid.set(desk.recordUid, group)
-        return desk
+        if (this.#byName.get(name) === group) this.#byUid.set(dispatcher.recordUid, group)
+        return dispatcher
       }
-      if (this.#clock.monotonic() >= giveUpAtMs)
+      if (this.#clock.monotonic() >= deadlineMs)
         throw new PlatformError(ERROR_CODES.notReady, `no broker is dispatching '${name}'; try again`)
       await sleep(this.#clock, RETRY_MS)
     }
   }
 
   /** Returns undefined if the caller should retry. */
-  async #lookForDesk(group: ClusterGroup): Promise<Desk | undefined> {
+  async #tryFind(group: ClusterGroup): Promise<Dispatcher | undefined> {
     const { shared } = group
-    const handedOut = this.#shares.named(shared.name)
+    const owned = this.#shares.named(shared.name)
     // A save may be fenced before the watch reports the new owner.
-    if (handedOut?.isDisplaced === true) this.#lose(handedOut)
-    else if (handedOut !== undefined) {
-      const own = await this.#shares.claim(shared, true)
-      if (own !== undefined && this.#awaitingDesk.delete(own)) this.#shares.settle(own, true)
-      return own && new LocalDesk(group.number, own, this.#shares, this.#services.saver)
+    if (owned?.isDisplaced === true) this.#lose(owned)
+    else if (owned !== undefined) {
+      const own = await this.#shares.pin(shared, true)
+      if (own !== undefined && this.#awaitingDispatcher.delete(own)) this.#shares.unpin(own, true)
+      return own && new LocalDispatcher(group.number, own, this.#shares, this.#services.saver)
     }
     const record = this.#owners.record(shared.name)
     const owner = this.#owners.ownerOf(record)
-    if (owner !== undefined && owner.node !== this.#side.standing.life.node) {
-      const joined = await this.#lines.join(owner.node, group)
+    if (owner !== undefined && owner.node !== this.#deps.liveness.incarnation.node) {
+      const joined = await this.#clients.join(owner.node, group)
       if (joined !== 'gone') return joined === 'refused' ? undefined : joined
-      if (!(await this.#lines.isDead(owner.node))) return undefined
+      if (!(await this.#clients.isDead(owner.node))) return undefined
     }
     // Two proxies of one name may search concurrently, and a second takeover would fence this broker's first.
     if (this.#taking.has(shared.name) || this.#shares.named(shared.name) !== undefined) return undefined
@@ -337,20 +338,25 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 
   /** Takes the group over from the owner named in `before`. */
-  async #takeOver(group: ClusterGroup, before: Session | undefined): Promise<Desk | undefined> {
+  async #takeOver(group: ClusterGroup, before: Session | undefined): Promise<Dispatcher | undefined> {
     const { shared } = group
     this.#taking.add(shared.name)
     try {
-      const opened = await this.#owners.take(shared.name, before, this.#side.standing.life, this.#clock.realtime())
+      const opened = await this.#owners.take(shared.name, before, this.#deps.liveness.incarnation, this.#clock.realtime())
       if (opened === undefined) return undefined
-      const { members, nodes, outdatedHere } = opened.isNew ? NOTHING_LEFT : await this.#leftBehinds.of(shared.name, handedOver(group))
-      group.disregard(outdatedHere)
-      const taken = await this.#shares.take(shared, opened, members, together([...nodes, withoutSessions(handedOver(group), outdatedHere)]))
-      for (const node of nodes) this.#desk.expect(taken, node)
+      const { members, nodes, outdatedHere } = opened.isNew ? EMPTY_STATE : await this.#recovery.recover(shared.name, reportOf(group))
+      group.ignoreSuperseded(outdatedHere)
+      const taken = await this.#shares.restore(
+        shared,
+        opened,
+        members,
+        mergeHoldings([...nodes, withoutSessions(reportOf(group), outdatedHere)]),
+      )
+      for (const node of nodes) this.#server.expect(taken, node)
       try {
         await this.#services.saver.saveNow(taken)
       } catch (error) {
-        this.#awaitingDesk.add(taken)
+        this.#awaitingDispatcher.add(taken)
         throw error
       }
       // Until the group had its record, `recordChanged` could not detect a newer owner.
@@ -360,26 +366,26 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
         return undefined
       }
       if (!opened.isNew) this.#logger.log('info', 'took over a shared subscription', { share: shared.name })
-      return new LocalDesk(group.number, taken, this.#shares, this.#services.saver)
+      return new LocalDispatcher(group.number, taken, this.#shares, this.#services.saver)
     } finally {
       this.#taking.delete(shared.name)
     }
   }
 
   /** Detaches from the current dispatcher and reports the local holdings to the broker that is taking over. */
-  #handOver(name: string): HandedOver | undefined {
+  #reportToNewOwner(name: string): HoldingsReport | undefined {
     const group = this.#byName.get(name)
     if (group === undefined) return undefined
     const own = this.#shares.named(name)
     if (own !== undefined) this.#lose(own)
-    else group.deskGone()
-    return handedOver(group)
+    else group.dispatcherLost()
+    return reportOf(group)
   }
 
   #lose(own: ShareGroup): void {
-    this.#desk.lose(own)
+    this.#server.lose(own)
     this.#shares.lose(own)
-    this.#byName.get(own.shared.name)?.deskGone()
+    this.#byName.get(own.shared.name)?.dispatcherLost()
   }
 
   recordChanged(name: string, record: Session | undefined): void {
@@ -389,16 +395,16 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
     if (record.owner !== undefined) return
     // The owner is stopping; its stream closes much later.
     const group = this.#byName.get(name)
-    if (group?.desk?.isLocal === false) group.deskGone()
+    if (group?.dispatcher?.isLocal === false) group.dispatcherLost()
     this.#sweepLater()
   }
 
   sessionChanged(clientId: string, session: Session | undefined): void {
-    const uid = this.#shares.awayUid(clientId)
+    const uid = this.#shares.offlineUid(clientId)
     if (uid !== undefined && session?.uid !== uid) this.#shares.ended([uid])
   }
 
-  async #leaveToOthers(group: ShareGroup): Promise<void> {
+  async #releaseOwnership(group: ShareGroup): Promise<void> {
     const { record } = group
     if (record === undefined) return
     await this.#services.saver.saveNow(group)
@@ -412,7 +418,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   async #disown(name: string): Promise<void> {
     const record = this.#owners.record(name)
     // A starting broker knows neither the records nor its own incarnation yet.
-    if (record?.owner === undefined || record.owner.node !== this.#side.standing.life.node) return
+    if (record?.owner === undefined || record.owner.node !== this.#deps.liveness.incarnation.node) return
     if (this.#taking.has(name) || this.#disowning.has(name)) return
     this.#disowning.add(name)
     await this.#closeRecord(record).catch(ignoreFailure)
@@ -430,7 +436,7 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   /** Schedules the adoption of orphaned groups, so that they and their messages eventually expire. */
   #sweepLater(): void {
     if (this.#isStopped || this.#orphanTimer !== undefined) return
-    const rank = this.#side.others().filter((node) => node < this.#side.standing.life.node).length
+    const rank = this.#deps.others().filter((node) => node < this.#deps.liveness.incarnation.node).length
     this.#orphanTimer = this.#clock.after(ORPHANED_MS * (1 + rank), () => {
       this.#orphanTimer = undefined
       void this.#sweep()
@@ -442,8 +448,8 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
       const shared = parseShared(name)
       if (shared === undefined) continue
       try {
-        const group = await this.claim(shared)
-        if (group !== undefined) this.settle(group, true, NOBODY)
+        const group = await this.pin(shared)
+        if (group !== undefined) this.unpin(group, true, NO_SUBSCRIBER)
       } catch (error) {
         if (!isPlatformError(error)) throw error
         this.#sweepLater()
@@ -453,15 +459,15 @@ export class ClusterShares implements ShareRegistry, GroupSurroundings, OwnersLi
   }
 }
 
-const NOBODY: Subscribed = Object.freeze({ uid: 0, clientId: '' })
+const NO_SUBSCRIBER: Subscribed = Object.freeze({ uid: 0, clientId: '' })
 
-const handedOver = (group: ClusterGroup): HandedOver => ({
+const reportOf = (group: ClusterGroup): HoldingsReport => ({
   ...group.holdings(),
   unsaved: group.unsavedSessions(),
-  lasting: group.lastingRecords(),
+  sessionRecords: group.sessionRecords(),
 })
 
-const together = (all: readonly Holdings[]): Holdings => ({
+const mergeHoldings = (all: readonly Holdings[]): Holdings => ({
   uids: new Set(all.flatMap(({ uids }) => [...uids])),
   epochs: new Map(all.flatMap(({ epochs }) => [...epochs])),
   held: all.flatMap(({ held }) => held),

@@ -5,46 +5,46 @@ import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/clus
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { HeldRecord, SessionEpoch } from '../held-record.ts'
-import type { Desk, MemberSeat } from './desk.ts'
+import type { Dispatcher, Membership } from './desk.ts'
 import {
-  type DeskAnswer,
-  decodeAnswer,
-  decodeGiven,
+  type DispatchReply,
+  decodeDispatched,
+  decodeReply,
   encodeFinished,
   encodeJson,
-  heard,
+  fromWire,
   isJson,
   type MemberCall,
   SHARE_METHOD,
   SHARE_SERVICE,
-  tell,
+  toWire,
 } from './share-wire.ts'
 
 /** A group with local members. */
-export interface LineGroup {
+export interface DispatchReceiver {
   readonly number: number
   readonly shared: { readonly name: string }
   /** Delivers a record to the member with that number. */
-  take(seat: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void
+  deliver(memberNumber: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void
   /** The other broker no longer owns the group, or is unreachable. */
-  deskGone(desk: Desk): void
+  dispatcherLost(dispatcher: Dispatcher): void
 }
 
-type Answered = (answer: DeskAnswer | undefined) => void
-type Asking = Extract<MemberCall, { readonly id: number }>
+type ReplyHandler = (reply: DispatchReply | undefined) => void
+type RequestWithId = Extract<MemberCall, { readonly id: number }>
 /** A request before its correlation id is assigned. */
-type Question = Asking extends infer One ? (One extends Asking ? Omit<One, 'id'> : never) : never
+type DispatchRequest = RequestWithId extends infer One ? (One extends RequestWithId ? Omit<One, 'id'> : never) : never
 
 const FINISHED_MAX = 3 * 4096
 
-export class DeskLine implements DuplexListener {
+export class DispatchClient implements DuplexListener {
   readonly #clock: Clock
   readonly #stream: RpcDuplex
-  readonly #onEnd: (line: DeskLine) => void
-  readonly #desks = new Map<number, RemoteDesk>()
+  readonly #onEnd: (client: DispatchClient) => void
+  readonly #dispatchers = new Map<number, RemoteDispatcher>()
   /** The group of each membership number. */
-  readonly #seats = new Map<number, LineGroup>()
-  readonly #asked = new Map<number, Answered>()
+  readonly #receivers = new Map<number, DispatchReceiver>()
+  readonly #pending = new Map<number, ReplyHandler>()
   readonly #record = new RecordCursor()
   #lastId = 0
   /** Unsent (group, log, position) triples. */
@@ -52,40 +52,40 @@ export class DeskLine implements DuplexListener {
   #isScheduled = false
   #isEnded = false
   /** Whether any frame has been received. */
-  hasAnswered = false
+  hasReplied = false
 
-  constructor(client: Pick<RpcClient, 'duplex'>, node: number, boot: number, clock: Clock, onEnd: (line: DeskLine) => void) {
+  constructor(client: Pick<RpcClient, 'duplex'>, node: number, boot: number, clock: Clock, onEnd: (line: DispatchClient) => void) {
     this.#clock = clock
     this.#onEnd = onEnd
-    this.#stream = client.duplex(node, `${SHARE_SERVICE}/${SHARE_METHOD.seats}`, this)
-    this.tell({ call: 'hello', boot })
+    this.#stream = client.duplex(node, `${SHARE_SERVICE}/${SHARE_METHOD.dispatch}`, this)
+    this.send({ call: 'hello', boot })
   }
 
   /** Returns 'refused' if the broker does not own the group, and 'gone' if the stream has ended. */
-  async join(group: LineGroup): Promise<Desk | 'refused' | 'gone'> {
-    const answer = await this.ask({ call: 'join', group: group.number, name: group.shared.name })
-    if (answer === undefined) return 'gone'
-    if (answer.record === undefined) return 'refused'
-    const desk = new RemoteDesk(this, group, answer.record)
-    this.#desks.set(group.number, desk)
-    return desk
+  async join(group: DispatchReceiver): Promise<Dispatcher | 'refused' | 'gone'> {
+    const reply = await this.request({ call: 'join', group: group.number, name: group.shared.name })
+    if (reply === undefined) return 'gone'
+    if (reply.record === undefined) return 'refused'
+    const dispatcher = new RemoteDispatcher(this, group, reply.record)
+    this.#dispatchers.set(group.number, dispatcher)
+    return dispatcher
   }
 
-  tell(message: MemberCall): void {
+  send(message: MemberCall): void {
     this.#flush()
     if (!this.#isEnded) this.#stream.write(encodeJson(message))
   }
 
   /** Resolves with undefined if the stream ends first. */
-  ask(question: Question): Promise<DeskAnswer | undefined> {
+  request(request: DispatchRequest): Promise<DispatchReply | undefined> {
     return new Promise((resolve) => {
       if (this.#isEnded) {
         resolve(undefined)
         return
       }
       const id = ++this.#lastId
-      this.#asked.set(id, resolve)
-      this.tell({ ...question, id } as Asking)
+      this.#pending.set(id, resolve)
+      this.send({ ...request, id } as RequestWithId)
     })
   }
 
@@ -98,16 +98,16 @@ export class DeskLine implements DuplexListener {
     }
   }
 
-  addSeat(seat: number, group: LineGroup): void {
-    this.#seats.set(seat, group)
+  addRoute(memberNumber: number, group: DispatchReceiver): void {
+    this.#receivers.set(memberNumber, group)
   }
 
-  removeSeat(seat: number): void {
-    this.#seats.delete(seat)
+  removeRoute(memberNumber: number): void {
+    this.#receivers.delete(memberNumber)
   }
 
-  removeDesk(desk: RemoteDesk): void {
-    if (this.#desks.get(desk.group.number) === desk) this.#desks.delete(desk.group.number)
+  removeDispatcher(dispatcher: RemoteDispatcher): void {
+    if (this.#dispatchers.get(dispatcher.group.number) === dispatcher) this.#dispatchers.delete(dispatcher.group.number)
   }
 
   close(): void {
@@ -117,16 +117,16 @@ export class DeskLine implements DuplexListener {
   }
 
   onMessage(frame: Buffer): void {
-    this.hasAnswered = true
+    this.hasReplied = true
     if (isJson(frame)) {
-      this.#hear(decodeAnswer(frame))
+      this.#onReply(decodeReply(frame))
       return
     }
-    const { log, batch, seatOf } = decodeGiven(frame)
+    const { log, batch, memberOf } = decodeDispatched(frame)
     const record = this.#record
     record.reset(batch)
     // Records for a removed member are ignored. The owner requeues them, because the member's final report omits them.
-    for (let at = 0; record.next(); at++) this.#seats.get(seatOf(at))?.take(seatOf(at), log, batch, record)
+    for (let at = 0; record.next(); at++) this.#receivers.get(memberOf(at))?.deliver(memberOf(at), log, batch, record)
   }
 
   onDrain(): void {}
@@ -134,24 +134,24 @@ export class DeskLine implements DuplexListener {
   onEnd(): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#seats.clear()
-    for (const answered of this.#asked.values()) answered(undefined)
-    this.#asked.clear()
+    this.#receivers.clear()
+    for (const onReply of this.#pending.values()) onReply(undefined)
+    this.#pending.clear()
     this.#onEnd(this)
-    for (const desk of this.#desks.values()) desk.group.deskGone(desk)
-    this.#desks.clear()
+    for (const dispatcher of this.#dispatchers.values()) dispatcher.group.dispatcherLost(dispatcher)
+    this.#dispatchers.clear()
   }
 
-  #hear(answer: DeskAnswer): void {
-    if (answer.lost !== undefined) {
-      const desk = this.#desks.get(answer.lost)
-      this.#desks.delete(answer.lost)
-      desk?.group.deskGone(desk)
+  #onReply(reply: DispatchReply): void {
+    if (reply.lost !== undefined) {
+      const dispatcher = this.#dispatchers.get(reply.lost)
+      this.#dispatchers.delete(reply.lost)
+      dispatcher?.group.dispatcherLost(dispatcher)
       return
     }
-    const answered = this.#asked.get(answer.id)
-    this.#asked.delete(answer.id)
-    answered?.(answer)
+    const onReply = this.#pending.get(reply.id)
+    this.#pending.delete(reply.id)
+    onReply?.(reply)
   }
 
   readonly #endTurn = (): void => {
@@ -167,22 +167,22 @@ export class DeskLine implements DuplexListener {
   }
 }
 
-class RemoteDesk implements Desk {
+class RemoteDispatcher implements Dispatcher {
   readonly isLocal = false
-  readonly group: LineGroup
+  readonly group: DispatchReceiver
   readonly recordUid: number
-  readonly #line: DeskLine
+  readonly #client: DispatchClient
 
-  constructor(line: DeskLine, group: LineGroup, recordUid: number) {
-    this.#line = line
+  constructor(client: DispatchClient, group: DispatchReceiver, recordUid: number) {
+    this.#client = client
     this.group = group
     this.recordUid = recordUid
   }
 
-  seat({ number, member, target }: MemberSeat, held: readonly HeldRecord[]): void {
+  addMember({ number, member, target }: Membership, held: readonly HeldRecord[]): void {
     const { uid, epoch, clientId, persistent, windowMax } = member
-    this.#line.addSeat(number, this.group)
-    this.#line.tell({
+    this.#client.addRoute(number, this.group)
+    this.#client.send({
       call: 'seat',
       group: this.group.number,
       seat: number,
@@ -192,63 +192,63 @@ class RemoteDesk implements Desk {
       persistent,
       qos: target.qos,
       window: windowMax,
-      held: held.map(tell),
+      held: held.map(toWire),
     })
   }
 
-  vacate({ number }: MemberSeat, held: readonly HeldRecord[]): void {
-    this.#line.removeSeat(number)
-    this.#line.tell({ call: 'vacate', group: this.group.number, seat: number, held: held.map(tell) })
+  detachMember({ number }: Membership, held: readonly HeldRecord[]): void {
+    this.#client.removeRoute(number)
+    this.#client.send({ call: 'vacate', group: this.group.number, seat: number, held: held.map(toWire) })
   }
 
-  seatAway(uid: number, qos: number): void {
-    this.#line.tell({ call: 'seatAway', group: this.group.number, uid, qos })
+  markOffline(uid: number, qos: number): void {
+    this.#client.send({ call: 'seatAway', group: this.group.number, uid, qos })
   }
 
   leave(uid: number): void {
-    this.#line.tell({ call: 'leave', group: this.group.number, uid })
+    this.#client.send({ call: 'leave', group: this.group.number, uid })
   }
 
   finish(log: LogId, position: Position): void {
-    this.#line.finish(this.group.number, log, position)
+    this.#client.finish(this.group.number, log, position)
   }
 
-  giveUp(records: readonly HeldRecord[]): void {
-    if (records.length > 0) this.#line.tell({ call: 'giveUp', group: this.group.number, records: records.map(tell) })
+  abandon(records: readonly HeldRecord[]): void {
+    if (records.length > 0) this.#client.send({ call: 'giveUp', group: this.group.number, records: records.map(toWire) })
   }
 
   hold(uid: number, records: readonly HeldRecord[], epoch: number | undefined): void {
-    if (records.length > 0) this.#line.tell({ call: 'hold', group: this.group.number, uid, epoch, records: records.map(tell) })
+    if (records.length > 0) this.#client.send({ call: 'hold', group: this.group.number, uid, epoch, records: records.map(toWire) })
   }
 
   left(uid: number, clientId: string): void {
-    this.#line.tell({ call: 'left', group: this.group.number, uid, clientId })
+    this.#client.send({ call: 'left', group: this.group.number, uid, clientId })
   }
 
   async recall({ uid, epoch }: SessionEpoch): Promise<readonly HeldRecord[] | undefined> {
-    const answer = await this.#line.ask({ call: 'recall', group: this.group.number, uid, epoch })
-    return answer?.records?.map(heard)
+    const reply = await this.#client.request({ call: 'recall', group: this.group.number, uid, epoch })
+    return reply?.records?.map(fromWire)
   }
 
   async save(): Promise<boolean> {
-    const answer = await this.#line.ask({ call: 'save', group: this.group.number })
-    return answer !== undefined && answer.refused !== true
+    const reply = await this.#client.request({ call: 'save', group: this.group.number })
+    return reply !== undefined && reply.refused !== true
   }
 
   /** The owner derives credit from the finished records. */
   resume(): void {}
 
-  settled(): void {
-    this.#line.tell({ call: 'settled', group: this.group.number })
+  synced(): void {
+    this.#client.send({ call: 'settled', group: this.group.number })
   }
 
-  part(): void {
-    this.#line.tell({ call: 'part', group: this.group.number })
+  unpin(): void {
+    this.#client.send({ call: 'part', group: this.group.number })
   }
 
   /** A hung broker may wake up and keep dispatching. */
-  forsake(seats: readonly MemberSeat[]): void {
-    this.#line.removeDesk(this)
-    for (const { number } of seats) this.#line.removeSeat(number)
+  detach(memberships: readonly Membership[]): void {
+    this.#client.removeDispatcher(this)
+    for (const { number } of memberships) this.#client.removeRoute(number)
   }
 }

@@ -5,31 +5,31 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
 import type { Target } from '../../delivery/subscription-table.ts'
 import type { HeldRecord, SessionEpoch } from '../held-record.ts'
-import type { ShareGroup, ShareMember, SharingMember } from '../share-group.ts'
+import type { SessionMember, ShareGroup, ShareMember } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
-import { MovedMembers } from './moved-members.ts'
+import { MemberFence } from './moved-members.ts'
 
 /** A local member's subscription to a group. */
-export interface MemberSeat {
+export interface Membership {
   /** Unique on this node. */
   readonly number: number
-  readonly member: SharingMember
+  readonly member: SessionMember
   readonly target: Target
 }
 
-export interface Desk {
+export interface Dispatcher {
   /** Uid of the group's record in the meta service. */
   readonly recordUid: number
   /** Whether this node owns the group. */
   readonly isLocal: boolean
   /** Adds a connected member, or updates its subscription. */
-  seat(seat: MemberSeat, held: readonly HeldRecord[]): void
+  addMember(addMember: Membership, held: readonly HeldRecord[]): void
   /** Stops dispatching to a member. `held` lists the records it has sent but not finished. */
-  vacate(seat: MemberSeat, held: readonly HeldRecord[]): void
-  seatAway(uid: number, qos: number): void
+  detachMember(addMember: Membership, held: readonly HeldRecord[]): void
+  markOffline(uid: number, qos: number): void
   leave(uid: number): void
   finish(log: LogId, position: Position): void
-  giveUp(records: readonly HeldRecord[]): void
+  abandon(records: readonly HeldRecord[]): void
   /** Keeps records for an offline session. `epoch` identifies the connection that had them, if it was a member. */
   hold(uid: number, records: readonly HeldRecord[], epoch: number | undefined): void
   left(uid: number, clientId: string): void
@@ -39,19 +39,19 @@ export interface Desk {
   save(): Promise<boolean>
   resume(): void
   /** Signals that the node has reported all its members and records. */
-  settled(): void
+  synced(): void
   /** Releases the pin that was acquired with this dispatcher. */
-  part(): void
+  unpin(): void
   /** Ownership has moved: records still coming from this dispatcher must not reach the clients. */
-  forsake(seats: readonly MemberSeat[]): void
+  detach(memberships: readonly Membership[]): void
 }
 
 /** Adapts a local member to the owned group. The member knows the group by its ClusterGroup number, not its ShareGroup number. */
-class LocalSeat implements ShareMember {
-  readonly #member: SharingMember
+class LocalMember implements ShareMember {
+  readonly #member: SessionMember
   readonly #number: number
 
-  constructor(member: SharingMember, number: number) {
+  constructor(member: SessionMember, number: number) {
     this.#member = member
     this.#number = number
   }
@@ -68,8 +68,8 @@ class LocalSeat implements ShareMember {
     return this.#member.persistent
   }
 
-  get appetiteBytes(): number {
-    return this.#member.appetiteBytes
+  get creditBytes(): number {
+    return this.#member.creditBytes
   }
 
   holds(): readonly HeldRecord[] {
@@ -82,14 +82,14 @@ class LocalSeat implements ShareMember {
 }
 
 /** Dispatcher for a group that this node owns: members join it directly. */
-export class LocalDesk implements Desk {
+export class LocalDispatcher implements Dispatcher {
   readonly isLocal = true
   readonly group: ShareGroup
   readonly recordUid: number
   readonly #number: number
   readonly #shares: ShareGroups
   readonly #saver: Pick<CursorSaver, 'saveNow'>
-  readonly #moved: MovedMembers
+  readonly #fence: MemberFence
 
   /** `group` must already be pinned. `number` is the ClusterGroup number that local members use. */
   constructor(number: number, group: ShareGroup, shares: ShareGroups, saver: Pick<CursorSaver, 'saveNow'>) {
@@ -98,46 +98,46 @@ export class LocalDesk implements Desk {
     this.recordUid = group.recordUid ?? 0
     this.#shares = shares
     this.#saver = saver
-    this.#moved = new MovedMembers(group, ({ isElsewhere }) => isElsewhere !== true)
+    this.#fence = new MemberFence(group, ({ isRemote }) => isRemote !== true)
   }
 
-  seat({ member, target }: MemberSeat): void {
-    if (!this.#moved.admits(member.uid, member.epoch)) return
+  addMember({ member, target }: Membership): void {
+    if (!this.#fence.admits(member.uid, member.epoch)) return
     // An earlier connection may have ended since the client was recalled.
     const kept = this.#shares.returnedTo(this.group, member.uid)
-    this.group.seat(new LocalSeat(member, this.#number), target)
-    this.#moved.handBack(member.uid, kept)
+    this.group.addMember(new LocalMember(member, this.#number), target)
+    this.#fence.requeueUnsaved(member.uid, kept)
   }
 
-  vacate(): void {}
+  detachMember(): void {}
 
-  seatAway(uid: number, qos: number): void {
-    if (!this.#moved.hasMoved(uid)) this.group.seatAway(uid, qos)
+  markOffline(uid: number, qos: number): void {
+    if (!this.#fence.hasMoved(uid)) this.group.markOffline(uid, qos)
   }
 
   leave(uid: number): void {
-    if (!this.#moved.part(uid)) this.#shares.leave(this.group, uid)
+    if (!this.#fence.forget(uid)) this.#shares.leave(this.group, uid)
   }
 
   finish(log: LogId, position: Position): void {
     this.group.finish(log, position)
   }
 
-  giveUp(records: readonly HeldRecord[]): void {
-    this.group.giveUp(records)
+  abandon(records: readonly HeldRecord[]): void {
+    this.group.abandon(records)
   }
 
   hold(uid: number, records: readonly HeldRecord[]): void {
-    if (this.#moved.isSuperseded(uid)) this.#moved.handBack(uid, records)
+    if (this.#fence.isSuperseded(uid)) this.#fence.requeueUnsaved(uid, records)
     else this.group.hold(uid, records)
   }
 
   left(uid: number, clientId: string): void {
-    if (!this.#moved.part(uid)) this.#shares.leftGroup(this.group, uid, clientId)
+    if (!this.#fence.forget(uid)) this.#shares.leftGroup(this.group, uid, clientId)
   }
 
   async recall({ uid, epoch }: SessionEpoch): Promise<readonly HeldRecord[]> {
-    return this.#moved.recall(uid, epoch, () => this.#shares.returnedTo(this.group, uid))
+    return this.#fence.recall(uid, epoch, () => this.#shares.returnedTo(this.group, uid))
   }
 
   async save(): Promise<boolean> {
@@ -149,14 +149,14 @@ export class LocalDesk implements Desk {
     this.group.resume()
   }
 
-  settled(): void {}
+  synced(): void {}
 
-  part(): void {
-    this.#shares.settle(this.group, true)
+  unpin(): void {
+    this.#shares.unpin(this.group, true)
   }
 
   /** The new owner may not know of the most recently dispatched records. */
-  forsake(seats: readonly MemberSeat[]): void {
-    for (const { member } of seats) member.withdraw(this.#number)
+  detach(memberships: readonly Membership[]): void {
+    for (const { member } of memberships) member.withdraw(this.#number)
   }
 }

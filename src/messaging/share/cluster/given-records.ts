@@ -4,7 +4,7 @@ import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { encodeGiven } from './share-wire.ts'
+import { encodeDispatched } from './share-wire.ts'
 
 const FRAME_BYTES_MAX = 64 * 1024
 /** Farthest that a record can be from the base position of its batch. */
@@ -12,12 +12,12 @@ const DISTANCE_MAX = 0xffff_ffff
 
 class OpenBatch {
   readonly builder = new RecordBatchBuilder()
-  seats: number[] = []
+  memberNumbers: number[] = []
   base: Position = 0
   appendTimeMs = 0
 }
 
-export class GivenRecords {
+export class DispatchBatcher {
   readonly #clock: Clock
   readonly #write: (frame: Buffer) => void
   readonly #open = new Map<LogId, OpenBatch>()
@@ -28,7 +28,7 @@ export class GivenRecords {
     this.#write = write
   }
 
-  add(seat: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
+  add(memberNumber: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
     let open = this.#open.get(log)
     if (open === undefined) {
       open = new OpenBatch()
@@ -44,7 +44,7 @@ export class GivenRecords {
       open.appendTimeMs = batch.appendTimeMs
     }
     builder.copy(batch, cursor, builder.topic(batch.topics[cursor.topic] as string), open.base)
-    open.seats.push(seat)
+    open.memberNumbers.push(memberNumber)
     if (this.#isScheduled) return
     this.#isScheduled = true
     this.#clock.endOfTurn(this.flush)
@@ -54,7 +54,7 @@ export class GivenRecords {
     this.#isScheduled = false
     for (const [log, open] of this.#open) {
       // Free the builder of a log that was idle in this turn.
-      if (open.seats.length === 0) this.#open.delete(log)
+      if (open.memberNumbers.length === 0) this.#open.delete(log)
       else this.#close(log, open)
     }
   }
@@ -62,7 +62,7 @@ export class GivenRecords {
   #close(log: LogId, open: OpenBatch): void {
     const batch = open.builder.build()
     batch.stamp(open.base, open.appendTimeMs, 0)
-    this.#write(encodeGiven(log, open.seats, batch))
-    open.seats = []
+    this.#write(encodeDispatched(log, open.memberNumbers, batch))
+    open.memberNumbers = []
   }
 }

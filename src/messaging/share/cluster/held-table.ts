@@ -8,13 +8,13 @@ export interface Holder {
   readonly qos: 1 | 2
 }
 
-export class HeldTable<Who extends Holder> {
-  readonly #logs = new Map<LogId, Map<Position, Who>>()
+export class HeldTable<Value extends Holder> {
+  readonly #logs = new Map<LogId, Map<Position, Value>>()
 
-  set(log: LogId, position: Position, who: Who): void {
+  set(log: LogId, position: Position, holder: Value): void {
     const ofLog = this.#logs.get(log)
-    if (ofLog === undefined) this.#logs.set(log, new Map([[position, who]]))
-    else ofLog.set(position, who)
+    if (ofLog === undefined) this.#logs.set(log, new Map([[position, holder]]))
+    else ofLog.set(position, holder)
   }
 
   has(log: LogId, position: Position): boolean {
@@ -22,23 +22,23 @@ export class HeldTable<Who extends Holder> {
   }
 
   /** Removes the record and returns its holder. */
-  take(log: LogId, position: Position): Who | undefined {
+  take(log: LogId, position: Position): Value | undefined {
     const ofLog = this.#logs.get(log)
-    const who = ofLog?.get(position)
+    const holder = ofLog?.get(position)
     ofLog?.delete(position)
-    return who
+    return holder
   }
 
   /** One for each record. */
-  holders(): readonly Who[] {
+  holders(): readonly Value[] {
     return [...this.#logs.values()].flatMap((ofLog) => [...ofLog.values()])
   }
 
   /** The matching records, in insertion order within each log. */
-  records(isMeant: (who: Who) => boolean = () => true): readonly HeldRecord[] {
+  records(predicate: (holder: Value) => boolean = () => true): readonly HeldRecord[] {
     const records: HeldRecord[] = []
     for (const [log, ofLog] of this.#logs)
-      for (const [position, who] of ofLog) if (isMeant(who)) records.push({ log, position, qos: who.qos })
+      for (const [position, holder] of ofLog) if (predicate(holder)) records.push({ log, position, qos: holder.qos })
     return records
   }
 }

@@ -6,23 +6,23 @@ import { isPlatformError } from '#base/error'
 import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { BrokerIdentity } from '#contract/record/session'
-import type { HeldRecord, Holdings, LastingRecord, SessionEpoch } from '../held-record.ts'
+import type { HeldRecord, Holdings, SessionEpoch, SessionHeldRecord } from '../held-record.ts'
 import { readStoredShares, type StoredMember } from '../share-start.ts'
 import { HeldTable } from './held-table.ts'
 import {
   decodeHoldings,
-  heard,
-  heardLasting,
+  fromWire,
+  type HoldingsReply,
   SHARE_METHOD,
   SHARE_SERVICE,
-  type ToldHoldings,
-  type ToldNode,
-  tell,
-  tellLasting,
+  sessionRecordFromWire,
+  sessionRecordToWire,
+  toWire,
+  type WireHoldings,
 } from './share-wire.ts'
 
 /** Takeovers within this window share one round of requests. */
@@ -30,18 +30,18 @@ const GATHER_MS = 20
 const CALL_MS = 3_000
 
 /** One broker's report on a group. */
-export interface HandedOver extends Holdings {
+export interface HoldingsReport extends Holdings {
   /** Closed sessions whose final save may be in flight, with records that `held` does not list. */
   readonly unsaved: readonly SessionEpoch[]
   /** The QoS 2 records in `held` that belong to persistent sessions. */
-  readonly lasting: readonly LastingRecord[]
+  readonly sessionRecords: readonly SessionHeldRecord[]
 }
 
-export interface NodeHoldings extends HandedOver {
-  readonly life: BrokerIdentity
+export interface NodeHoldings extends HoldingsReport {
+  readonly incarnation: BrokerIdentity
 }
 
-export interface LeftBehind {
+export interface RecoveredState {
   readonly members: readonly StoredMember[]
   /** Reports of the other nodes, without their outdated connections. */
   readonly nodes: readonly NodeHoldings[]
@@ -52,36 +52,36 @@ export interface LeftBehind {
 /** Connection epochs by session uid. */
 type Epochs = ReadonlyMap<number, number>
 
-export const NOTHING_LEFT: LeftBehind = Object.freeze({ members: [], nodes: [], outdatedHere: new Map() })
+export const EMPTY_STATE: RecoveredState = Object.freeze({ members: [], nodes: [], outdatedHere: new Map() })
 
-interface Question {
+interface RecoveryRound {
   /** This node's reports, by group name. */
-  readonly here: Map<string, HandedOver>
-  readonly answer: Promise<ReadonlyMap<string, LeftBehind>>
+  readonly here: Map<string, HoldingsReport>
+  readonly result: Promise<ReadonlyMap<string, RecoveredState>>
 }
 
-type LeftBehindMeta = Pick<MetaClient, 'sessions' | 'sharedMembers' | 'saveCursors'>
+type RecoveryMeta = Pick<MetaClient, 'sessions' | 'sharedMembers' | 'saveCursors'>
 
 interface OtherBrokers {
   readonly client: Pick<RpcClient, 'unary'>
   readonly others: () => readonly number[]
-  readonly standing: Pick<ClusterStanding, 'isFenced'>
+  readonly liveness: Pick<ClusterLiveness, 'isFenced'>
 }
 
-export class LeftBehinds {
-  readonly #meta: LeftBehindMeta
+export class ShareRecovery {
+  readonly #meta: RecoveryMeta
   readonly #client: Pick<RpcClient, 'unary'>
   readonly #others: () => readonly number[]
-  readonly #standing: Pick<ClusterStanding, 'isFenced'>
+  readonly #liveness: Pick<ClusterLiveness, 'isFenced'>
   readonly #clock: Clock
   readonly #logger: Logger
-  #next: Question | undefined
+  #next: RecoveryRound | undefined
 
-  constructor(meta: LeftBehindMeta, { client, others, standing }: OtherBrokers, clock: Clock, logger: Logger) {
+  constructor(meta: RecoveryMeta, { client, others, liveness }: OtherBrokers, clock: Clock, logger: Logger) {
     this.#meta = meta
     this.#client = client
     this.#others = others
-    this.#standing = standing
+    this.#liveness = liveness
     this.#clock = clock
     this.#logger = logger
   }
@@ -90,44 +90,44 @@ export class LeftBehinds {
    * Reads state no older than this call. Brokers that respond stop accepting records from the previous owner. `here` is this node's
    * report.
    */
-  async of(name: string, here: HandedOver): Promise<LeftBehind> {
-    this.#next ??= this.#ask()
-    const question = this.#next
-    question.here.set(name, here)
-    return (await question.answer).get(name) ?? NOTHING_LEFT
+  async recover(name: string, here: HoldingsReport): Promise<RecoveredState> {
+    this.#next ??= this.#startRound()
+    const round = this.#next
+    round.here.set(name, here)
+    return (await round.result).get(name) ?? EMPTY_STATE
   }
 
-  #ask(): Question {
-    const here = new Map<string, HandedOver>()
-    const answer = sleep(this.#clock, GATHER_MS).then(() => {
+  #startRound(): RecoveryRound {
+    const here = new Map<string, HoldingsReport>()
+    const result = sleep(this.#clock, GATHER_MS).then(() => {
       this.#next = undefined
       return this.#gather(here)
     })
-    return { here, answer }
+    return { here, result }
   }
 
-  async #gather(here: ReadonlyMap<string, HandedOver>): Promise<ReadonlyMap<string, LeftBehind>> {
+  async #gather(here: ReadonlyMap<string, HoldingsReport>): Promise<ReadonlyMap<string, RecoveredState>> {
     const names = [...here.keys()]
     const others = this.#others()
-    const told = await Promise.all(others.map((node) => this.#askNode(node, names)))
+    const remote = await Promise.all(others.map((node) => this.#requestReports(node, names)))
     // Read after the brokers have responded, so that their saves are visible.
     let stored = await this.#readMembers()
-    const silent = new Set(others.filter((_, at) => told[at] === undefined))
-    const members = silent.size === 0 ? [] : names.flatMap((name) => stored.get(name) ?? [])
-    const answers = [here, ...told].flatMap((node): readonly (readonly [string, HandedOver])[] => [...(node ?? [])])
-    const outdated = new Map(answers.map(([name, holdings]) => [holdings, outdatedOf(holdings, stored.get(name) ?? [])]))
-    const outdatedIn = (holdings: HandedOver): Epochs => must(outdated.get(holdings), 'every report was checked')
+    const unreachable = new Set(others.filter((_, at) => remote[at] === undefined))
+    const members = unreachable.size === 0 ? [] : names.flatMap((name) => stored.get(name) ?? [])
+    const reports = [here, ...remote].flatMap((node): readonly (readonly [string, HoldingsReport])[] => [...(node ?? [])])
+    const outdated = new Map(reports.map(([name, holdings]) => [holdings, outdatedOf(holdings, stored.get(name) ?? [])]))
+    const outdatedIn = (holdings: HoldingsReport): Epochs => must(outdated.get(holdings), 'every report was checked')
     const unsaved = [
-      ...answers.flatMap(([, holdings]) => [...holdings.unsaved, ...withLasting(holdings, outdatedIn(holdings))]),
-      ...members.filter(({ owner }) => owner === undefined || silent.has(owner.node)),
+      ...reports.flatMap(([, holdings]) => [...holdings.unsaved, ...withSessionRecords(holdings, outdatedIn(holdings))]),
+      ...members.filter(({ owner }) => owner === undefined || unreachable.has(owner.node)),
     ]
-    if (silent.size > 0 || unsaved.length > 0) {
+    if (unreachable.size > 0 || unsaved.length > 0) {
       await this.#fence(unsaved)
       stored = await this.#readMembers()
     }
     return new Map(
       [...here].map(([name, own]) => {
-        const nodes = told.flatMap((node) => node?.get(name) ?? []).map((holdings) => withoutSessions(holdings, outdatedIn(holdings)))
+        const nodes = remote.flatMap((node) => node?.get(name) ?? []).map((holdings) => withoutSessions(holdings, outdatedIn(holdings)))
         return [name, { members: stored.get(name) ?? [], nodes, outdatedHere: outdatedIn(own) }]
       }),
     )
@@ -146,28 +146,28 @@ export class LeftBehinds {
   }
 
   /** Undefined if the node does not respond or is fenced; only its saved sessions count then (D-529). */
-  async #askNode(node: number, names: readonly string[]): Promise<ReadonlyMap<string, NodeHoldings> | undefined> {
+  async #requestReports(node: number, names: readonly string[]): Promise<ReadonlyMap<string, NodeHoldings> | undefined> {
     try {
-      const answer = await this.#client.unary(
+      const result = await this.#client.unary(
         node,
         `${SHARE_SERVICE}/${SHARE_METHOD.holdings}`,
         Buffer.from(JSON.stringify(names)),
         CALL_MS,
       )
-      const { boot, groups } = decodeHoldings(answer)
-      const life = { node, bootEpoch: boot }
-      if (this.#standing.isFenced(life)) return undefined
+      const { boot, groups } = decodeHoldings(result)
+      const incarnation = { node, bootEpoch: boot }
+      if (this.#liveness.isFenced(incarnation)) return undefined
       return new Map(
         Object.entries(groups).map(([name, { uids, epochs, held, done, unsaved = [], lasting = [] }]) => [
           name,
           {
-            life,
+            incarnation,
             uids: new Set(uids),
             epochs: new Map(epochs),
-            held: held.map(heard),
-            done: done.map(heard),
+            held: held.map(fromWire),
+            done: done.map(fromWire),
             unsaved,
-            lasting: lasting.map(heardLasting),
+            sessionRecords: lasting.map(sessionRecordFromWire),
           },
         ]),
       )
@@ -190,17 +190,17 @@ function outdatedOf({ epochs }: Holdings, members: readonly StoredMember[]): Epo
 }
 
 /** The connections that hold QoS 2 records. */
-function withLasting({ lasting }: HandedOver, connections: Epochs): readonly SessionEpoch[] {
-  const uids = new Set(lasting.map(({ uid }) => uid))
+function withSessionRecords({ sessionRecords }: HoldingsReport, connections: Epochs): readonly SessionEpoch[] {
+  const uids = new Set(sessionRecords.map(({ uid }) => uid))
   return [...connections].filter(([uid]) => uids.has(uid)).map(([uid, epoch]) => ({ uid, epoch }))
 }
 
 /** Removes outdated connections from a report. Only their saved state counts; their other QoS 2 records may have been redispatched. */
-export function withoutSessions<Held extends HandedOver>(holdings: Held, outdated: Epochs): Held {
+export function withoutSessions<Held extends HoldingsReport>(holdings: Held, outdated: Epochs): Held {
   if (outdated.size === 0) return holdings
   const isOutdated = (uid: number): boolean => outdated.has(uid) && outdated.get(uid) === holdings.epochs.get(uid)
   const left = new HeldTable<HeldRecord>()
-  for (const record of holdings.lasting) if (isOutdated(record.uid)) left.set(record.log, record.position, record)
+  for (const record of holdings.sessionRecords) if (isOutdated(record.uid)) left.set(record.log, record.position, record)
   // A record is listed twice if another member on the same node now holds it.
   const held = holdings.held.filter(({ log, position }) => left.take(log, position) === undefined)
   return {
@@ -208,29 +208,29 @@ export function withoutSessions<Held extends HandedOver>(holdings: Held, outdate
     uids: new Set([...holdings.uids].filter((uid) => !isOutdated(uid))),
     epochs: new Map([...holdings.epochs].filter(([uid]) => !isOutdated(uid))),
     held,
-    lasting: holdings.lasting.filter(({ uid }) => !isOutdated(uid)),
+    sessionRecords: holdings.sessionRecords.filter(({ uid }) => !isOutdated(uid)),
   }
 }
 
 /** Serves a new owner's request for reports. `holdingsOf` returns undefined for groups unknown to this node. */
 export const holdingsHandler =
-  (life: () => BrokerIdentity, holdingsOf: (name: string) => HandedOver | undefined): UnaryHandler =>
+  (incarnation: () => BrokerIdentity, holdingsOf: (name: string) => HoldingsReport | undefined): UnaryHandler =>
   async (request) => {
-    const groups: Record<string, ToldHoldings> = {}
+    const groups: Record<string, WireHoldings> = {}
     for (const name of JSON.parse(request.toString()) as readonly string[]) {
       const holdings = holdingsOf(name)
       if (holdings === undefined) continue
-      const { uids, epochs, held, done, unsaved, lasting } = holdings
+      const { uids, epochs, held, done, unsaved, sessionRecords } = holdings
       groups[name] = {
         uids: [...uids],
         epochs: [...epochs],
-        held: held.map(tell),
-        done: done.map(tell),
+        held: held.map(toWire),
+        done: done.map(toWire),
         unsaved,
-        lasting: lasting.map(tellLasting),
+        lasting: sessionRecords.map(sessionRecordToWire),
       }
     }
     // A starting node has no groups and may not know its incarnation yet.
-    const answer: ToldNode = { boot: Object.keys(groups).length === 0 ? 0 : life().bootEpoch, groups }
-    return Buffer.from(JSON.stringify(answer))
+    const result: HoldingsReply = { boot: Object.keys(groups).length === 0 ? 0 : incarnation().bootEpoch, groups }
+    return Buffer.from(JSON.stringify(result))
   }

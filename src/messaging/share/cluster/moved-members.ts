@@ -5,7 +5,7 @@ import { asUnsent, type HeldRecord } from '../held-record.ts'
 import type { ShareGroup, ShareMember } from '../share-group.ts'
 import { HeldTable } from './held-table.ts'
 
-export class MovedMembers {
+export class MemberFence {
   readonly #group: ShareGroup
   readonly #isOfNode: (member: ShareMember) => boolean
   /** The session epochs that this node has reported, by uid. */
@@ -37,7 +37,7 @@ export class MovedMembers {
   }
 
   /** Records the epoch of a closing connection, which may have joined over an earlier stream or under a previous owner. */
-  ends(uid: number, epoch: number | undefined): void {
+  noteClosing(uid: number, epoch: number | undefined): void {
     if (epoch !== undefined && !this.#epochs.has(uid)) this.#epochs.set(uid, epoch)
   }
 
@@ -58,7 +58,7 @@ export class MovedMembers {
   }
 
   /** Forgets the member after the node's final report. Returns whether it has moved. */
-  part(uid: number): boolean {
+  forget(uid: number): boolean {
     const hasMoved = this.hasMoved(uid)
     this.#endRecall(uid)
     this.#epochs.delete(uid)
@@ -66,7 +66,7 @@ export class MovedMembers {
   }
 
   /** The group's records that the session holds, on any node. */
-  withSession(uid: number): readonly HeldRecord[] {
+  heldBySession(uid: number): readonly HeldRecord[] {
     return this.#group.memberOf(uid)?.holds?.(this.#group.number) ?? this.#group.held(uid)
   }
 
@@ -74,10 +74,10 @@ export class MovedMembers {
    * Requeues the records of a superseded connection that the session did not save, and so never sent at QoS 2. During a recall they
    * are held instead, because the saved set is unknown until the member is added.
    */
-  handBack(uid: number, records: readonly HeldRecord[]): void {
+  requeueUnsaved(uid: number, records: readonly HeldRecord[]): void {
     if (records.length === 0) return
     const recall = this.#group.recalls.get(uid)
-    if (recall === undefined) this.#group.giveUp(without(records, this.withSession(uid)).map(asUnsent))
+    if (recall === undefined) this.#group.abandon(without(records, this.heldBySession(uid)).map(asUnsent))
     else this.#group.hold(uid, without(records, [...recall.records, ...this.#group.held(uid)]))
   }
 

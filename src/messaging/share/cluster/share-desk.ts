@@ -4,22 +4,22 @@
 import { assertNever } from '#base/assert'
 import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { DuplexListener, RpcDuplex, RpcPeer } from '#contract/client/cluster/rpc'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { CursorSaver } from '../../consumer/cursor-saver.ts'
 import type { ShareGroup } from '../share-group.ts'
 import type { ShareGroups } from '../share-groups.ts'
-import { GivenRecords } from './given-records.ts'
-import { GuestGroup, type GuestOutlet } from './guest-group.ts'
+import { DispatchBatcher } from './given-records.ts'
+import { RemoteMembers, type RemoteSink } from './guest-group.ts'
 import type { NodeHoldings } from './left-behind.ts'
-import { type DeskAnswer, decodeCall, decodeFinished, encodeJson, heard, isJson, type MemberCall, tell } from './share-wire.ts'
+import { type DispatchReply, decodeCall, decodeFinished, encodeJson, fromWire, isJson, type MemberCall, toWire } from './share-wire.ts'
 
-export interface DeskServices {
+export interface DispatchServerDeps {
   readonly shares: ShareGroups
   readonly saver: Pick<CursorSaver, 'saveNow'>
   readonly clock: Clock
-  readonly standing: Pick<ClusterStanding, 'isFenced'>
+  readonly liveness: Pick<ClusterLiveness, 'isFenced'>
   /** Whether a takeover is still recovering the group's state. */
   isTaking(name: string): boolean
   /** Another node tried to join a group that this broker does not dispatch. */
@@ -27,45 +27,45 @@ export interface DeskServices {
 }
 
 /** Groups of a node whose stream is gone, by name. */
-interface Stranded {
-  readonly life: BrokerIdentity
-  readonly groups: Map<string, GuestGroup>
+interface SuspendedNode {
+  readonly incarnation: BrokerIdentity
+  readonly groups: Map<string, RemoteMembers>
 }
 
-export class ShareDesk {
-  readonly #services: DeskServices
-  readonly #streams = new Set<GuestStream>()
-  readonly #stranded = new Map<number, Stranded>()
+export class DispatchServer {
+  readonly #services: DispatchServerDeps
+  readonly #streams = new Set<DispatchStream>()
+  readonly #suspended = new Map<number, SuspendedNode>()
 
-  constructor(services: DeskServices) {
+  constructor(services: DispatchServerDeps) {
     this.#services = services
   }
 
   readonly serve = (stream: RpcDuplex, { nodeId }: RpcPeer): DuplexListener => {
-    const guest = new GuestStream(this.#services, stream, nodeId, {
-      begun: (life) => this.#endEarlier(life),
-      joined: (group) => this.#takeStranded(nodeId, group),
-      ended: (life, groups) => {
-        const heir = this.#heirOf(guest, life.node)
-        this.#streams.delete(guest)
-        for (const group of groups) this.#leave(life, group, heir)
+    const remote = new DispatchStream(this.#services, stream, nodeId, {
+      started: (incarnation) => this.#endEarlier(incarnation),
+      joined: (group) => this.#takeSuspended(nodeId, group),
+      ended: (incarnation, groups) => {
+        const successor = this.#successorOf(remote, incarnation.node)
+        this.#streams.delete(remote)
+        for (const group of groups) this.#leave(incarnation, group, successor)
       },
     })
-    this.#streams.add(guest)
-    return guest
+    this.#streams.add(remote)
+    return remote
   }
 
   /** After a takeover, reserves the records that a node reported until that node joins. */
-  expect(group: ShareGroup, { life, held, lasting }: NodeHoldings): void {
-    this.#services.shares.keep(group)
-    this.#strand(life, new GuestGroup(this.#services.shares, group, held, lasting))
+  expect(group: ShareGroup, { incarnation, held, sessionRecords }: NodeHoldings): void {
+    this.#services.shares.pinExisting(group)
+    this.#suspend(incarnation, new RemoteMembers(this.#services.shares, group, held, sessionRecords))
   }
 
   /** Requeues the unacknowledged messages of fenced brokers. */
-  review(): void {
-    for (const [node, { life, groups }] of this.#stranded) {
-      if (!this.#services.standing.isFenced(life)) continue
-      this.#stranded.delete(node)
+  releaseFenced(): void {
+    for (const [node, { incarnation, groups }] of this.#suspended) {
+      if (!this.#services.liveness.isFenced(incarnation)) continue
+      this.#suspended.delete(node)
       for (const group of groups.values()) group.end()
     }
   }
@@ -73,42 +73,43 @@ export class ShareDesk {
   /** Ownership moved to another broker; tells remote members to reconnect there. */
   lose(group: ShareGroup): void {
     for (const stream of this.#streams) stream.lose(group)
-    for (const { groups } of this.#stranded.values()) if (groups.get(group.shared.name)?.group === group) groups.delete(group.shared.name)
+    for (const { groups } of this.#suspended.values()) if (groups.get(group.shared.name)?.group === group) groups.delete(group.shared.name)
   }
 
   /** A newer stream from the same node, opened before this one was seen to close. */
-  #heirOf(ended: GuestStream, node: number): GuestStream | undefined {
+  #successorOf(ended: DispatchStream, node: number): DispatchStream | undefined {
     const streams = [...this.#streams]
-    return streams.slice(streams.indexOf(ended) + 1).findLast(({ life }) => life.node === node)
+    return streams.slice(streams.indexOf(ended) + 1).findLast(({ incarnation }) => incarnation.node === node)
   }
 
-  #leave(life: BrokerIdentity, group: GuestGroup, heir: GuestStream | undefined): void {
-    const later = heir?.guestIn(group.group)
-    if (heir !== undefined && heir.life.bootEpoch > life.bootEpoch) group.end()
-    else if (later !== undefined) group.endInto(later)
-    else this.#strand(life, group)
+  #leave(incarnation: BrokerIdentity, group: RemoteMembers, successor: DispatchStream | undefined): void {
+    const later = successor?.membersOf(group.group)
+    if (successor !== undefined && successor.incarnation.bootEpoch > incarnation.bootEpoch) group.end()
+    else if (later !== undefined) group.mergeInto(later)
+    else this.#suspend(incarnation, group)
   }
 
-  #strand(life: BrokerIdentity, group: GuestGroup): void {
-    group.strand()
-    const known = this.#stranded.get(life.node)
-    const stranded = known?.life.bootEpoch === life.bootEpoch ? known : { life, groups: new Map<string, GuestGroup>() }
-    if (known !== stranded) for (const earlier of known?.groups.values() ?? []) earlier.end()
-    this.#stranded.set(life.node, stranded)
-    stranded.groups.set(group.group.shared.name, group)
-    this.review()
+  #suspend(incarnation: BrokerIdentity, group: RemoteMembers): void {
+    group.suspend()
+    const known = this.#suspended.get(incarnation.node)
+    const suspended =
+      known?.incarnation.bootEpoch === incarnation.bootEpoch ? known : { incarnation, groups: new Map<string, RemoteMembers>() }
+    if (known !== suspended) for (const earlier of known?.groups.values() ?? []) earlier.end()
+    this.#suspended.set(incarnation.node, suspended)
+    suspended.groups.set(group.group.shared.name, group)
+    this.releaseFenced()
   }
 
   /** Releases the records held by earlier incarnations of a restarted node. */
   #endEarlier({ node, bootEpoch }: BrokerIdentity): void {
-    const known = this.#stranded.get(node)
-    if (known === undefined || known.life.bootEpoch >= bootEpoch) return
-    this.#stranded.delete(node)
+    const known = this.#suspended.get(node)
+    if (known === undefined || known.incarnation.bootEpoch >= bootEpoch) return
+    this.#suspended.delete(node)
     for (const group of known.groups.values()) group.end()
   }
 
-  #takeStranded(node: number, group: ShareGroup): GuestGroup | undefined {
-    const groups = this.#stranded.get(node)?.groups
+  #takeSuspended(node: number, group: ShareGroup): RemoteMembers | undefined {
+    const groups = this.#suspended.get(node)?.groups
     const found = groups?.get(group.shared.name)
     if (found?.group !== group) return undefined
     groups?.delete(group.shared.name)
@@ -116,43 +117,43 @@ export class ShareDesk {
   }
 }
 
-interface GuestEvents {
-  begun(life: BrokerIdentity): void
+interface StreamEvents {
+  started(incarnation: BrokerIdentity): void
   /** Returns the node's suspended state for the group, if it joined before. */
-  joined(group: ShareGroup): GuestGroup | undefined
-  ended(life: BrokerIdentity, groups: Iterable<GuestGroup>): void
+  joined(group: ShareGroup): RemoteMembers | undefined
+  ended(incarnation: BrokerIdentity, groups: Iterable<RemoteMembers>): void
 }
 
-class GuestStream implements DuplexListener, GuestOutlet {
-  readonly #services: DeskServices
+class DispatchStream implements DuplexListener, RemoteSink {
+  readonly #services: DispatchServerDeps
   readonly #stream: RpcDuplex
-  readonly #events: GuestEvents
-  readonly #given: GivenRecords
+  readonly #events: StreamEvents
+  readonly #batcher: DispatchBatcher
   /** Keyed by the remote node's group number. */
-  readonly #groups = new Map<number, GuestGroup>()
-  #life: BrokerIdentity
+  readonly #groups = new Map<number, RemoteMembers>()
+  #incarnation: BrokerIdentity
   isOpen = true
   #isEnded = false
 
-  readonly give: GivenRecords['add']
+  readonly dispatch: DispatchBatcher['add']
 
-  constructor(services: DeskServices, stream: RpcDuplex, node: number, events: GuestEvents) {
+  constructor(services: DispatchServerDeps, stream: RpcDuplex, node: number, events: StreamEvents) {
     this.#services = services
     this.#stream = stream
     this.#events = events
-    this.#life = { node, bootEpoch: 0 }
-    this.#given = new GivenRecords(services.clock, (frame) => {
+    this.#incarnation = { node, bootEpoch: 0 }
+    this.#batcher = new DispatchBatcher(services.clock, (frame) => {
       if (!this.#isEnded && !stream.write(frame)) this.isOpen = false
     })
-    this.give = this.#given.add.bind(this.#given)
+    this.dispatch = this.#batcher.add.bind(this.#batcher)
   }
 
   onMessage(frame: Buffer): void {
     if (isJson(frame)) {
-      this.#hear(decodeCall(frame))
+      this.#onCall(decodeCall(frame))
       return
     }
-    const resumed = new Set<GuestGroup>()
+    const resumed = new Set<RemoteMembers>()
     decodeFinished(frame, (number, log, position) => {
       const group = this.#groups.get(number)
       if (group?.finish(log, position) === true) resumed.add(group)
@@ -168,78 +169,78 @@ class GuestStream implements DuplexListener, GuestOutlet {
   onEnd(): void {
     this.#isEnded = true
     this.isOpen = false
-    this.#events.ended(this.#life, this.#groups.values())
+    this.#events.ended(this.#incarnation, this.#groups.values())
     this.#groups.clear()
   }
 
-  get life(): BrokerIdentity {
-    return this.#life
+  get incarnation(): BrokerIdentity {
+    return this.#incarnation
   }
 
-  guestIn(group: ShareGroup): GuestGroup | undefined {
-    return [...this.#groups.values()].find((guest) => guest.group === group)
+  membersOf(group: ShareGroup): RemoteMembers | undefined {
+    return [...this.#groups.values()].find((remote) => remote.group === group)
   }
 
   lose(group: ShareGroup): void {
-    for (const [number, guest] of this.#groups) {
-      if (guest.group !== group) continue
+    for (const [number, remote] of this.#groups) {
+      if (remote.group !== group) continue
       this.#groups.delete(number)
-      this.#answer({ id: 0, lost: number })
+      this.#reply({ id: 0, lost: number })
     }
   }
 
-  #answer(answer: DeskAnswer): void {
-    if (!this.#isEnded) this.#stream.write(encodeJson(answer))
+  #reply(reply: DispatchReply): void {
+    if (!this.#isEnded) this.#stream.write(encodeJson(reply))
   }
 
-  #hear(message: MemberCall): void {
+  #onCall(message: MemberCall): void {
     if (message.call === 'hello') {
-      this.#life = { node: this.#life.node, bootEpoch: message.boot }
-      this.#events.begun(this.#life)
+      this.#incarnation = { node: this.#incarnation.node, bootEpoch: message.boot }
+      this.#events.started(this.#incarnation)
     } else if (message.call === 'join') void this.#join(message)
     else {
-      const guest = this.#groups.get(message.group)
+      const remote = this.#groups.get(message.group)
       // Calls for a group that has moved are ignored or refused.
-      if (guest === undefined) {
-        if ('id' in message) this.#answer({ id: message.id, refused: true })
-      } else this.#tell(guest, message)
+      if (remote === undefined) {
+        if ('id' in message) this.#reply({ id: message.id, refused: true })
+      } else this.#apply(remote, message)
     }
   }
 
-  #tell(guest: GuestGroup, message: Exclude<MemberCall, { readonly call: 'hello' | 'join' }>): void {
+  #apply(remote: RemoteMembers, message: Exclude<MemberCall, { readonly call: 'hello' | 'join' }>): void {
     switch (message.call) {
       case 'settled':
-        guest.settled()
+        remote.synced()
         return
       case 'part':
-        guest.part()
+        remote.unpin()
         return
       case 'seat':
-        guest.addMember(message, message.qos, message.held.map(heard), this)
+        remote.addMember(message, message.qos, message.held.map(fromWire), this)
         return
       case 'vacate':
-        guest.vacate(message.seat, message.held.map(heard))
+        remote.detachMember(message.seat, message.held.map(fromWire))
         return
       case 'seatAway':
-        guest.seatAway(message.uid, message.qos)
+        remote.markOffline(message.uid, message.qos)
         return
       case 'leave':
-        guest.leave(message.uid)
+        remote.leave(message.uid)
         return
       case 'giveUp':
-        guest.giveUp(message.records.map(heard))
+        remote.abandon(message.records.map(fromWire))
         return
       case 'hold':
-        guest.hold(message.uid, message.records.map(heard), message.epoch)
+        remote.hold(message.uid, message.records.map(fromWire), message.epoch)
         return
       case 'left':
-        guest.left(message.uid, message.clientId)
+        remote.left(message.uid, message.clientId)
         return
       case 'recall':
-        this.#answer({ id: message.id, records: guest.recall(message.uid, message.epoch).map(tell) })
+        this.#reply({ id: message.id, records: remote.recall(message.uid, message.epoch).map(toWire) })
         return
       case 'save':
-        void this.#save(message.id, guest.group)
+        void this.#save(message.id, remote.group)
         return
       default:
         assertNever(message)
@@ -249,31 +250,31 @@ class GuestStream implements DuplexListener, GuestOutlet {
   async #join({ id, group: number, name }: Extract<MemberCall, { readonly call: 'join' }>): Promise<void> {
     const { shares } = this.#services
     const known = this.#services.isTaking(name) ? undefined : shares.named(name)
-    const group = known && (await shares.claim(known.shared, true).catch(ignoreFailure))
+    const group = known && (await shares.pin(known.shared, true).catch(ignoreFailure))
     if (group === undefined || this.#isEnded) {
-      if (group !== undefined) shares.settle(group, true)
+      if (group !== undefined) shares.unpin(group, true)
       else if (shares.named(name) === undefined) this.#services.missed(name)
-      this.#answer({ id, refused: true })
+      this.#reply({ id, refused: true })
       return
     }
     const earlier = this.#groups.get(number)
     earlier?.rejoined()
-    const guest = earlier ?? this.#events.joined(group)
+    const remote = earlier ?? this.#events.joined(group)
     // Existing state may already pin the group.
-    if (guest?.reclaim() === false) shares.settle(group, true)
-    this.#groups.set(number, guest ?? new GuestGroup(shares, group))
+    if (remote?.repin() === false) shares.unpin(group, true)
+    this.#groups.set(number, remote ?? new RemoteMembers(shares, group))
     // Earlier records must arrive before the reply, while the node still discards them.
-    this.#given.flush()
-    this.#answer({ id, record: group.recordUid ?? 0 })
+    this.#batcher.flush()
+    this.#reply({ id, record: group.recordUid ?? 0 })
   }
 
   async #save(id: number, group: ShareGroup): Promise<void> {
     try {
       await this.#services.saver.saveNow(group)
-      this.#answer(group.isDisplaced || !group.stored ? { id, refused: true } : { id })
+      this.#reply(group.isDisplaced || !group.stored ? { id, refused: true } : { id })
     } catch (error) {
       ignoreFailure(error)
-      this.#answer({ id, refused: true })
+      this.#reply({ id, refused: true })
     }
   }
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tracks the owner of each shared subscription. Every node watches the group records in the meta service; a takeover is one
 // compare-and-set.
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
-import type { StateFollower } from '#contract/client/cluster/state-watch'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
+import type { StateListener } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
 import type { OpenedRecord } from '../share-groups.ts'
@@ -15,21 +15,21 @@ export interface OwnersListener {
   sessionChanged(clientId: string, session: Session | undefined): void
 }
 
-export class ShareOwners implements StateFollower<SessionKey, Session> {
+export class ShareOwners implements StateListener<SessionKey, Session> {
   readonly #meta: Pick<MetaClient, 'openOwnSession'>
-  readonly #standing: Pick<ClusterStanding, 'isFenced'>
+  readonly #liveness: Pick<ClusterLiveness, 'isFenced'>
   readonly #listener: OwnersListener
   readonly #groupOf: (key: SessionKey) => number
   readonly #records = new Map<string, Session>()
 
   constructor(
     meta: Pick<MetaClient, 'openOwnSession'>,
-    standing: Pick<ClusterStanding, 'isFenced'>,
+    liveness: Pick<ClusterLiveness, 'isFenced'>,
     groupOf: (key: SessionKey) => number,
     listener: OwnersListener,
   ) {
     this.#meta = meta
-    this.#standing = standing
+    this.#liveness = liveness
     this.#groupOf = groupOf
     this.#listener = listener
   }
@@ -61,7 +61,7 @@ export class ShareOwners implements StateFollower<SessionKey, Session> {
   /** The group's owner, unless it is fenced. */
   ownerOf(record: Session | undefined): BrokerIdentity | undefined {
     const owner = record?.owner
-    return owner === undefined || this.#standing.isFenced(owner) ? undefined : owner
+    return owner === undefined || this.#liveness.isFenced(owner) ? undefined : owner
   }
 
   /** Groups without a live owner. */
@@ -76,12 +76,12 @@ export class ShareOwners implements StateFollower<SessionKey, Session> {
   async take(
     name: string,
     before: Session | undefined,
-    life: BrokerIdentity,
+    incarnation: BrokerIdentity,
     nowMs: number,
   ): Promise<(OpenedRecord & { readonly isNew: boolean }) | undefined> {
     const opened = await this.#meta.openOwnSession(
-      { tenant: SHARE_TENANT, clientId: name, owner: life, cleanStart: false, expirySeconds: EXPIRY_NEVER, will: undefined, nowMs },
-      { user: { userName: nameOf(life), source: 'users' }, insteadOf: before?.user?.userName },
+      { tenant: SHARE_TENANT, clientId: name, owner: incarnation, cleanStart: false, expirySeconds: EXPIRY_NEVER, will: undefined, nowMs },
+      { user: { userName: nameOf(incarnation), source: 'users' }, insteadOf: before?.user?.userName },
     )
     if ('foreign' in opened) return undefined
     return { session: opened.session, cursors: opened.cursors, isNew: !opened.present }

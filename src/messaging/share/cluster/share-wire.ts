@@ -16,20 +16,20 @@ import { isJsonObject, parseJson } from '#base/text/json'
 import { arrayOf, isBoolean, isCount, isString, objectOf, optional, type Shape, tupleOf, unionOf } from '#base/text/json-shape'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
-import type { HeldRecord, LastingRecord, SessionEpoch } from '../held-record.ts'
+import type { HeldRecord, SessionEpoch, SessionHeldRecord } from '../held-record.ts'
 
 export const SHARE_SERVICE = 'Share'
-export const SHARE_METHOD = { seats: 'seats', holdings: 'holdings', reach: 'reach' } as const
+export const SHARE_METHOD = { dispatch: 'seats', holdings: 'holdings', reach: 'reach' } as const
 
-const KIND = { json: 1, finished: 2, given: 3 } as const
+const KIND = { json: 1, finished: 2, dispatched: 3 } as const
 const FINISHED_BYTES = 16
-const GIVEN_HEADER_BYTES = 9
+const DISPATCHED_HEADER_BYTES = 9
 
 /** A record in JSON: log, position, QoS. */
-export type ToldRecord = readonly [log: LogId, position: Position, qos: 1 | 2]
+export type WireRecord = readonly [log: LogId, position: Position, qos: 1 | 2]
 
 /** A QoS 2 record in JSON, with the persistent session that holds it. */
-type ToldLasting = readonly [uid: number, log: LogId, position: Position]
+type WireSessionRecord = readonly [uid: number, log: LogId, position: Position]
 
 export type MemberCall =
   /** The first call. `boot` is the caller's boot epoch. */
@@ -52,20 +52,20 @@ export type MemberCall =
       readonly persistent: boolean
       readonly qos: number
       readonly window: number
-      readonly held: readonly ToldRecord[]
+      readonly held: readonly WireRecord[]
     }
   /** Stops dispatching to a member. Its records missing from `held` never reached the client. */
-  | { readonly call: 'vacate'; readonly group: number; readonly seat: number; readonly held: readonly ToldRecord[] }
+  | { readonly call: 'vacate'; readonly group: number; readonly seat: number; readonly held: readonly WireRecord[] }
   /** The next five map to `markOffline`, `leave`, `abandon`, `hold` and `left` of Dispatcher. */
   | { readonly call: 'seatAway'; readonly group: number; readonly uid: number; readonly qos: number }
   | { readonly call: 'leave'; readonly group: number; readonly uid: number }
-  | { readonly call: 'giveUp'; readonly group: number; readonly records: readonly ToldRecord[] }
+  | { readonly call: 'giveUp'; readonly group: number; readonly records: readonly WireRecord[] }
   | {
       readonly call: 'hold'
       readonly group: number
       readonly uid: number
       readonly epoch?: number | undefined
-      readonly records: readonly ToldRecord[]
+      readonly records: readonly WireRecord[]
     }
   | { readonly call: 'left'; readonly group: number; readonly uid: number; readonly clientId: string }
   /** A session is resuming. The reply lists the `records` held for it. Older versions omit `epoch`. */
@@ -73,40 +73,40 @@ export type MemberCall =
   /** The reply follows once the group's cursors are committed. */
   | { readonly call: 'save'; readonly id: number; readonly group: number }
 
-export interface DeskAnswer {
+export interface DispatchReply {
   /** Correlation id; 0 in a notification that the group `lost` has moved. */
   readonly id: number
   readonly lost?: number
   readonly refused?: true
   /** Uid of the record of the group. */
   readonly record?: number
-  readonly records?: readonly ToldRecord[]
+  readonly records?: readonly WireRecord[]
 }
 
 /** Dispatched records, each addressed to one member. */
-export interface Given {
+export interface DispatchedBatch {
   readonly log: LogId
   readonly batch: RecordBatch
-  seatOf(record: number): number
+  memberOf(record: number): number
 }
 
 /** A broker's report on one group, sent to its new owner. */
-export interface ToldHoldings {
+export interface WireHoldings {
   readonly uids: readonly number[]
   /** Older versions omit this. */
   readonly epochs?: readonly (readonly [uid: number, epoch: number])[]
-  readonly held: readonly ToldRecord[]
-  readonly done: readonly ToldRecord[]
+  readonly held: readonly WireRecord[]
+  readonly done: readonly WireRecord[]
   /** See `ClusterGroup.unsavedSessions`. Older versions omit this. */
   readonly unsaved?: readonly SessionEpoch[]
   /** See `ClusterGroup.sessionRecords`. Older versions omit this. */
-  readonly lasting?: readonly ToldLasting[]
+  readonly lasting?: readonly WireSessionRecord[]
 }
 
 /** The reply to `holdings`. */
-export interface ToldNode {
+export interface HoldingsReply {
   readonly boot: number
-  readonly groups: Readonly<Record<string, ToldHoldings>>
+  readonly groups: Readonly<Record<string, WireHoldings>>
 }
 
 const isRecords = arrayOf(tupleOf(isCount, isCount, isCount))
@@ -128,7 +128,7 @@ const isCall = unionOf<MemberCall['call']>('call', {
   save: { id: isCount, group: isCount },
 })
 
-const isAnswer = objectOf({ id: isCount, lost: optional(isCount), record: optional(isCount), records: optional(isRecords) })
+const isReply = objectOf({ id: isCount, lost: optional(isCount), record: optional(isCount), records: optional(isRecords) })
 
 const isHoldings = objectOf({
   uids: arrayOf(isCount),
@@ -141,12 +141,12 @@ const isHoldings = objectOf({
 
 const isNode = objectOf({ boot: isCount, groups: (groups) => isJsonObject(groups) && Object.values(groups).every(isHoldings) })
 
-export const tell = ({ log, position, qos }: HeldRecord): ToldRecord => [log, position, qos]
-export const heard = ([log, position, qos]: ToldRecord): HeldRecord => ({ log, position, qos })
-export const tellLasting = ({ uid, log, position }: LastingRecord): ToldLasting => [uid, log, position]
-export const heardLasting = ([uid, log, position]: ToldLasting): LastingRecord => ({ uid, log, position, qos: 2 })
+export const toWire = ({ log, position, qos }: HeldRecord): WireRecord => [log, position, qos]
+export const fromWire = ([log, position, qos]: WireRecord): HeldRecord => ({ log, position, qos })
+export const sessionRecordToWire = ({ uid, log, position }: SessionHeldRecord): WireSessionRecord => [uid, log, position]
+export const sessionRecordFromWire = ([uid, log, position]: WireSessionRecord): SessionHeldRecord => ({ uid, log, position, qos: 2 })
 
-export function encodeJson(message: MemberCall | DeskAnswer): Buffer {
+export function encodeJson(message: MemberCall | DispatchReply): Buffer {
   const text = JSON.stringify(message)
   const frame = Buffer.allocUnsafe(1 + Buffer.byteLength(text))
   frame[0] = KIND.json
@@ -155,13 +155,13 @@ export function encodeJson(message: MemberCall | DeskAnswer): Buffer {
 }
 
 export const decodeCall = (frame: Buffer): MemberCall => decodeJson(frame.subarray(1), isCall)
-export const decodeAnswer = (frame: Buffer): DeskAnswer => decodeJson(frame.subarray(1), isAnswer)
-export const decodeHoldings = (answer: Buffer): ToldNode => decodeJson(answer, isNode)
+export const decodeReply = (frame: Buffer): DispatchReply => decodeJson(frame.subarray(1), isReply)
+export const decodeHoldings = (reply: Buffer): HoldingsReply => decodeJson(reply, isNode)
 
 /** Throws dataDamaged, which ends the stream or fails the call. */
 function decodeJson<Message>(bytes: Buffer, shape: Shape): Message {
   const message = parseJson(bytes)
-  if (!shape(message)) throw damaged()
+  if (!shape(message)) throw malformed()
   return message as Message
 }
 
@@ -181,31 +181,31 @@ export function encodeFinished(finished: readonly number[]): Buffer {
 
 /** Throws dataDamaged. */
 export function decodeFinished(frame: Buffer, each: (group: number, log: LogId, position: Position) => void): void {
-  if (frame[0] !== KIND.finished || (frame.length - 1) % FINISHED_BYTES !== 0) throw damaged()
+  if (frame[0] !== KIND.finished || (frame.length - 1) % FINISHED_BYTES !== 0) throw malformed()
   for (let at = 1; at < frame.length; at += FINISHED_BYTES)
     each(frame.readUInt32BE(at), frame.readUInt32BE(at + 4), readUint64(frame, at + 8))
 }
 
-export function encodeGiven(log: LogId, seats: readonly number[], batch: RecordBatch): Buffer {
-  const records = GIVEN_HEADER_BYTES + 4 * seats.length
+export function encodeDispatched(log: LogId, memberNumbers: readonly number[], batch: RecordBatch): Buffer {
+  const records = DISPATCHED_HEADER_BYTES + 4 * memberNumbers.length
   const frame = Buffer.allocUnsafe(records + batch.bytes.length)
-  frame[0] = KIND.given
+  frame[0] = KIND.dispatched
   frame.writeUInt32BE(log, 1)
-  frame.writeUInt32BE(seats.length, 5)
-  for (let at = 0; at < seats.length; at++) frame.writeUInt32BE(seats[at] as number, GIVEN_HEADER_BYTES + 4 * at)
+  frame.writeUInt32BE(memberNumbers.length, 5)
+  for (let at = 0; at < memberNumbers.length; at++) frame.writeUInt32BE(memberNumbers[at] as number, DISPATCHED_HEADER_BYTES + 4 * at)
   batch.seal().bytes.copy(frame, records)
   return frame
 }
 
 /** Throws dataDamaged. */
-export function decodeGiven(frame: Buffer): Given {
-  if (frame.length < GIVEN_HEADER_BYTES || frame[0] !== KIND.given) throw damaged()
+export function decodeDispatched(frame: Buffer): DispatchedBatch {
+  if (frame.length < DISPATCHED_HEADER_BYTES || frame[0] !== KIND.dispatched) throw malformed()
   const count = frame.readUInt32BE(5)
-  const records = GIVEN_HEADER_BYTES + 4 * count
-  if (records > frame.length) throw damaged()
+  const records = DISPATCHED_HEADER_BYTES + 4 * count
+  if (records > frame.length) throw malformed()
   const batch = RecordBatch.parse(frame.subarray(records))
-  if (batch.recordCount !== count) throw damaged()
-  return { log: frame.readUInt32BE(1), batch, seatOf: (record) => frame.readUInt32BE(GIVEN_HEADER_BYTES + 4 * record) }
+  if (batch.recordCount !== count) throw malformed()
+  return { log: frame.readUInt32BE(1), batch, memberOf: (record) => frame.readUInt32BE(DISPATCHED_HEADER_BYTES + 4 * record) }
 }
 
-const damaged = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a message about shared subscriptions is malformed')
+const malformed = (): PlatformError => new PlatformError(ERROR_CODES.dataDamaged, 'a message about shared subscriptions is malformed')

@@ -7,13 +7,13 @@ import { crc32c } from '#base/binary/crc32c'
 /** Replicas compare hashes at indexes that are multiples of this interval. */
 export const HASHED_EVERY = 64
 /** Checkpoints to keep. A replica that lags further is compared once it has caught up. */
-const REMEMBERED_MAX = 64
+const CHECKPOINTS_MAX = 64
 const DELETED = 0xffffffff
 
 export class ChangeChain {
   /** Undefined for state created before hashing was introduced, which cannot be compared. */
   #hash: number | undefined = 0
-  readonly #remembered = new Map<number, number>()
+  readonly #checkpoints = new Map<number, number>()
   readonly #header = Buffer.alloc(8)
 
   get hash(): number | undefined {
@@ -22,13 +22,13 @@ export class ChangeChain {
 
   /** The hash after entry `index`, if that checkpoint is still kept. */
   hashAt(index: number): number | undefined {
-    return this.#remembered.get(index)
+    return this.#checkpoints.get(index)
   }
 
   /** Resumes from the hash stored with the state. */
   restore(hash: number | undefined): void {
     this.#hash = hash
-    this.#remembered.clear()
+    this.#checkpoints.clear()
   }
 
   change(key: Buffer, value: Buffer | undefined): void {
@@ -44,7 +44,7 @@ export class ChangeChain {
     writeUint64(this.#header, index, 0)
     this.#hash = crc32c(this.#header, this.#hash)
     if (index % HASHED_EVERY !== 0) return
-    this.#remembered.set(index, this.#hash)
-    this.#remembered.delete(index - HASHED_EVERY * REMEMBERED_MAX)
+    this.#checkpoints.set(index, this.#hash)
+    this.#checkpoints.delete(index - HASHED_EVERY * CHECKPOINTS_MAX)
   }
 }

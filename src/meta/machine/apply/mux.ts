@@ -59,7 +59,7 @@ export class MuxStateMachine implements StateMachine {
 
   async open(): Promise<number> {
     const bytes = await this.#kv.get(this.#keys.applied)
-    if (bytes !== undefined) this.#takeUp(decodeApplied(bytes))
+    if (bytes !== undefined) this.#restore(decodeApplied(bytes))
     return this.#applied
   }
 
@@ -106,7 +106,7 @@ export class MuxStateMachine implements StateMachine {
     this.#signal.beginReplacement()
     const found = decodeApplied(await installState(this.#kv, this.#keys, chunks))
     assert(found.index === index, 'the snapshot has the announced index')
-    this.#takeUp(found)
+    this.#restore(found)
     this.#signal.endReplacement()
   }
 
@@ -114,7 +114,7 @@ export class MuxStateMachine implements StateMachine {
     return this.#chain.hashAt(index)
   }
 
-  #takeUp(found: Applied): void {
+  #restore(found: Applied): void {
     this.#checkIdentity(found)
     this.#applied = found.index
     this.#chain.restore(found.hash)

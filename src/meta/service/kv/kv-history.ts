@@ -42,7 +42,7 @@ export class KvHistory {
   #watches = 0
   #stopListening: (() => void) | undefined
   #refreshing = false
-  #moved = false
+  #isDirty = false
 
   constructor(kv: StateReads, keys: GroupKeys, signal: AppliedSignal) {
     this.#kv = kv
@@ -61,7 +61,7 @@ export class KvHistory {
     if (this.#watches > 0) return
     this.#stopListening?.()
     this.#stopListening = undefined
-    this.#forget()
+    this.#clearCache()
   }
 
   /** The last revision applied on this node. */
@@ -101,21 +101,21 @@ export class KvHistory {
 
   /** Runs one refresh at a time. Entries applied meanwhile trigger another. */
   #refresh(): void {
-    this.#moved = true
+    this.#isDirty = true
     if (this.#refreshing) return
     this.#refreshing = true
-    this.#readOn().catch((error: unknown) => {
+    this.#refreshLoop().catch((error: unknown) => {
       for (const waiter of this.#waiters) waiter.reject(error)
       this.#waiters.clear()
       this.#refreshing = false
     })
   }
 
-  async #readOn(): Promise<void> {
-    while (this.#moved && this.#waiters.size > 0) {
-      this.#moved = false
+  async #refreshLoop(): Promise<void> {
+    while (this.#isDirty && this.#waiters.size > 0) {
+      this.#isDirty = false
       const { revision } = decodeKvHead(await this.#kv.get(this.#keys.kvHead))
-      await this.#keep(revision)
+      await this.#fillCache(revision)
       for (const waiter of this.#waiters) {
         if (waiter.revision > revision) continue
         this.#waiters.delete(waiter)
@@ -127,13 +127,13 @@ export class KvHistory {
   }
 
   /** Caches revisions up to `head`. If the gap is too large, the cache restarts at `head`. */
-  async #keep(head: KvRevision): Promise<void> {
+  async #fillCache(head: KvRevision): Promise<void> {
     const last = this.#recent.at(-1)?.revision
     if (last === head) return
-    if (last === undefined || head - last > RECENT_MAX || head < last) this.#forget()
+    if (last === undefined || head - last > RECENT_MAX || head < last) this.#clearCache()
     const from = this.#recent.length > 0 ? must(last, 'what is kept has a last revision') + 1 : head
     const changes = head === 0 ? [] : await this.#load(from, head + 1 - from)
-    if (changes.length === 0) this.#forget()
+    if (changes.length === 0) this.#clearCache()
     for (const change of changes) {
       this.#recent.push(change)
       this.#recentBytes += change.bytes
@@ -154,7 +154,7 @@ export class KvHistory {
     return changes
   }
 
-  #forget(): void {
+  #clearCache(): void {
     this.#recent = []
     this.#recentBytes = 0
   }

@@ -4,7 +4,7 @@
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { within } from '#base/pace/deadline'
+import { withTimeout } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import {
@@ -61,7 +61,7 @@ export class KvService extends KvWrites implements KvClient {
   }
 
   get(key: Buffer, options: KvReadOptions = {}): Promise<KvGetReply> {
-    return this.#within(options, async () => {
+    return this.#withDeadline(options, async () => {
       checkKey(key)
       if (options.consistency !== 'stale') await this.#group.barrier()
       const [head, pair] = await this.#group.kv.getMany([this.#group.keys.kvHead, this.#group.keys.kvPair(key)])
@@ -70,7 +70,7 @@ export class KvService extends KvWrites implements KvClient {
   }
 
   range(request: KvRangeRequest, options: KvReadOptions = {}): Promise<KvRangeReply> {
-    return this.#within(options, async () => {
+    return this.#withDeadline(options, async () => {
       checkSpan(request)
       const limit = request.limit ?? KV_LIMITS.rangePairsMax
       if (!(limit >= 1 && limit <= KV_LIMITS.rangePairsMax))
@@ -78,12 +78,12 @@ export class KvService extends KvWrites implements KvClient {
       if (options.consistency !== 'stale') await this.#group.barrier()
       // Read the revision first, so that the page is at least as new.
       const revision = await this.#history.revision()
-      return { revision, ...(await this.#group.kv.whole((kv) => this.#page(kv, request, limit))) }
+      return { revision, ...(await this.#group.kv.stableRead((kv) => this.#page(kv, request, limit))) }
     })
   }
 
   transaction(transaction: KvTransaction, options: KvWriteOptions = {}): Promise<KvTransactionReply> {
-    return this.#within(options, async () => {
+    return this.#withDeadline(options, async () => {
       checkTransaction(transaction)
       const reply = await this.#submit(transactKv(transaction), options.attempt)
       if (reply.kind === 'tooLarge') {
@@ -108,7 +108,7 @@ export class KvService extends KvWrites implements KvClient {
         await this.#group.barrier()
         return this.#history.revision()
       },
-      broken: () => this.#stopping,
+      failure: () => this.#stopping,
       onClose: (closed) => {
         this.#watches.delete(closed)
         this.#history.detach()
@@ -120,7 +120,7 @@ export class KvService extends KvWrites implements KvClient {
   }
 
   openSession(options: KvCallOptions = {}): Promise<number> {
-    return this.#within(options, () => this.#group.submit(openClientSession(this.#clock.realtime())))
+    return this.#withDeadline(options, () => this.#group.submit(openClientSession(this.#clock.realtime())))
   }
 
   async #submit<Reply>(command: Command<Reply>, attempt: KvAttempt | undefined): Promise<Reply> {
@@ -157,12 +157,12 @@ export class KvService extends KvWrites implements KvClient {
     }
   }
 
-  #within<T>({ deadlineMs }: KvCallOptions, call: () => Promise<T>): Promise<T> {
-    if (deadlineMs === undefined && this.#group.isEndlesslyPatient) return call()
+  #withDeadline<T>({ deadlineMs }: KvCallOptions, call: () => Promise<T>): Promise<T> {
+    if (deadlineMs === undefined && this.#group.waitsIndefinitely) return call()
     const waitMs = deadlineMs ?? DEADLINE_MS
-    return within(this.#clock, waitMs, call(), () => noAnswer(waitMs))
+    return withTimeout(this.#clock, waitMs, call(), () => timeoutError(waitMs))
   }
 }
 
-const noAnswer = (deadlineMs: number): PlatformError =>
+const timeoutError = (deadlineMs: number): PlatformError =>
   new PlatformError(ERROR_CODES.outcomeUnknown, `no response from the meta group within ${deadlineMs} ms`, { detail: { deadlineMs } })

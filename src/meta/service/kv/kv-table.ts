@@ -14,7 +14,7 @@ import type { KvAction, KvClient, KvItem, KvRevision, KvSpan, KvWatch, KvWatchMe
 const VERSION = 1
 const RETRY_MS = 1_000
 /** How long the initial load waits for a leader. */
-const FIRST_MS_MAX = 60_000
+const INITIAL_LOAD_MS_MAX = 60_000
 
 interface Waiter {
   readonly revision: KvRevision
@@ -36,7 +36,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   readonly #revisions = new Map<string, KvRevision>()
   readonly #unreadable = new Set<string>()
   #headRevision: KvRevision = 0
-  readonly #followers: ((changed: readonly string[]) => void)[] = []
+  readonly #listeners: ((changed: readonly string[]) => void)[] = []
   /** Everything up to this revision is in `entries`. */
   #revision: KvRevision = 0
   #waiters: Waiter[] = []
@@ -107,14 +107,14 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     await this.#reached(items[0]?.modRevision ?? 0)
   }
 
-  async follow(follower: (changed: readonly string[]) => void): Promise<void> {
+  async watch(listener: (changed: readonly string[]) => void): Promise<void> {
     this.#loading ??= this.#loadFirst().then((changed) => {
-      this.#tell(changed)
-      void this.#keepUp()
+      this.#notify(changed)
+      void this.#watchLoop()
     })
     await this.#loading
-    this.#followers.push(follower)
-    follower([...this.entries.keys()])
+    this.#listeners.push(listener)
+    listener([...this.entries.keys()])
   }
 
   /** Makes an initial load that is waiting for a leader reject. */
@@ -150,12 +150,12 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
   }
 
   async #loadFirst(): Promise<readonly string[]> {
-    const giveUpAtMs = this.#clock.monotonic() + FIRST_MS_MAX
+    const deadlineAtMs = this.#clock.monotonic() + INITIAL_LOAD_MS_MAX
     for (;;) {
       try {
         return await this.#load()
       } catch (error) {
-        if (!isPlatformError(error) || this.#clock.monotonic() >= giveUpAtMs) throw error
+        if (!isPlatformError(error) || this.#clock.monotonic() >= deadlineAtMs) throw error
         if (!this.#isInterrupted) await this.#sleeper.sleep(RETRY_MS)
         if (this.#isInterrupted) throw error
       }
@@ -190,12 +190,12 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     return changed
   }
 
-  async #keepUp(): Promise<void> {
+  async #watchLoop(): Promise<void> {
     while (!this.#stopped) {
       try {
         this.#watch = this.#kv.watch({ ...this.#span, fromRevision: this.#revision + 1 })
         for await (const message of this.#watch) {
-          if (message.kind === 'compacted') this.#tell(await this.#load())
+          if (message.kind === 'compacted') this.#notify(await this.#load())
           else this.#apply(message)
         }
       } catch (error) {
@@ -214,7 +214,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
         .filter(({ item }) => !this.#isHead(item))
         .filter(({ kind, item }) => (kind === 'put' ? this.#set(this.#nameOf(item), item) : this.#deleteBefore(item)))
         .map(({ item }) => this.#nameOf(item))
-      this.#tell(changed)
+      this.#notify(changed)
     }
     this.#release(message.revision)
   }
@@ -263,9 +263,9 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry> {
     }
   }
 
-  #tell(changed: readonly string[]): void {
+  #notify(changed: readonly string[]): void {
     if (changed.length === 0 || this.#stopped) return
-    for (const follower of this.#followers) follower(changed)
+    for (const listener of this.#listeners) listener(changed)
   }
 }
 

@@ -11,7 +11,7 @@ export interface KvWatchOptions {
   /** Resolves with the revision after which the watch starts. */
   readonly start: () => Promise<KvRevision>
   /** Returns the error to throw to the reader if the watch must end. */
-  readonly broken: () => Error | undefined
+  readonly failure: () => Error | undefined
   readonly onClose: (watch: KvWatcher) => void
 }
 
@@ -22,7 +22,7 @@ export class KvWatcher implements KvWatch {
   /** The last revision examined; undefined before the start. */
   #seen: KvRevision | undefined
   /** The last revision reported to the reader. */
-  #told = 0
+  #reported = 0
   #page: readonly KvChange[] = []
   #at = 0
   #state: 'open' | 'closed' = 'open'
@@ -71,12 +71,12 @@ export class KvWatcher implements KvWatch {
       return this.#progress(this.#seen)
     }
     for (;;) {
-      const broken = this.#options.broken()
-      if (broken !== undefined) throw broken
+      const failure = this.#options.failure()
+      if (failure !== undefined) throw failure
       if (this.#state === 'closed') return undefined
       const change = this.#page[this.#at++]
       if (change === undefined) {
-        const compacted = await this.#turnPage()
+        const compacted = await this.#nextPage()
         if (compacted !== undefined) return compacted
         continue
       }
@@ -86,7 +86,7 @@ export class KvWatcher implements KvWatch {
   }
 
   /** Loads the next page, or waits for the next revision. */
-  async #turnPage(): Promise<KvWatchMessage | undefined> {
+  async #nextPage(): Promise<KvWatchMessage | undefined> {
     const wanted = (this.#seen ?? 0) + 1
     const page = await this.#history.read(wanted)
     if (page.kind === 'compacted') {
@@ -98,7 +98,7 @@ export class KvWatcher implements KvWatch {
     if (page.changes.length > 0 || this.#state === 'closed') return undefined
     const { promise, cancel } = this.#history.applied(wanted)
     this.#wake = cancel
-    if (this.#options.broken() !== undefined) cancel()
+    if (this.#options.failure() !== undefined) cancel()
     try {
       await promise
     } finally {
@@ -111,18 +111,18 @@ export class KvWatcher implements KvWatch {
     assert(revision === (this.#seen ?? 0) + 1, 'a watch reports revisions in order and without a gap')
     this.#seen = revision
     const { previousValues = false } = this.#request
-    const own = events.filter(({ item }) => this.#concerns(item))
-    if (own.length === 0) return revision - this.#told >= PROGRESS_REVISIONS ? this.#progress(revision) : undefined
-    this.#told = revision
+    const own = events.filter(({ item }) => this.#isInRange(item))
+    if (own.length === 0) return revision - this.#reported >= PROGRESS_REVISIONS ? this.#progress(revision) : undefined
+    this.#reported = revision
     return { kind: 'events', revision, events: previousValues ? own : own.map(withoutPrevious) }
   }
 
   #progress(revision: KvRevision): KvWatchMessage {
-    this.#told = revision
+    this.#reported = revision
     return { kind: 'progress', revision }
   }
 
-  #concerns({ key }: KvItem): boolean {
+  #isInRange({ key }: KvItem): boolean {
     const { gte, lt } = this.#request
     return key.compare(gte) >= 0 && (lt === undefined || key.compare(lt) < 0)
   }

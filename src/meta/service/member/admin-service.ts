@@ -4,7 +4,14 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
-import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers, NodeHealth, Standing } from '#contract/client/meta-admin-client'
+import type {
+  MemberChange,
+  MembershipStatus,
+  MetaAdminClient,
+  MetaGroupStatus,
+  MetaMembers,
+  NodeHealth,
+} from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../../wire/admin-wire.ts'
 
@@ -19,11 +26,11 @@ export interface AdministeredGroup {
 }
 
 /** A log's group, whose membership is managed automatically. */
-export type KeptGroup = Pick<AdministeredGroup, 'id' | 'status' | 'transferLeadership'>
+export type AdministeredLogGroup = Pick<AdministeredGroup, 'id' | 'status' | 'transferLeadership'>
 
 /** This node's current message logs. */
 export interface AdministeredLogs {
-  readonly groups: () => readonly KeptGroup[]
+  readonly groups: () => readonly AdministeredLogGroup[]
   readonly drop: MetaAdminClient['dropLog']
 }
 
@@ -89,7 +96,7 @@ export class AdminService implements MetaAdminClient {
     return this.#numbers
   }
 
-  async standing(node: NodeId): Promise<Standing> {
+  async standing(node: NodeId): Promise<MembershipStatus> {
     for (const group of this.#groups.values()) if ((await group.currentMembers()).includes(node)) return 'member'
     const { members } = await this.members()
     return members.some((member) => member.node === node && member.programVersion > 0) ? 'removed' : 'stranger'
@@ -138,7 +145,7 @@ export class AdminService implements MetaAdminClient {
         ],
         [
           wire.ADMIN_METHOD.standing,
-          async (message) => wire.encodeStandingReply(await this.standing(proto.StandingRequest.decode(message).node)),
+          async (message) => wire.encodeMembershipReply(await this.standing(proto.StandingRequest.decode(message).node)),
         ],
         [wire.ADMIN_METHOD.numbers, async () => wire.encodeNumbersReply(await this.numbers())],
         [wire.ADMIN_METHOD.members, async () => wire.encodeMembersReply(await this.members())],

@@ -4,7 +4,7 @@
 import type { Component } from '#base/component'
 import { errorOf, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
@@ -39,7 +39,7 @@ export class LineageService implements Component {
   readonly #options: LineageOptions
   readonly #identity: ClusterTable<string>
   readonly #rejoins: SerialTable<StoredRejoin>
-  readonly #retries: Rounds
+  readonly #retries: PeriodicTask
   /** Undefined until the metadata and the peer file agree on it. */
   #clusterId: string | undefined
 
@@ -48,13 +48,13 @@ export class LineageService implements Component {
     this.#options = options
     this.#identity = tables.table('clusterIdentity', (value) => (typeof value === 'string' ? value : undefined))
     this.#rejoins = tables.serialTable('rejoins', readRejoin)
-    this.#retries = new Rounds(ports.clock, RETRY_MS, () => this.#agreeOnId())
+    this.#retries = new PeriodicTask(ports.clock, RETRY_MS, () => this.#agreeOnId())
     server.register(REJOIN_SERVICE, { unary: this.#handlers(), serverStream: new Map() })
   }
 
   async start(): Promise<void> {
-    await this.#identity.follow(() => undefined)
-    await this.#rejoins.follow(() => this.#retireDisks())
+    await this.#identity.watch(() => undefined)
+    await this.#rejoins.watch(() => this.#retireDisks())
     await this.#agreeOnId()
     if (this.#clusterId === undefined) this.#retries.start()
   }

@@ -15,7 +15,7 @@ import type { AppliedSignal } from '../../applied-signal.ts'
 import type { MetaService } from '../meta-service.ts'
 
 /** Coalesces refreshes, so that a busy store is not scanned after every write. */
-const LOOK_MS = 100
+const REFRESH_DELAY_MS = 100
 /** Delay after a failed address announcement. */
 const RETRY_MS = 5000
 
@@ -46,13 +46,13 @@ export class MemberDirectory implements Component {
   /** As last given to the transport. */
   #peers: ReadonlyMap<NodeId, string> = new Map()
   #remembered: ReadonlyMap<NodeId, string>
-  #life: BrokerIdentity | undefined
+  #incarnation: BrokerIdentity | undefined
   #isStopped = false
   #timer: Timer | undefined
   #retry: Timer | undefined
-  #looking: Promise<void> | undefined
+  #refreshing: Promise<void> | undefined
   /** The metadata may have changed since the current refresh started. */
-  #isDue = false
+  #isDirty = false
   #isAnnouncing = false
   readonly #stopListening: () => void
 
@@ -70,7 +70,7 @@ export class MemberDirectory implements Component {
     this.#configured = addressesOf(metaAddrs)
     this.#remembered = options.book?.addresses ?? new Map()
     this.#connect(new Map([...this.#remembered, ...this.#configured]))
-    this.#stopListening = options.signal.listen(() => this.#lookSoon())
+    this.#stopListening = options.signal.listen(() => this.#scheduleRefresh())
   }
 
   /** All other nodes with a known address. */
@@ -81,18 +81,18 @@ export class MemberDirectory implements Component {
   /** Rejects with `dataVersion` if the cluster version is newer than this program. */
   async start(): Promise<void> {
     await this.register()
-    this.#lookSoon()
+    this.#scheduleRefresh()
   }
 
   /** Starts a new incarnation of this node. */
   async register(): Promise<BrokerIdentity> {
-    this.#life = await this.#meta.registerNode(this.#self, this.#ports.clock.realtime())
-    return this.#life
+    this.#incarnation = await this.#meta.registerNode(this.#self, this.#ports.clock.realtime())
+    return this.#incarnation
   }
 
   /** The current incarnation. */
-  get life(): BrokerIdentity {
-    return must(this.#life, 'a node has registered when it has started')
+  get incarnation(): BrokerIdentity {
+    return must(this.#incarnation, 'a node has registered when it has started')
   }
 
   interrupt(): void {
@@ -104,26 +104,26 @@ export class MemberDirectory implements Component {
     this.#stopListening()
     this.#timer?.cancel()
     this.#retry?.cancel()
-    await this.#looking
+    await this.#refreshing
   }
 
-  #lookSoon(): void {
-    this.#isDue = true
-    if (this.#isStopped || this.#timer !== undefined || this.#looking !== undefined) return
-    this.#timer = this.#ports.clock.after(LOOK_MS, () => {
+  #scheduleRefresh(): void {
+    this.#isDirty = true
+    if (this.#isStopped || this.#timer !== undefined || this.#refreshing !== undefined) return
+    this.#timer = this.#ports.clock.after(REFRESH_DELAY_MS, () => {
       this.#timer = undefined
-      this.#isDue = false
-      this.#looking = this.#look().then(
+      this.#isDirty = false
+      this.#refreshing = this.#refresh().then(
         () => {
-          this.#looking = undefined
-          if (this.#isDue) this.#lookSoon()
+          this.#refreshing = undefined
+          if (this.#isDirty) this.#scheduleRefresh()
         },
         (error: unknown) => this.#ports.crash(errorOf(error)),
       )
     })
   }
 
-  async #look(): Promise<void> {
+  async #refresh(): Promise<void> {
     const stored = await this.#meta.members.addresses()
     const members = this.#options.members()
     const isMember = members.includes(this.#self)
@@ -133,7 +133,7 @@ export class MemberDirectory implements Component {
     this.#connect(peers)
     if (!isMember) return
     await this.#remember(peers)
-    if (this.#life !== undefined) this.#announce(stored, members)
+    if (this.#incarnation !== undefined) this.#announce(stored, members)
   }
 
   #connect(addresses: ReadonlyMap<NodeId, string>): void {
@@ -154,12 +154,12 @@ export class MemberDirectory implements Component {
 
   /** Publishes in the background this node's own address, and the configured address of any member that has none stored. */
   #announce(stored: ReadonlyMap<NodeId, string>, members: readonly NodeId[]): void {
-    const isNews = (node: NodeId, address: string): boolean =>
+    const needsUpdate = (node: NodeId, address: string): boolean =>
       node === this.#self ? stored.get(node) !== address : members.includes(node) && !stored.has(node)
-    const news = [...this.#configured].filter(([node, address]) => isNews(node, address))
-    if (news.length === 0 || this.#isAnnouncing) return
+    const updates = [...this.#configured].filter(([node, address]) => needsUpdate(node, address))
+    if (updates.length === 0 || this.#isAnnouncing) return
     this.#isAnnouncing = true
-    Promise.all(news.map(([node, address]) => this.#meta.members.setAddress(node, address))).then(
+    Promise.all(updates.map(([node, address]) => this.#meta.members.setAddress(node, address))).then(
       () => {
         this.#isAnnouncing = false
       },
@@ -174,7 +174,7 @@ export class MemberDirectory implements Component {
   #announceLater(reason: string): void {
     this.#ports.logger.log('debug', 'could not announce addresses yet', { reason })
     this.#retry?.cancel()
-    this.#retry = this.#ports.clock.after(RETRY_MS, () => this.#lookSoon())
+    this.#retry = this.#ports.clock.after(RETRY_MS, () => this.#scheduleRefresh())
   }
 }
 

@@ -38,13 +38,13 @@ export class MemberService {
   }
 
   /** The latest incarnation of every node that has ever registered. */
-  async lives(): Promise<readonly BrokerIdentity[]> {
-    const lives: BrokerIdentity[] = []
+  async incarnations(): Promise<readonly BrokerIdentity[]> {
+    const incarnations: BrokerIdentity[] = []
     await scanRange(this.#group.kv, this.#group.keys.nodes(), ({ key, value }) => {
-      lives.push({ node: nodeOfKey(key), bootEpoch: decodeNode(value).bootEpoch })
+      incarnations.push({ node: nodeOfKey(key), bootEpoch: decodeNode(value).bootEpoch })
       return true
     })
-    return lives
+    return incarnations
   }
 
   async addresses(): Promise<ReadonlyMap<NodeId, string>> {

@@ -20,7 +20,7 @@ export class NodeService {
   readonly #crash: (reason: Error) => void
   #isInterrupted = false
   #reading = false
-  #moved = false
+  #isDirty = false
 
   /** `members` includes learners. It defaults to every node that has ever registered. */
   constructor(
@@ -34,7 +34,7 @@ export class NodeService {
     this.#gate = gate
     this.#members = members
     this.#crash = crash
-    this.#stopListening = signal.listen(() => this.#follow())
+    this.#stopListening = signal.listen(() => this.#onApplied())
   }
 
   stop(): void {
@@ -59,10 +59,10 @@ export class NodeService {
         if (reply.clusterVersion < this.#gate.programVersion) await this.raiseClusterVersion()
         return { node, bootEpoch: reply.bootEpoch }
       } catch (error) {
-        if (!isPlatformError(error) || !UNSETTLED.includes(error.code)) throw error
+        if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
       }
       if (this.#isInterrupted) throw new PlatformError(ERROR_CODES.stopping, 'the node stops before it has registered')
-      await new Promise<void>((resolve) => this.#group.later(resolve))
+      await new Promise<void>((resolve) => this.#group.scheduleRetry(resolve))
     }
   }
 
@@ -92,16 +92,16 @@ export class NodeService {
   }
 
   /** Picks up a cluster version raised by another node, until it equals this program's version. */
-  #follow(): void {
-    this.#moved = true
+  #onApplied(): void {
+    this.#isDirty = true
     if (this.#reading || this.#gate.clusterVersion >= this.#gate.programVersion) return
     this.#reading = true
     this.#read().catch(this.#crash)
   }
 
   async #read(): Promise<void> {
-    while (this.#moved) {
-      this.#moved = false
+    while (this.#isDirty) {
+      this.#isDirty = false
       this.#gate.raise(decodeClusterVersion(await this.#group.kv.get(this.#group.keys.clusterVersion)))
     }
     this.#reading = false
@@ -109,4 +109,4 @@ export class NodeService {
 }
 
 /** The group had no leader, or the outcome is unknown. */
-const UNSETTLED: readonly unknown[] = [ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.outcomeUnknown]
+const RETRIABLE: readonly unknown[] = [ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.proposalDropped, ERROR_CODES.outcomeUnknown]

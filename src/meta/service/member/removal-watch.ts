@@ -11,10 +11,10 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
-import { leavingOf } from '#base/replacement'
+import { removedNodeAdvice } from '#base/replacement'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 
-const LOOK_MS = 2_000
+const POLL_MS = 2_000
 
 export interface RemovalWatchOptions {
   readonly self: NodeId
@@ -22,9 +22,9 @@ export interface RemovalWatchOptions {
   readonly isLeftOut: () => boolean
   /** The peers to query. */
   readonly others: () => readonly NodeId[]
-  readonly ask: (node: NodeId) => Pick<MetaAdminClient, 'standing'>
+  readonly adminOf: (node: NodeId) => Pick<MetaAdminClient, 'standing'>
   /** Called with true when a removal is detected, before the process exits, and with false if the next check contradicts it. */
-  readonly tell: (isRemoved: boolean) => void
+  readonly onRemovalChange: (isRemoved: boolean) => void
 }
 
 export class RemovalWatch implements Component {
@@ -32,10 +32,10 @@ export class RemovalWatch implements Component {
   readonly #ports: Pick<Ports, 'clock' | 'logger' | 'crash'>
   readonly #options: RemovalWatchOptions
   #timer: Timer | undefined
-  #looking: Promise<void> = Promise.resolve()
+  #polling: Promise<void> = Promise.resolve()
   #isStopped = false
   /** Round-robin counter for choosing a peer. */
-  #asked = 0
+  #queries = 0
   #removal: string | undefined
 
   constructor(ports: Pick<Ports, 'clock' | 'logger' | 'crash'>, options: RemovalWatchOptions) {
@@ -44,58 +44,58 @@ export class RemovalWatch implements Component {
   }
 
   async start(): Promise<void> {
-    this.#lookLater()
+    this.#schedulePoll()
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
-    await this.#looking
+    await this.#polling
   }
 
   unready(): string | undefined {
     return this.#removal
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     if (this.#isStopped) return
-    this.#timer = this.#ports.clock.after(LOOK_MS, () => {
-      this.#looking = this.#look().then(
-        () => this.#lookLater(),
+    this.#timer = this.#ports.clock.after(POLL_MS, () => {
+      this.#polling = this.#poll().then(
+        () => this.#schedulePoll(),
         (error: unknown) => this.#ports.crash(errorOf(error)),
       )
     })
   }
 
-  #stay(): void {
-    if (this.#removal !== undefined) this.#options.tell(false)
+  #clearRemoval(): void {
+    if (this.#removal !== undefined) this.#options.onRemovalChange(false)
     this.#removal = undefined
   }
 
-  async #look(): Promise<void> {
-    const { self, isLeftOut, others, ask } = this.#options
+  async #poll(): Promise<void> {
+    const { self, isLeftOut, others, adminOf } = this.#options
     const nodes = others()
-    const node = nodes[this.#asked % nodes.length]
+    const node = nodes[this.#queries % nodes.length]
     if (node === undefined || !isLeftOut()) {
-      this.#stay()
+      this.#clearRemoval()
       return
     }
-    this.#asked++
-    const standing = await standingBy(ask(node), self)
-    if (standing === undefined || this.#isStopped) return
-    if (standing !== 'removed') {
-      this.#stay()
+    this.#queries++
+    const status = await queryMembership(adminOf(node), self)
+    if (status === undefined || this.#isStopped) return
+    if (status !== 'removed') {
+      this.#clearRemoval()
       return
     }
     if (this.#removal !== undefined) throw new PlatformError(ERROR_CODES.refusedByPeer, this.#removal)
-    this.#removal = leavingOf(self)
+    this.#removal = removedNodeAdvice(self)
     this.#ports.logger.log('error', this.#removal, { by: node })
-    this.#options.tell(true)
+    this.#options.onRemovalChange(true)
   }
 }
 
 /** Undefined if the peer is unreachable, has no quorum or does not support the call. */
-async function standingBy(
+async function queryMembership(
   admin: Pick<MetaAdminClient, 'standing'>,
   node: NodeId,
 ): Promise<Awaited<ReturnType<MetaAdminClient['standing']>> | undefined> {

@@ -21,7 +21,7 @@ interface Lookup {
 }
 
 /** The lookups of one topic. */
-interface Wanted {
+interface TopicLookups {
   readonly topic: string
   readonly lookups: Lookup[]
 }
@@ -45,17 +45,17 @@ export class RetainedLookups {
       this.#waiting.push({ topic, resolve, reject })
       if (this.#isReading) return
       this.#isReading = true
-      queueMicrotask(() => void this.#answerAll())
+      queueMicrotask(() => void this.#drain())
     })
   }
 
-  async #answerAll(): Promise<void> {
+  async #drain(): Promise<void> {
     while (this.#waiting.size > 0) {
       const lookups = Array.from({ length: Math.min(this.#waiting.size, TOPICS_MAX) }, () =>
         must(this.#waiting.shift(), 'the queue is not empty'),
       )
       try {
-        await this.#answer(lookups)
+        await this.#readBatch(lookups)
       } catch (error) {
         for (const { reject } of lookups) reject(error)
       }
@@ -63,10 +63,10 @@ export class RetainedLookups {
     this.#isReading = false
   }
 
-  async #answer(lookups: readonly Lookup[]): Promise<void> {
+  async #readBatch(lookups: readonly Lookup[]): Promise<void> {
     const all = byTopic(lookups)
     const heads = await this.#kv.getMany(all.map(({ topic }) => this.#keys.retainedHead(TENANT_DEFAULT, topic)))
-    const found: Wanted[] = []
+    const found: TopicLookups[] = []
     let bytes = 0
     for (const [at, wanted] of all.entries()) {
       const head = heads[at] && decodeHead(heads[at])
@@ -77,14 +77,14 @@ export class RetainedLookups {
       found.push(wanted)
       bytes += head.sizeBytes
       if (bytes < READ_BYTES) continue
-      await this.#answerFound(found.splice(0))
+      await this.#readBodies(found.splice(0))
       bytes = 0
     }
-    if (found.length > 0) await this.#answerFound(found)
+    if (found.length > 0) await this.#readBodies(found)
   }
 
   /** A message may have been removed since its head was read. */
-  async #answerFound(found: readonly Wanted[]): Promise<void> {
+  async #readBodies(found: readonly TopicLookups[]): Promise<void> {
     const bodies = await this.#kv.getMany(found.map(({ topic }) => this.#keys.retainedBody(TENANT_DEFAULT, topic)))
     let bytes = 0
     for (const [at, { topic, lookups }] of found.entries()) {
@@ -102,8 +102,8 @@ export class RetainedLookups {
   }
 }
 
-function byTopic(lookups: readonly Lookup[]): readonly Wanted[] {
-  const wanted = new Map<string, Wanted>()
+function byTopic(lookups: readonly Lookup[]): readonly TopicLookups[] {
+  const wanted = new Map<string, TopicLookups>()
   for (const lookup of lookups) {
     const { topic } = lookup
     const others = wanted.get(topic)

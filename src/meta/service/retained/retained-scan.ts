@@ -34,10 +34,10 @@ export async function scanRetained(
   let limit = Math.min(Math.max(count, PAGE_PAIRS_MIN), PAGE_PAIRS_MAX)
   while (Buffer.compare(from, lt) < 0) {
     const page = await kv.scan({ gte: from, lt, limit })
-    let leap: Buffer | undefined
+    let seekKey: Buffer | undefined
     let matched = false
     for (const pair of page) {
-      if (leap !== undefined && Buffer.compare(pair.key, leap) < 0) continue
+      if (seekKey !== undefined && Buffer.compare(pair.key, seekKey) < 0) continue
       const topic = topicOfKey(pair.key, tenantBytes)
       if (matches(filter, topic)) {
         matched = true
@@ -46,15 +46,15 @@ export async function scanRetained(
         const next = nextCandidate(levels, topic.split('/'))
         if (next === undefined) return
         const key = keys.retainedHead(tenant, next.levels.join('/'))
-        leap = next.pastChildren ? Buffer.concat([key, AFTER_CHILDREN]) : key
+        seekKey = next.pastChildren ? Buffer.concat([key, AFTER_CHILDREN]) : key
       }
     }
     const last = page.at(-1)
     if (last === undefined || page.length < limit) return
     const following = keyAfter(last.key)
-    const leaped = leap !== undefined && Buffer.compare(leap, following) > 0
-    from = leaped && leap !== undefined ? leap : following
-    limit = leaped && !matched ? PAGE_PAIRS_MIN : Math.min(limit * 2, PAGE_PAIRS_MAX)
+    const didSeek = seekKey !== undefined && Buffer.compare(seekKey, following) > 0
+    from = didSeek && seekKey !== undefined ? seekKey : following
+    limit = didSeek && !matched ? PAGE_PAIRS_MIN : Math.min(limit * 2, PAGE_PAIRS_MAX)
   }
 }
 
@@ -105,13 +105,13 @@ export async function scanSubtree(
 }
 
 /** A position in topic order: the topic itself or, with `pastChildren`, the end of its subtree. */
-interface Place {
+interface SeekTarget {
   readonly levels: readonly string[]
   readonly pastChildren: boolean
 }
 
 /** Given a topic that does not match, returns the next position at which a match is possible, if any. */
-export function nextCandidate(filter: readonly string[], topic: readonly string[]): Place | undefined {
+export function nextCandidate(filter: readonly string[], topic: readonly string[]): SeekTarget | undefined {
   if (topic[0]?.startsWith('$') === true && (filter[0] === '+' || filter[0] === '#'))
     return { levels: [AFTER_SERVER_TOPICS], pastChildren: false }
   let lastPlus = -1

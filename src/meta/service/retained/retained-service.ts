@@ -3,10 +3,10 @@
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { LoopShare } from '#base/pace/loop-share'
-import { SharedCall } from '#base/pace/shared-call'
+import { CoalescedCall } from '#base/pace/shared-call'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
-import { checkName, compareSuffix, dueOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../../codec/key.ts'
+import { checkName, compareSuffix, expiryEntryOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../../codec/key.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
 import { collectRetained, retain } from '../../command/retained-command.ts'
 import { AppliedCount } from '../applied-count.ts'
@@ -34,7 +34,7 @@ interface Match {
 }
 
 /** One group's matches, in topic order. */
-interface Part {
+interface GroupMatches {
   readonly matches: readonly Match[]
   /** The group has no further matches. */
   readonly ended: boolean
@@ -50,14 +50,14 @@ export class RetainedService {
   readonly #counts: readonly AppliedCount[]
   readonly #bytes: readonly AppliedCount[]
   /** Read barriers are shared: every SUBSCRIBE needs one, and a follower limits its pending ReadIndex requests. */
-  readonly #barriers: readonly SharedCall<void>[]
+  readonly #barriers: readonly CoalescedCall<void>[]
   readonly #lookups: readonly RetainedLookups[]
 
   constructor(groups: readonly GroupClient[], share: LoopShare, crash: (reason: Error) => void) {
     this.#groups = groups
     this.#counts = groups.map((group) => new AppliedCount(group, group.keys.retainedCount, crash))
     this.#bytes = groups.map((group) => new AppliedCount(group, group.keys.retainedBytes, crash))
-    this.#barriers = groups.map((group) => new SharedCall(() => group.barrier()))
+    this.#barriers = groups.map((group) => new CoalescedCall(() => group.barrier()))
     this.#lookups = groups.map(({ kv, keys }) => new RetainedLookups(kv, keys, share))
   }
 
@@ -84,7 +84,7 @@ export class RetainedService {
     const byGroup = this.#groups.map((group) => ({ group, writes: [] as RetainedWrite[] }))
     for (const write of writes) {
       checkName(write.topic, 'topic')
-      must(byGroup[this.#placeOf(write.topic)], 'a topic is hashed to a group that there is').writes.push(write)
+      must(byGroup[this.#ordinalOf(write.topic)], 'a topic is hashed to a group that there is').writes.push(write)
     }
     await Promise.all(byGroup.flatMap(({ group, writes: part }) => retainIn(group, part, nowMs)))
   }
@@ -95,11 +95,11 @@ export class RetainedService {
       await Promise.all(this.#barriers.map((barrier) => barrier.join()))
       return (after, count, nowMs) => this.#readMatches({ filter, nowMs }, after, count)
     }
-    const place = this.#placeOf(filter)
-    await must(this.#barriers[place], 'a topic has a group').join()
+    const ordinal = this.#ordinalOf(filter)
+    await must(this.#barriers[ordinal], 'a topic has a group').join()
     return async (after, _count, nowMs) => {
       const isPassed = after !== undefined && this.#isAtOrBefore(filter, after)
-      const value = isPassed ? undefined : await must(this.#lookups[place], 'a topic has a group').find(filter)
+      const value = isPassed ? undefined : await must(this.#lookups[ordinal], 'a topic has a group').find(filter)
       return { values: value === undefined || isExpired(value.expiryMs, nowMs) ? [] : [value], isLast: true }
     }
   }
@@ -140,7 +140,7 @@ export class RetainedService {
         const pairs = await group.kv.scan({ gte, lt, limit: COLLECT_DUES_MAX })
         const last = pairs.at(-1)
         if (last === undefined) break
-        const dues = pairs.map(({ key }) => dueOf(key))
+        const dues = pairs.map(({ key }) => expiryEntryOf(key))
         await group.submit(collectRetained(nowMs, dues))
         total += dues.length
         gte = keyAfter(last.key)
@@ -149,7 +149,7 @@ export class RetainedService {
     return total
   }
 
-  #placeOf(topic: string): number {
+  #ordinalOf(topic: string): number {
     return crc32c(placementBytes(TENANT_DEFAULT, topic)) % this.#groups.length
   }
 }
@@ -175,7 +175,7 @@ function retainIn(group: GroupClient, writes: readonly RetainedWrite[], nowMs: n
 const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
 
 /** Merges the groups' matches, up to the first topic after which some group may have unread ones. */
-function merge(parts: readonly Part[]): Match[] {
+function merge(parts: readonly GroupMatches[]): Match[] {
   if (parts.length === 1) return [...must(parts[0], 'there is one').matches]
   let horizon: Buffer | undefined
   for (const { matches, ended } of parts) {
@@ -188,7 +188,7 @@ function merge(parts: readonly Part[]): Match[] {
 }
 
 /** Up to `count` heads that match. */
-async function matchesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<Part> {
+async function matchesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<GroupMatches> {
   const found: Match[] = []
   await scanRetained(group.kv, group.keys, TENANT_DEFAULT, query.filter, after, count, (topic, { key, value }) => {
     const head = decodeHead(value)
@@ -199,9 +199,9 @@ async function matchesIn(group: GroupClient, query: Query, after: string | undef
 }
 
 /** Reads up to `count` bodies under a prefix directly. All of them match, so the heads are not needed. */
-function bodiesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<Part> {
+function bodiesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<GroupMatches> {
   const limit = { count, bytes: READ_BYTES }
-  return group.kv.whole(async (kv) => {
+  return group.kv.stableRead(async (kv) => {
     const found: Match[] = []
     const ended = await scanSubtree(kv, group.keys, TENANT_DEFAULT, query.filter, after, limit, (topic, { key, value }) => {
       found.push({ group, key, topic, sizeBytes: value.length, body: value })

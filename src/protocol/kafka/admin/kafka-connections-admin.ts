@@ -3,13 +3,13 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { CONNECTION_FIELDS, CONNECTION_QUERY, ConnectionDirectory, type ConnectionRegistry } from '#broker'
-import type { EveryNode } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import { type ApiRoute, pageOf, route } from '#contract/http/route'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
 const CONNECTION = z.object(CONNECTION_FIELDS).meta({ id: 'KafkaConnection' })
 
-export function kafkaConnectionRoutes(nodes: EveryNode, registry: ConnectionRegistry, protocol: string): readonly ApiRoute[] {
+export function kafkaConnectionRoutes(nodes: ClusterQueries, registry: ConnectionRegistry, protocol: string): readonly ApiRoute[] {
   const directory = new ConnectionDirectory(nodes, 'kafkaConnections', registry, [protocol])
   return [
     route(

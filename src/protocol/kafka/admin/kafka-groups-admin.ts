@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, COUNT_GIVEN, missingIn, PAGE_QUERY, pageOf, route, TIME, TIME_GIVEN } from '#contract/http/route'
+import { type ApiRoute, COUNT_PARAM, missingIn, PAGE_QUERY, pageOf, route, TIME, TIME_PARAM } from '#contract/http/route'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupSummary, ResetTarget } from '../group/group-directory.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
@@ -93,7 +93,7 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
   const body = z
     .strictObject({
       to: z
-        .union([z.enum(['earliest', 'latest']), COUNT.min(0), COUNT_GIVEN, TIME_GIVEN.transform((timeMs) => ({ timeMs }))])
+        .union([z.enum(['earliest', 'latest']), COUNT.min(0), COUNT_PARAM, TIME_PARAM.transform((timeMs) => ({ timeMs }))])
         .describe('"earliest", "latest", an offset, or a time (RFC 3339). Out-of-range offsets are clamped.'),
       topic: z
         .string()

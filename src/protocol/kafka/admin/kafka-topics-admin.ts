@@ -8,9 +8,9 @@ import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { orTimeout, Refusal, unknownTopic } from '../topic/refusal.ts'
 import { SOURCE } from '../topic/setting/shown-settings.ts'
 import { type SettingChange, TOPIC_SETTINGS } from '../topic/setting/topic-settings.ts'
-import type { TopicSide } from '../topic/topic-side.ts'
+import type { TopicDeps } from '../topic/topic-side.ts'
 import type { KnownTopic } from '../topic/topics.ts'
-import { type ClusterFigures, PartitionFigures } from './partition-figures.ts'
+import { type ClusterPartitionStats, PartitionStatsCollector } from './partition-figures.ts'
 
 export const KAFKA_TAG = 'Kafka'
 
@@ -61,21 +61,21 @@ const FIELDS: ReadonlyMap<KafkaError, string> = new Map([
   [KAFKA_ERROR.invalidConfig, 'body.settings'],
 ])
 
-export function kafkaTopicRoutes(side: TopicSide): readonly ApiRoute[] {
-  const figures = new PartitionFigures(side.context, side.topics)
+export function kafkaTopicRoutes(deps: TopicDeps): readonly ApiRoute[] {
+  const stats = new PartitionStatsCollector(deps.context, deps.topics)
   const show = async (name: string): Promise<z.input<typeof TOPIC>> => {
-    const topic = await named(side, name)
-    return shownOf(side, topic, await figures.of([topic]))
+    const topic = await requireTopic(deps, name)
+    return topicReply(deps, topic, await stats.of([topic]))
   }
   const one = { path: '/kafka/topics/{name}', tag: KAFKA_TAG, params: NAME }
   return [
-    listRoute(side, figures),
-    createRoute(side, show),
+    listRoute(deps, stats),
+    createRoute(deps, show),
     route(
       { ...one, method: 'get', summary: 'Show a Kafka topic', role: 'viewer', reply: TOPIC, failures: [ERROR_CODES.notFound] },
       ({ params: { name } }) => show(name),
     ),
-    changeRoute(side, show),
+    changeRoute(deps, show),
     route(
       {
         ...one,
@@ -84,14 +84,14 @@ export function kafkaTopicRoutes(side: TopicSide): readonly ApiRoute[] {
         role: 'operator',
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },
-      async ({ params: { name } }) => throwIfRefused(await side.topics.changes.remove(name)),
+      async ({ params: { name } }) => throwIfRefused(await deps.topics.changes.remove(name)),
     ),
-    partitionsRoute(side, figures),
-    settingsRoute(side),
+    partitionsRoute(deps, stats),
+    settingsRoute(deps),
   ]
 }
 
-const listRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =>
+const listRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
   route(
     {
       method: 'get',
@@ -103,19 +103,19 @@ const listRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =>
       reply: pageOf(TOPIC),
     },
     async ({ query: { after, limit, contains } }) => {
-      await orTimeout(side.topics.upToDate())
-      const all = side.topics.all().filter(({ name }) => name.includes(contains))
+      await orTimeout(deps.topics.upToDate())
+      const all = deps.topics.all().filter(({ name }) => name.includes(contains))
       const rest = all.filter(({ name }) => after === undefined || name > after)
       const page = rest.slice(0, limit)
-      const found = await figures.of(page)
+      const found = await stats.of(page)
       const next = rest.length > limit ? page.at(-1)?.name : undefined
-      return { data: page.map((topic) => shownOf(side, topic, found)), meta: { next, total: all.length, ...missingIn(found.missing) } }
+      return { data: page.map((topic) => topicReply(deps, topic, found)), meta: { next, total: all.length, ...missingIn(found.missing) } }
     },
   )
 
 type Show = (name: string) => Promise<z.input<typeof TOPIC>>
 
-const createRoute = ({ topics }: TopicSide, show: Show): ApiRoute =>
+const createRoute = ({ topics }: TopicDeps, show: Show): ApiRoute =>
   route(
     {
       method: 'post',
@@ -142,7 +142,7 @@ const createRoute = ({ topics }: TopicSide, show: Show): ApiRoute =>
     },
   )
 
-const changeRoute = ({ topics: { changes } }: TopicSide, show: Show): ApiRoute =>
+const changeRoute = ({ topics: { changes } }: TopicDeps, show: Show): ApiRoute =>
   route(
     {
       method: 'patch',
@@ -174,7 +174,7 @@ const changeRoute = ({ topics: { changes } }: TopicSide, show: Show): ApiRoute =
     },
   )
 
-const partitionsRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =>
+const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRoute =>
   route(
     {
       method: 'get',
@@ -187,12 +187,12 @@ const partitionsRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =
       failures: [ERROR_CODES.notFound],
     },
     async ({ params: { name } }) => {
-      const { partitions } = side.context
-      const topic = await named(side, name)
-      const found = await figures.of([topic])
+      const { partitions } = deps.context
+      const topic = await requireTopic(deps, name)
+      const found = await stats.of([topic])
       const data = Array.from({ length: topic.partitionCount }, async (_, partition) => {
-        const log = side.topics.logOf(topic, partition)
-        const { leader, replicas = [] } = log === undefined ? {} : partitions.placeOf(log)
+        const log = deps.topics.logOf(topic, partition)
+        const { leader, replicas = [] } = log === undefined ? {} : partitions.replicaSetOf(log)
         const { firstOffset, endOffset, bytes } = found.of(topic, partition)
         const placed = { partition, leader, replicas: [...replicas], firstOffset }
         if (topic.filter === undefined) return { ...placed, endOffset, bytes }
@@ -203,7 +203,7 @@ const partitionsRoute = (side: TopicSide, figures: PartitionFigures): ApiRoute =
     },
   )
 
-const settingsRoute = (side: TopicSide): ApiRoute =>
+const settingsRoute = (deps: TopicDeps): ApiRoute =>
   route(
     {
       method: 'get',
@@ -216,8 +216,8 @@ const settingsRoute = (side: TopicSide): ApiRoute =>
       failures: [ERROR_CODES.notFound],
     },
     async ({ params }) => {
-      const { settings } = await named(side, params.name)
-      const all = side.settings
+      const { settings } = await requireTopic(deps, params.name)
+      const all = deps.settings
         .ofTopic(settings, false)
         .map(({ name, value, source }) => ({ name, value, isSet: source === SOURCE.topic, effect: TOPIC_SETTINGS.get(name)?.effect }))
       return { data: all.filter(({ isSet, effect }) => isSet || effect !== undefined) }
@@ -225,7 +225,7 @@ const settingsRoute = (side: TopicSide): ApiRoute =>
   )
 
 /** Falls back to this node's cached topic when the meta service is unreachable. */
-async function named({ topics }: TopicSide, name: string): Promise<KnownTopic> {
+async function requireTopic({ topics }: TopicDeps, name: string): Promise<KnownTopic> {
   await topics.upToDate().catch((error: unknown) => {
     if (topics.byName(name) === undefined) throw error
   })
@@ -234,16 +234,16 @@ async function named({ topics }: TopicSide, name: string): Promise<KnownTopic> {
   return topic
 }
 
-function shownOf({ context }: TopicSide, topic: KnownTopic, found: ClusterFigures): z.input<typeof TOPIC> {
+function topicReply({ context }: TopicDeps, topic: KnownTopic, found: ClusterPartitionStats): z.input<typeof TOPIC> {
   const { name, filter, partitionCount, settings } = topic
-  const replicas = context.standing === undefined ? 1 : (topic.replicas ?? context.config().engine.defaultReplicas)
+  const replicas = context.liveness === undefined ? 1 : (topic.replicas ?? context.config().engine.defaultReplicas)
   const shown = { name, id: Buffer.from(topic.id, 'hex').toString('base64url'), partitions: partitionCount, replicas }
   if (filter !== undefined) return { ...shown, filter, settings: {} }
   let [messages, bytes] = [0, 0]
   for (let partition = 0; partition < partitionCount; partition++) {
-    const figures = found.of(topic, partition)
-    messages += figures.endOffset - figures.firstOffset
-    bytes += figures.bytes
+    const stats = found.of(topic, partition)
+    messages += stats.endOffset - stats.firstOffset
+    bytes += stats.bytes
   }
   return { ...shown, messages, bytes, settings }
 }

@@ -19,9 +19,9 @@ export interface Endpoints {
 }
 
 /** This node's endpoints, as advertised by itself or by other nodes. */
-export function endpointsOf({ kafka, nodeIp }: Config, teller: 'self' | 'others'): Endpoints {
+export function endpointsOf({ kafka, nodeIp }: Config, advertiser: 'self' | 'others'): Endpoints {
   // Nodes that reach each other by loopback are on one machine.
-  const ofWildcard = teller === 'self' || isLoopback(nodeIp) || isWildcard(nodeIp) ? undefined : nodeIp
+  const ofWildcard = advertiser === 'self' || isLoopback(nodeIp) || isWildcard(nodeIp) ? undefined : nodeIp
   const plain = readAdvertised(kafka.advertisedAddress)
   const tls = readAdvertised(kafka.advertisedTlsAddress)
   const host = plain?.host ?? (isWildcard(kafka.bind) ? ofWildcard : kafka.bind)

@@ -23,14 +23,14 @@ export interface Brokers {
   /** The live broker that owns `key`. A membership change moves only the keys of the affected node. */
   pick(key: string): number
   /** `changed` is called after `live` has changed. */
-  follow(changed: () => void): void
+  watch(changed: () => void): void
 }
 
 /**
  * Computes a response and probes the brokers it names, recomputing it if one is dead. The Java admin client looks a broker up once and
  * then retries it for a minute (D-884).
  */
-export async function namingLiveNodes<Answer>(
+export async function withLiveBrokers<Answer>(
   brokers: Pick<Brokers, 'check' | 'live'>,
   answer: () => Answer | Promise<Answer>,
   nodesOf: (answer: Answer) => readonly number[],

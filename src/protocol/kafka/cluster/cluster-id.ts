@@ -15,11 +15,11 @@ export async function loadClusterId(
   isWanted: () => boolean,
 ): Promise<string> {
   const table = tables.table('kafka-cluster', (value) => (typeof value === 'string' ? value : undefined))
-  await table.follow(() => {})
+  await table.watch(() => {})
   while (!table.entries.has(ENTRY) && isWanted()) {
     // Command lines would take an id that begins with '-' for an option.
-    const drawn = random.bytes(16).toString('base64url').replace(/^-/, 'A')
-    const isAdded = await table.add(ENTRY, drawn).catch((error: unknown) => {
+    const generated = random.bytes(16).toString('base64url').replace(/^-/, 'A')
+    const isAdded = await table.add(ENTRY, generated).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
       return false
     })

@@ -6,25 +6,25 @@ import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
 import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
-import { nodeInCharge } from '#base/rendezvous'
+import { rendezvousOwner } from '#base/rendezvous'
 import { isCount, isString, objectOf, optional } from '#base/text/json-shape'
-import type { PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueryClient } from '#contract/client/cluster/every-node'
 import type { KafkaContext } from '../context.ts'
 import type { Caller } from '../service.ts'
 import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'
 import type { BrokerAddress, Brokers } from './brokers.ts'
 import { loadClusterId } from './cluster-id.ts'
 
-interface Greeting {
+interface Heartbeat {
   readonly node: number
   /** Absent while the node takes no Kafka clients. */
   readonly endpoints?: Endpoints | undefined
 }
 
 const isEndpoint = optional(objectOf({ host: optional(isString), port: (port) => isCount(port) && (port as number) <= 0xffff }))
-const isGreeting = objectOf({ node: isCount, endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })) })
+const isHeartbeat = objectOf({ node: isCount, endpoints: optional(objectOf({ plain: isEndpoint, tls: isEndpoint })) })
 
-type Greetings = { greet(greeting: Greeting): Promise<Greeting> }
+type HeartbeatRpc = { greet(heartbeat: Heartbeat): Promise<Heartbeat> }
 
 interface Peer {
   readonly endpoints: Endpoints | undefined
@@ -34,7 +34,7 @@ interface Peer {
 
 const ROUND_MS = 400
 /** Interval on nodes that do not serve Kafka, which learn nearly everything from incoming heartbeats. */
-const ONLOOKER_ROUND_MS = 2_000
+const OBSERVER_ROUND_MS = 2_000
 const REPLY_MS = 1_000
 const SILENT_ROUNDS = 3
 const CONFIRM_MS = 2_000
@@ -54,11 +54,11 @@ export class LiveBrokers implements Brokers, Component {
   readonly #serves: boolean
   readonly #own: Endpoints
   /** Undefined while Kafka is off. */
-  readonly #others: PartOfNodes<Greetings> | undefined
+  readonly #others: ClusterQueryClient<HeartbeatRpc> | undefined
   readonly #peers = new Map<number, Peer>()
   /** In-flight probes, by node. */
   readonly #checks = new Map<number, Promise<void>>()
-  readonly #followers: (() => void)[] = []
+  readonly #watchers: (() => void)[] = []
   #clusterId = ''
   #live: readonly number[]
   #round = 0
@@ -74,15 +74,15 @@ export class LiveBrokers implements Brokers, Component {
     this.#live = [this.self]
     this.#serves = servesKafka(context)
     this.#own = endpointsOf(context.config(), 'self')
-    const greet = async (greeting: Greeting): Promise<Greeting> => {
-      if (!isGreeting(greeting)) return this.#greeting
-      const { node, endpoints } = greeting
+    const greet = async (heartbeat: Heartbeat): Promise<Heartbeat> => {
+      if (!isHeartbeat(heartbeat)) return this.#heartbeat
+      const { node, endpoints } = heartbeat
       if (node !== this.self) this.#peers.set(node, { endpoints, round: this.#round })
       this.#update()
-      return this.#greeting
+      return this.#heartbeat
     }
-    const hasOthers = isKafkaOn(context.config()) && context.standing !== undefined
-    this.#others = hasOthers ? context.nodes.share<Greetings>('kafkaBrokers', { greet }) : undefined
+    const hasOthers = isKafkaOn(context.config()) && context.liveness !== undefined
+    this.#others = hasOthers ? context.nodes.share<HeartbeatRpc>('kafkaBrokers', { greet }) : undefined
   }
 
   get clusterId(): string {
@@ -113,25 +113,25 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   pick(key: string): number {
-    return nodeInCharge(this.#live, key)
+    return rendezvousOwner(this.#live, key)
   }
 
-  follow(changed: () => void): void {
-    this.#followers.push(changed)
+  watch(changed: () => void): void {
+    this.#watchers.push(changed)
   }
 
   async start(): Promise<void> {
     const { ports, tables, config } = this.#context
     if (!isKafkaOn(config())) return
     this.#clusterId = await loadClusterId(ports, tables, () => !this.#isStopped)
-    await this.#greetAll()
+    await this.#heartbeatAll()
     this.#arm()
   }
 
   /** Announces that this node's listeners have opened or are about to close. Resolves once reachable peers know. */
   async announce(isOpen: boolean): Promise<void> {
     this.#isOpen = isOpen
-    await this.#greetAll()
+    await this.#heartbeatAll()
   }
 
   interrupt(): void {
@@ -152,9 +152,9 @@ export class LiveBrokers implements Brokers, Component {
   }
 
   /** A node cut off from the meta service advertises no endpoints. */
-  get #greeting(): Greeting {
-    const { config, standing } = this.#context
-    const takesClients = this.#isOpen && standing?.hasMetadata !== false
+  get #heartbeat(): Heartbeat {
+    const { config, liveness } = this.#context
+    const takesClients = this.#isOpen && liveness?.hasMetadata !== false
     return takesClients ? { node: this.self, endpoints: endpointsOf(config(), 'others') } : { node: this.self }
   }
 
@@ -162,20 +162,20 @@ export class LiveBrokers implements Brokers, Component {
   #arm(): void {
     if (this.#isStopped || this.#others === undefined) return
     const { clock, crash } = this.#context.ports
-    this.#timer = clock.after(this.#serves ? ROUND_MS : ONLOOKER_ROUND_MS, () => {
+    this.#timer = clock.after(this.#serves ? ROUND_MS : OBSERVER_ROUND_MS, () => {
       this.#arm()
-      this.#greetAll()
+      this.#heartbeatAll()
         .then((round) => this.#dropSilent(round))
         .catch((error: unknown) => crash(errorOf(error)))
     })
   }
 
   /** Resolves with the number of the round. */
-  async #greetAll(): Promise<number> {
+  async #heartbeatAll(): Promise<number> {
     const round = ++this.#round
-    const replies = await this.#others?.all('greet', [this.#greeting], { withinMs: REPLY_MS }).catch(ignoreFailure)
+    const replies = await this.#others?.all('greet', [this.#heartbeat], { withinMs: REPLY_MS }).catch(ignoreFailure)
     for (const { node, value } of replies?.answers ?? []) {
-      if (!isGreeting(value)) continue
+      if (!isHeartbeat(value)) continue
       // A heartbeat received since the round started is newer than this reply.
       if (node !== this.self && round > (this.#peers.get(node)?.round ?? 0)) this.#peers.set(node, { endpoints: value.endpoints, round })
     }
@@ -187,10 +187,10 @@ export class LiveBrokers implements Brokers, Component {
   /** A probe does not count as a round, so clients cannot speed up failure detection. */
   async #checkPeer(node: number): Promise<void> {
     const round = this.#round
-    const reply = await this.#others?.at(node, 'greet', [this.#greeting], REPLY_MS).catch(ignoreFailure)
+    const reply = await this.#others?.at(node, 'greet', [this.#heartbeat], REPLY_MS).catch(ignoreFailure)
     if (reply !== undefined) return
     const isInDoubt = (): boolean => this.#live.includes(node) && (this.#peers.get(node)?.round ?? 0) <= round
-    for (let looks = 0; looks < CHECK.looksMax && !this.#isStopped && isInDoubt(); looks++)
+    for (let polls = 0; polls < CHECK.looksMax && !this.#isStopped && isInDoubt(); polls++)
       await sleep(this.#context.ports.clock, CHECK.pauseMs)
   }
 
@@ -212,12 +212,12 @@ export class LiveBrokers implements Brokers, Component {
   #update(): void {
     const others = [...this.#peers].filter(([, { endpoints }]) => endpoints !== undefined).map(([node]) => node)
     // A node cut off from the meta service redirects its clients to the others.
-    const isOfUse = this.#serves && this.#context.standing?.hasMetadata !== false
-    const live = (isOfUse || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
+    const isServing = this.#serves && this.#context.liveness?.hasMetadata !== false
+    const live = (isServing || others.length === 0 ? [this.self, ...others] : others).sort((a, b) => a - b)
     if (this.#isStopped || live.join() === this.#live.join()) return
     if (this.#live.some((node) => !live.includes(node))) this.#missedAtMs = this.#context.ports.clock.monotonic()
     this.#live = live
     if (this.#serves) this.#context.ports.logger.log('info', 'the nodes that serve Kafka clients have changed', { nodes: live.join(' ') })
-    for (const changed of this.#followers) changed()
+    for (const changed of this.#watchers) changed()
   }
 }

@@ -23,15 +23,15 @@ export class WireWriter {
   }
 
   int8(value: number): void {
-    this.#at = this.#room(1).writeInt8(value, this.#at)
+    this.#at = this.#reserve(1).writeInt8(value, this.#at)
   }
 
   int16(value: number): void {
-    this.#at = this.#room(2).writeInt16BE(value, this.#at)
+    this.#at = this.#reserve(2).writeInt16BE(value, this.#at)
   }
 
   int32(value: number): void {
-    this.#at = this.#room(4).writeInt32BE(value, this.#at)
+    this.#at = this.#reserve(4).writeInt32BE(value, this.#at)
   }
 
   int64(value: number): void {
@@ -42,7 +42,7 @@ export class WireWriter {
   }
 
   uuid(hex: string): void {
-    this.#room(16).write(hex, this.#at, 16, 'hex')
+    this.#reserve(16).write(hex, this.#at, 16, 'hex')
     this.#at += 16
   }
 
@@ -52,7 +52,7 @@ export class WireWriter {
     if (this.isFlexible) this.#varint(length + 1)
     else this.int16(length)
     if (value === null) return
-    const bytes = this.#room(length)
+    const bytes = this.#reserve(length)
     bytes.fill(0x20, this.#at + bytes.write(value, this.#at, length, 'utf8'), this.#at + length)
     this.#at += length
   }
@@ -66,7 +66,7 @@ export class WireWriter {
   /** `bytes` must not be modified afterwards. */
   raw(bytes: Buffer): void {
     if (bytes.length <= COPIED_BYTES_MAX) {
-      bytes.copy(this.#room(bytes.length), this.#at)
+      bytes.copy(this.#reserve(bytes.length), this.#at)
       this.#at += bytes.length
       return
     }
@@ -86,7 +86,7 @@ export class WireWriter {
   }
 
   #varint(value: number): void {
-    const bytes = this.#room(5)
+    const bytes = this.#reserve(5)
     this.#at = writeVarint(bytes, value, this.#at)
   }
 
@@ -100,7 +100,7 @@ export class WireWriter {
     this.#piecesBytes += piece.length
   }
 
-  #room(length: number): Buffer {
+  #reserve(length: number): Buffer {
     if (this.#at + length <= this.#bytes.length) return this.#bytes
     const open = this.#at - this.#start
     const larger = Buffer.allocUnsafe(Math.max(2 * (open + length), 4096))

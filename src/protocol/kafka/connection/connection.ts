@@ -15,17 +15,17 @@ import {
   type SaslPeer,
 } from '#broker'
 import { readHeader } from '../codec/api.ts'
-import { NO_RIGHTS, RuleRights } from '../security/rule-rights.ts'
+import { AclPermissions, NO_PERMISSIONS } from '../security/rule-rights.ts'
 import { respondRaw, type SaslCaller } from '../security/sasl.ts'
-import type { Rights } from '../service.ts'
+import type { KafkaPermissions } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
 import type { Dispatcher, Response } from './dispatcher.ts'
-import { Intake, type IntakeGround, type SideOwner } from './intake.ts'
-import { Outlet, type OutletGround } from './outlet.ts'
-import { objectionToSize } from './request-size.ts'
+import { type ConnectionControl, RequestReceiver, type RequestReceiverDeps } from './intake.ts'
+import { ResponseSender, type ResponseSenderDeps } from './outlet.ts'
+import { checkRequestSize } from './request-size.ts'
 
 /** Dependencies shared by all connections. */
-export interface ConnectionGround extends SaslDeps, IntakeGround, OutletGround {
+export interface KafkaConnectionDeps extends SaslDeps, RequestReceiverDeps, ResponseSenderDeps {
   readonly dispatcher: Dispatcher
   readonly refusals: RefusalLog
   readonly deadlines: DeadlineWheel
@@ -35,7 +35,7 @@ export interface ConnectionGround extends SaslDeps, IntakeGround, OutletGround {
   readonly crash: (reason: Error) => void
 }
 
-interface Turn {
+interface InFlightRequest {
   readonly overlaps: boolean
   readonly bytes: number
   /** Undefined until the handler completes. */
@@ -43,12 +43,12 @@ interface Turn {
 }
 
 /** Per-connection limits on in-flight requests. */
-const TURNS_MAX = 64
-const TURNS_BYTES_MAX = 16 * 1024 * 1024
+const IN_FLIGHT_MAX = 64
+const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
 export const LOGIN_MS_MAX = 30_000
 export const IDLE_MS_MAX = 10 * 60_000
 /** Time allowed for the remaining requests after the client's EOF. */
-const LEFT_MS_MAX = 30_000
+const DRAIN_MS_MAX = 30_000
 /** How long requests in flight may take when the node stops. */
 const SHUTDOWN_MS_MAX = 2_000
 /** The only request whose response is commonly megabytes. */
@@ -56,7 +56,7 @@ const FETCH_KEY = 1
 /** Limit on client-supplied strings in log lines. */
 const LOGGED_LENGTH_MAX = 256
 
-export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCaller, SaslPeer, SideOwner, Expiring {
+export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCaller, SaslPeer, ConnectionControl, Expiring {
   readonly borrowsChunks = true
   readonly address: string
   readonly isTls: boolean
@@ -64,21 +64,21 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   readonly certificate: ClientCertificate | undefined
   readonly login: SaslLogin
   usesRawSasl = false
-  readonly #ground: ConnectionGround
+  readonly #deps: KafkaConnectionDeps
   readonly #channel: Channel
   readonly #released: () => void
-  readonly #intake: Intake
-  readonly #outlet: Outlet
-  readonly #turns: Turn[] = []
+  readonly #receiver: RequestReceiver
+  readonly #sender: ResponseSender
+  readonly #inFlight: InFlightRequest[] = []
   readonly #onClosed = new Set<() => void>()
   readonly #acceptedMs: number
   /** When a request last started or completed. */
   #activeMs: number
   /** Time of the client's EOF; Infinity until then. */
-  #leftMs = Number.POSITIVE_INFINITY
+  #eofMs = Number.POSITIVE_INFINITY
   #watchedMs = Number.POSITIVE_INFINITY
   #clientId: string | undefined
-  #rights = NO_RIGHTS
+  #permissions = NO_PERMISSIONS
   #onShutDown: (() => void) | undefined
   #isSizeChecked = false
   #isYielding = false
@@ -88,19 +88,19 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   #isChannelClosed = false
 
   /** `released` is called once, when the channel is closed and no request is left to begin. */
-  constructor(ground: ConnectionGround, channel: Channel, released: () => void) {
-    this.#ground = ground
+  constructor(deps: KafkaConnectionDeps, channel: Channel, released: () => void) {
+    this.#deps = deps
     this.#channel = channel
     this.#released = released
     this.address = unmapped(hostOf(channel.remote))
     this.isTls = channel.transport === 'tls'
     this.localHost = unmapped(channel.localHost?.() ?? '127.0.0.1')
     this.certificate = channel.certificate
-    this.login = new SaslLogin(ground, this)
-    this.#intake = new Intake(ground, channel, this)
-    this.#outlet = new Outlet(ground, channel, this)
-    this.#acceptedMs = this.#activeMs = ground.clock.monotonic()
-    this.#watch()
+    this.login = new SaslLogin(deps, this)
+    this.#receiver = new RequestReceiver(deps, channel, this)
+    this.#sender = new ResponseSender(deps, channel, this)
+    this.#acceptedMs = this.#activeMs = deps.clock.monotonic()
+    this.#updateDeadline()
   }
 
   get userName(): string | undefined {
@@ -116,8 +116,8 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     return this.login.account?.superuser === true
   }
 
-  get rights(): Rights {
-    return this.#rights
+  get permissions(): KafkaPermissions {
+    return this.#permissions
   }
 
   get isClosed(): boolean {
@@ -126,41 +126,41 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
 
   whenClosed(closed: () => void): () => void {
     this.#onClosed.add(closed)
-    if (this.#isClosed) this.#ground.clock.endOfJob(() => this.#endWaits())
+    if (this.#isClosed) this.#deps.clock.endOfJob(() => this.#endWaits())
     return () => this.#onClosed.delete(closed)
   }
 
   close(why: string): void {
     if (this.#isEnding) return
-    this.#tellClosed(why)
-    this.#takeNoMore()
+    this.#logClose(why)
+    this.#stopReceiving()
     this.#send()
   }
 
   expel(why: string): void {
-    if (!this.#isEnding) this.#tellClosed(why)
+    if (!this.#isEnding) this.#logClose(why)
     this.destroy()
   }
 
-  refused(sentence: string, fields: Readonly<Record<string, string | number | undefined>> = {}): void {
+  refused(message: string, fields: Readonly<Record<string, string | number | undefined>> = {}): void {
     const cut = Object.entries({ user: this.login.name, ...fields }).map(([name, value]) => [
       name,
       typeof value === 'string' ? value.slice(0, LOGGED_LENGTH_MAX) : value,
     ])
     const clientId = this.#clientId?.slice(0, LOGGED_LENGTH_MAX)
     // Deduplicate by address too, since many clients use their library's default id.
-    this.#ground.refusals.refused({ clientId, address: this.address }, sentence, Object.fromEntries(cut), `${this.address} ${clientId}`)
+    this.#deps.refusals.refused({ clientId, address: this.address }, message, Object.fromEntries(cut), `${this.address} ${clientId}`)
   }
 
   onAccessChanged(access: Access | undefined): void {
-    this.#rights = access === undefined ? NO_RIGHTS : new RuleRights(this.#ground.security, access, this)
+    this.#permissions = access === undefined ? NO_PERMISSIONS : new AclPermissions(this.#deps.security, access, this)
   }
 
   /** Changed ACL rules need no action here, because every request is authorized. */
   reauthorize(): void {
     const refusal = this.login.reauthorize()
     if (refusal !== undefined) this.expel(refusal.why)
-    else this.#watch()
+    else this.#updateDeadline()
   }
 
   /** Kafka has no reason code for failover: a client that loses its connection refreshes its metadata from another broker. */
@@ -171,12 +171,12 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
 
   /** Answers the requests in flight, and ends long polls early. */
   async shutDown(): Promise<void> {
-    if (this.#turns.length === 0 && this.#outlet.unreadBytes === 0) this.destroy()
-    this.#takeNoMore()
+    if (this.#inFlight.length === 0 && this.#sender.unreadBytes === 0) this.destroy()
+    this.#stopReceiving()
     this.#endWaits()
     this.#send()
     if (this.#isChannelClosed) return
-    const timeout = this.#ground.clock.after(SHUTDOWN_MS_MAX, () => this.destroy())
+    const timeout = this.#deps.clock.after(SHUTDOWN_MS_MAX, () => this.destroy())
     await new Promise<void>((resolve) => {
       this.#onShutDown = resolve
     })
@@ -184,26 +184,26 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   }
 
   destroy(): void {
-    this.#takeNoMore()
-    this.#outlet.close()
+    this.#stopReceiving()
+    this.#sender.close()
     this.#channel.destroy()
     this.#endWaits()
   }
 
   get deadlineMs(): number {
-    const { clock } = this.#ground
+    const { clock } = this.#deps
     const nowMs = clock.monotonic()
     // A connection with a pending request, such as JoinGroup, is not idle.
-    const idleMs = (this.#turns.length > 0 ? nowMs : this.#activeMs) + IDLE_MS_MAX
+    const idleMs = (this.#inFlight.length > 0 ? nowMs : this.#activeMs) + IDLE_MS_MAX
     const loginMs = this.login.isAdmissible ? nowMs + this.login.expiresAtMs - clock.realtime() : this.#acceptedMs + LOGIN_MS_MAX
-    return Math.min(idleMs, loginMs, this.#leftMs + LEFT_MS_MAX)
+    return Math.min(idleMs, loginMs, this.#eofMs + DRAIN_MS_MAX)
   }
 
   onDeadline(): void {
     const refusal = this.login.reauthorize()
     if (refusal !== undefined) this.expel(refusal.why)
     else if (!this.login.isAdmissible) this.expel('its client has not logged in within 30 seconds')
-    else if (this.#intake.frames.bytes > 0 || this.#outlet.unreadBytes > 0)
+    else if (this.#receiver.frames.bytes > 0 || this.#sender.unreadBytes > 0)
       this.expel('its client has stopped in the middle of a request or response')
     // Closing an idle connection is routine and not logged.
     else this.destroy()
@@ -211,28 +211,28 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
 
   onData(chunk: Buffer): void {
     if (this.#isEnding) return
-    this.#ground.metrics.bytesReceived.add(chunk.length)
-    const wasWaiting = this.#intake.frames.nextKey !== undefined
-    this.#intake.frames.add(chunk)
+    this.#deps.metrics.bytesReceived.add(chunk.length)
+    const wasWaiting = this.#receiver.frames.nextKey !== undefined
+    this.#receiver.frames.add(chunk)
     this.#work(!wasWaiting)
   }
 
   onDrain(): void {
-    this.#activeMs = this.#ground.clock.monotonic()
-    this.#outlet.measure()
+    this.#activeMs = this.#deps.clock.monotonic()
+    this.#sender.measure()
     this.proceed()
   }
 
   /** Requests already received are still processed: an acks=0 producer closes right after its last one. */
   onEnd(): void {
-    this.#leftMs = Math.min(this.#leftMs, this.#ground.clock.monotonic())
-    this.#watch()
+    this.#eofMs = Math.min(this.#eofMs, this.#deps.clock.monotonic())
+    this.#updateDeadline()
     this.#endWaits()
     this.proceed()
   }
 
   onClose(): void {
-    this.#outlet.close()
+    this.#sender.close()
     this.onEnd()
     this.#isChannelClosed = true
     this.#releaseIfOver()
@@ -244,18 +244,18 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
 
   /** `hasTurn` lets the first request start without yielding to the event loop. */
   #work(hasTurn: boolean): void {
-    for (let isDue = hasTurn; this.#mayBegin() && (isDue || this.#getsShare()); isDue = false) this.#begin()
+    for (let isDue = hasTurn; this.#canStartRequest() && (isDue || this.#getsShare()); isDue = false) this.#startRequest()
     if (this.#isEnding) return
-    const isOver = this.#leftMs !== Number.POSITIVE_INFINITY && this.#intake.frames.nextKey === undefined
+    const isOver = this.#eofMs !== Number.POSITIVE_INFINITY && this.#receiver.frames.nextKey === undefined
     if (isOver) {
-      this.#takeNoMore()
+      this.#stopReceiving()
       this.#send()
-    } else this.#intake.regulate()
+    } else this.#receiver.updateBackpressure()
   }
 
   /** One chunk may hold thousands of requests. */
   #getsShare(): boolean {
-    const turn = this.#ground.share.enter()
+    const turn = this.#deps.share.enter()
     if (turn === undefined) return true
     this.#isYielding = true
     void turn.then(() => {
@@ -265,36 +265,36 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     return false
   }
 
-  #mayBegin(): boolean {
+  #canStartRequest(): boolean {
     if (this.#isEnding || this.#isYielding || !this.#checkSize()) return false
-    const key = this.#intake.frames.nextKey
+    const key = this.#receiver.frames.nextKey
     if (key === undefined) return false
-    const last = this.#turns.at(-1)
+    const last = this.#inFlight.at(-1)
     if (last !== undefined) {
-      const { dispatcher, requestPool } = this.#ground
-      const hasRoom = this.#turns.length < TURNS_MAX && this.#intake.underWayBytes < TURNS_BYTES_MAX && !requestPool.isFull
+      const { dispatcher, requestPool } = this.#deps
+      const hasRoom = this.#inFlight.length < IN_FLIGHT_MAX && this.#receiver.inFlightBytes < IN_FLIGHT_BYTES_MAX && !requestPool.isFull
       if (!last.overlaps || !hasRoom || !dispatcher.overlaps(key)) return false
     }
-    return this.#outlet.hasRoom(key === FETCH_KEY)
+    return this.#sender.hasCapacity(key === FETCH_KEY)
   }
 
   /** Once for each request, as soon as its size has come. */
   #checkSize(): boolean {
-    const size = this.#intake.frames.nextSize
+    const size = this.#receiver.frames.nextSize
     if (size === undefined || this.#isSizeChecked) return true
     const state = { isFirst: this.#clientId === undefined, isWelcome: this.login.isAdmissible }
-    const objection = objectionToSize(size, this.#ground.requestBytesMax, state)
-    if (objection !== undefined) this.close(objection)
+    const error = checkRequestSize(size, this.#deps.requestBytesMax, state)
+    if (error !== undefined) this.close(error)
     this.#isSizeChecked = true
-    return objection === undefined
+    return error === undefined
   }
 
-  #begin(): void {
-    const { dispatcher, clock, crash } = this.#ground
-    const overlaps = !this.login.isExchanging && dispatcher.overlaps(this.#intake.frames.nextKey ?? -1)
-    const frame = this.#intake.take(overlaps)
-    const turn: Turn = { overlaps, bytes: frame.length, response: undefined }
-    this.#turns.push(turn)
+  #startRequest(): void {
+    const { dispatcher, clock, crash } = this.#deps
+    const overlaps = !this.login.isExchanging && dispatcher.overlaps(this.#receiver.frames.nextKey ?? -1)
+    const frame = this.#receiver.take(overlaps)
+    const turn: InFlightRequest = { overlaps, bytes: frame.length, response: undefined }
+    this.#inFlight.push(turn)
     this.#isSizeChecked = false
     this.#activeMs = clock.monotonic()
     const fail = (error: unknown): Response => {
@@ -321,38 +321,38 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     if (this.usesRawSasl && this.login.isExchanging) return respondRaw(this, frame)
     const { header, reader } = readHeader(frame)
     this.#clientId = header.clientId
-    const { dispatcher, frameMemory } = this.#ground
+    const { dispatcher, frameMemory } = this.#deps
     return dispatcher.respond(this, header, reader, frameMemory.lend(frame))
   }
 
-  #settle(turn: Turn, response: Response): void {
+  #settle(turn: InFlightRequest, response: Response): void {
     turn.response = response
-    this.#intake.answered(turn.bytes)
-    this.#activeMs = this.#ground.clock.monotonic()
+    this.#receiver.answered(turn.bytes)
+    this.#activeMs = this.#deps.clock.monotonic()
     // Authentication may have brought the deadline forward.
-    if (!turn.overlaps) this.#watch()
+    if (!turn.overlaps) this.#updateDeadline()
     this.#send()
   }
 
   #send(): void {
-    for (let turn = this.#turns[0]; turn?.response !== undefined; turn = this.#turns[0]) {
-      this.#turns.shift()
-      this.#outlet.send(turn.response)
+    for (let turn = this.#inFlight[0]; turn?.response !== undefined; turn = this.#inFlight[0]) {
+      this.#inFlight.shift()
+      this.#sender.send(turn.response)
     }
-    if (this.#isEnding && this.#turns.length === 0) this.#outlet.end()
+    if (this.#isEnding && this.#inFlight.length === 0) this.#sender.end()
   }
 
-  #takeNoMore(): void {
+  #stopReceiving(): void {
     if (this.#isEnding) return
     this.#isEnding = true
-    this.#intake.close()
+    this.#receiver.close()
     this.#releaseIfOver()
   }
 
   /** The connection counts against the limits for as long as it holds buffered requests. */
   #releaseIfOver(): void {
     if (!this.#isEnding || !this.#isChannelClosed) return
-    this.#ground.deadlines.remove(this)
+    this.#deps.deadlines.remove(this)
     this.#released()
     this.#onShutDown?.()
   }
@@ -365,18 +365,18 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
     }
   }
 
-  #tellClosed(why: string): void {
-    this.#ground.metrics.refused.add(1)
+  #logClose(why: string): void {
+    this.#deps.metrics.refused.add(1)
     this.refused(`a Kafka connection was closed: ${why}`)
   }
 
   /** The deadline wheel handles extended deadlines itself; shortened ones must be re-added. */
-  #watch(): void {
+  #updateDeadline(): void {
     const { deadlineMs } = this
     const isCloser = deadlineMs < this.#watchedMs - 1
     this.#watchedMs = deadlineMs
     if (!isCloser || this.#isEnding) return
-    this.#ground.deadlines.remove(this)
-    this.#ground.deadlines.add(this)
+    this.#deps.deadlines.remove(this)
+    this.#deps.deadlines.add(this)
   }
 }

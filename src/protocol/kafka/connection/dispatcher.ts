@@ -65,11 +65,11 @@ export class Dispatcher {
       return NO_RESPONSE
     }
     metrics.count.add(1)
-    const begunMs = this.#clock.monotonic()
+    const startMs = this.#clock.monotonic()
     const request = readRequest(service.api, version, reader)
     const isLarge = reader.elements > ONE_TURN_ELEMENTS_MAX
     const written = (answer: Answer<Shape>): Response | Promise<Response> => {
-      metrics.seconds.add((this.#clock.monotonic() - begunMs) / 1000)
+      metrics.seconds.add((this.#clock.monotonic() - startMs) / 1000)
       if (answer === undefined) return NO_RESPONSE
       return isLarge ? this.#slicer.run(writeResponseSliced(service.api, header, answer)) : writeResponse(service.api, header, answer)
     }

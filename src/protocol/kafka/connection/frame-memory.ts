@@ -3,18 +3,18 @@
 // garbage (D-837).
 
 /** Smaller buffers are cheap to make, and many of them are cut from one slab. */
-const KEPT_BYTES_MIN = 8 * 1024
+const POOLED_BYTES_MIN = 8 * 1024
 /** Limits on idle buffers. */
 const SPARE = { countMax: 16, bytesMax: 8 * 1024 * 1024 } as const
 
-export class FrameMemory {
+export class FramePool {
   /** Most recently used last, as that buffer is still in the CPU cache. */
   readonly #spare: ArrayBufferLike[] = []
   #spareBytes = 0
 
   /** Returns an uninitialized buffer, backed by at most twice `length`. */
   take(length: number): Buffer {
-    if (!isKept(length)) return Buffer.allocUnsafe(length)
+    if (!isPooled(length)) return Buffer.allocUnsafe(length)
     for (let at = this.#spare.length - 1; at >= 0; at--) {
       const memory = this.#spare[at] as ArrayBufferLike
       if (memory.byteLength < length || memory.byteLength > 2 * length) continue
@@ -26,8 +26,8 @@ export class FrameMemory {
   }
 
   /** Recycles a buffer from `take`, with or without its size prefix. The buffer must not be used afterwards. */
-  giveBack(bytes: Buffer): void {
-    if (!isKept(bytes.length)) return
+  recycle(bytes: Buffer): void {
+    if (!isPooled(bytes.length)) return
     this.#spare.push(bytes.buffer)
     this.#spareBytes += bytes.buffer.byteLength
     while (this.#spare.length > SPARE.countMax || this.#spareBytes > SPARE.bytesMax) this.#remove(0)
@@ -37,7 +37,7 @@ export class FrameMemory {
   lend(bytes: Buffer): () => void {
     let lent: Buffer | undefined = bytes
     return () => {
-      if (lent !== undefined) this.giveBack(lent)
+      if (lent !== undefined) this.recycle(lent)
       lent = undefined
     }
   }
@@ -47,4 +47,4 @@ export class FrameMemory {
   }
 }
 
-const isKept = (length: number): boolean => length >= KEPT_BYTES_MIN && length <= SPARE.bytesMax / 4
+const isPooled = (length: number): boolean => length >= POOLED_BYTES_MIN && length <= SPARE.bytesMax / 4

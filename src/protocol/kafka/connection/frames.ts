@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // Splits a byte stream into size-prefixed frames, copying out of borrowed chunks. Buffers grow with the bytes received, never to a
 // merely declared size.
-import { FrameMemory } from './frame-memory.ts'
+import { FramePool } from './frame-memory.ts'
 
 const SIZE_BYTES = 4
 /** Small frames share a buffer of up to this size, to avoid an object for each. */
 const JOINED_BYTES_MAX = 4096
 /** Capacity steps of a partial frame's buffer: 4 KiB, 128 KiB, 4 MiB. */
-const ROOM = { bytesFirst: 4096, growth: 32 } as const
+const CAPACITY = { bytesFirst: 4096, growth: 32 } as const
 const EMPTY: Buffer = Buffer.alloc(0)
 
-export class Frames {
-  readonly #memory: FrameMemory
+export class FrameDecoder {
+  readonly #memory: FramePool
   /** Whole frames with their sizes: one in a buffer, or several small ones. */
-  readonly #whole: Buffer[] = []
+  readonly #complete: Buffer[] = []
   /** The partial frame, of which `#openBytes` have arrived. */
   #open = EMPTY
   #openBytes = 0
   #bytes = 0
 
-  constructor(memory = new FrameMemory()) {
+  constructor(memory = new FramePool()) {
     this.#memory = memory
   }
 
@@ -30,12 +30,12 @@ export class Frames {
 
   /** The size that the next frame announces; undefined before that has come. */
   get nextSize(): number | undefined {
-    return this.#bytes < SIZE_BYTES ? undefined : (this.#whole[0] ?? this.#open).readInt32BE(0)
+    return this.#bytes < SIZE_BYTES ? undefined : (this.#complete[0] ?? this.#open).readInt32BE(0)
   }
 
   /** The API key of the next frame, once the frame is complete. */
   get nextKey(): number | undefined {
-    const first = this.#whole[0]
+    const first = this.#complete[0]
     if (first === undefined) return undefined
     return first.readInt32BE(0) < 2 ? -1 : first.readInt16BE(SIZE_BYTES)
   }
@@ -45,23 +45,23 @@ export class Frames {
     this.#bytes += chunk.length
     for (let at = 0; at < chunk.length; ) {
       const end = this.#openBytes === 0 ? endOfSmallFrames(chunk, at) : at
-      if (end > at) this.#addWhole(Buffer.from(chunk.subarray(at, end)))
+      if (end > at) this.#addComplete(Buffer.from(chunk.subarray(at, end)))
       at = end > at ? end : this.#fill(chunk, at)
     }
   }
 
   /** Removes the next frame, which must be complete, and strips its size. The caller may recycle it. */
   take(): Buffer {
-    const first = this.#whole[0] as Buffer
+    const first = this.#complete[0] as Buffer
     const length = lengthAt(first, 0)
-    if (length === first.length) this.#whole.shift()
-    else this.#whole[0] = first.subarray(length)
+    if (length === first.length) this.#complete.shift()
+    else this.#complete[0] = first.subarray(length)
     this.#bytes -= length
     return first.subarray(SIZE_BYTES, length)
   }
 
   clear(): void {
-    this.#whole.length = 0
+    this.#complete.length = 0
     this.#open = EMPTY
     this.#bytes = this.#openBytes = 0
   }
@@ -74,10 +74,10 @@ export class Frames {
     else if (had === 0 && at + SIZE_BYTES <= chunk.length) length = lengthAt(chunk, at)
     const end = Math.min(chunk.length, at + length - had)
     this.#openBytes += end - at
-    if (this.#openBytes > this.#open.length) this.#grow(had, Math.min(length, roomFor(this.#openBytes)))
+    if (this.#openBytes > this.#open.length) this.#grow(had, Math.min(length, capacityFor(this.#openBytes)))
     chunk.copy(this.#open, had, at, end)
     if (this.#openBytes < SIZE_BYTES || this.#openBytes < lengthAt(this.#open, 0)) return end
-    this.#addWhole(this.#open)
+    this.#addComplete(this.#open)
     this.#open = EMPTY
     this.#openBytes = 0
     return end
@@ -88,13 +88,13 @@ export class Frames {
     this.#open = this.#memory.take(length)
     if (usedBytes === 0) return
     before.copy(this.#open, 0, 0, usedBytes)
-    this.#memory.giveBack(before)
+    this.#memory.recycle(before)
   }
 
-  #addWhole(frames: Buffer): void {
-    const last = this.#whole.at(-1)
-    if (last === undefined || last.length + frames.length > JOINED_BYTES_MAX) this.#whole.push(frames)
-    else this.#whole[this.#whole.length - 1] = Buffer.concat([last, frames])
+  #addComplete(frames: Buffer): void {
+    const last = this.#complete.at(-1)
+    if (last === undefined || last.length + frames.length > JOINED_BYTES_MAX) this.#complete.push(frames)
+    else this.#complete[this.#complete.length - 1] = Buffer.concat([last, frames])
   }
 }
 
@@ -109,8 +109,8 @@ function endOfSmallFrames(chunk: Buffer, start: number): number {
   return end
 }
 
-function roomFor(bytes: number): number {
-  let room: number = ROOM.bytesFirst
-  while (room < bytes) room *= ROOM.growth
-  return room
+function capacityFor(bytes: number): number {
+  let capacity: number = CAPACITY.bytesFirst
+  while (capacity < bytes) capacity *= CAPACITY.growth
+  return capacity
 }

@@ -3,11 +3,11 @@
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import type { MemoryPool, PoolUser } from '#broker'
-import type { FrameMemory } from './frame-memory.ts'
-import { Frames } from './frames.ts'
+import type { FramePool } from './frame-memory.ts'
+import { FrameDecoder } from './frames.ts'
 
 /** The connection, as seen by its receiver and sender. */
-export interface SideOwner {
+export interface ConnectionControl {
   /** Resumes processing after backpressure. */
   proceed(): void
   /** Closes the connection at once, and logs why. */
@@ -17,29 +17,33 @@ export interface SideOwner {
 /** Bytes a connection may buffer without a reservation. Reading this far past a pending request lets it detect EOF. */
 export const SMALL_BYTES = 64 * 1024
 
-export interface IntakeGround {
+export interface RequestReceiverDeps {
   readonly clock: Clock
   readonly requestPool: MemoryPool
-  readonly frameMemory: FrameMemory
+  readonly frameMemory: FramePool
 }
 
-export class Intake implements PoolUser {
-  readonly frames: Frames
+export class RequestReceiver implements PoolUser {
+  readonly frames: FrameDecoder
   readonly #clock: Clock
   readonly #pool: MemoryPool
   readonly #channel: Pick<Channel, 'pause' | 'resume'>
-  readonly #owner: SideOwner
+  readonly #owner: ConnectionControl
   /** For the request that is being received. */
   #reservedBytes = 0
-  #underWayBytes = 0
+  #inFlightBytes = 0
   /** When a large request was last reserved or started. */
   #sinceMs = 0
   /** Whether the in-flight requests wait on this node rather than on a client-chosen timeout. */
   #waitsForNode = false
   #isPaused = false
 
-  constructor({ clock, requestPool, frameMemory }: IntakeGround, channel: Pick<Channel, 'pause' | 'resume'>, owner: SideOwner) {
-    this.frames = new Frames(frameMemory)
+  constructor(
+    { clock, requestPool, frameMemory }: RequestReceiverDeps,
+    channel: Pick<Channel, 'pause' | 'resume'>,
+    owner: ConnectionControl,
+  ) {
+    this.frames = new FrameDecoder(frameMemory)
     this.#clock = clock
     this.#pool = requestPool
     this.#channel = channel
@@ -47,13 +51,13 @@ export class Intake implements PoolUser {
     requestPool.register(this)
   }
 
-  get underWayBytes(): number {
-    return this.#underWayBytes
+  get inFlightBytes(): number {
+    return this.#inFlightBytes
   }
 
   get stalledSinceMs(): number {
-    const holds = this.#reservedBytes + this.#underWayBytes > SMALL_BYTES
-    return holds && !(this.#waitsForNode && this.#underWayBytes > 0) ? this.#sinceMs : Number.POSITIVE_INFINITY
+    const holds = this.#reservedBytes + this.#inFlightBytes > SMALL_BYTES
+    return holds && !(this.#waitsForNode && this.#inFlightBytes > 0) ? this.#sinceMs : Number.POSITIVE_INFINITY
   }
 
   /** The next request. Its memory counts until `answered` is called with its length. `waitsForNode`: false for a kind that may wait as long as its client likes. */
@@ -61,19 +65,19 @@ export class Intake implements PoolUser {
     const frame = this.frames.take()
     this.#waitsForNode = waitsForNode
     if (frame.length > SMALL_BYTES) this.#sinceMs = this.#clock.monotonic()
-    this.#underWayBytes += frame.length
+    this.#inFlightBytes += frame.length
     this.#pool.change(frame.length)
     this.#unreserve()
     return frame
   }
 
   answered(bytes: number): void {
-    this.#underWayBytes -= bytes
+    this.#inFlightBytes -= bytes
     this.#pool.change(-bytes)
   }
 
   /** Pauses or resumes the channel, after frames have come or were taken. */
-  regulate(): void {
+  updateBackpressure(): void {
     const isPaused = this.frames.bytes > SMALL_BYTES && (this.frames.nextKey !== undefined || !this.#reserve())
     if (isPaused === this.#isPaused) return
     this.#isPaused = isPaused

@@ -4,22 +4,22 @@ import type { Clock } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Channel } from '#base/port/network'
 import type { MemoryPool, PoolUser } from '#broker'
-import type { SideOwner } from './intake.ts'
+import type { ConnectionControl } from './intake.ts'
 
 /** No request starts while more than this is unread. */
 const UNREAD_BYTES_MAX = 256 * 1024
 const CLOSE_GRACE_MS = 5_000
 
-export interface OutletGround {
+export interface ResponseSenderDeps {
   readonly clock: Clock
   readonly responsePool: MemoryPool
   readonly metrics: { readonly bytesSent: Counter }
 }
 
-export class Outlet implements PoolUser {
-  readonly #ground: OutletGround
+export class ResponseSender implements PoolUser {
+  readonly #deps: ResponseSenderDeps
   readonly #channel: Channel
-  readonly #owner: SideOwner
+  readonly #owner: ConnectionControl
   /** Not handed to the channel yet. */
   #pieces: Buffer[] = []
   #piecesBytes = 0
@@ -28,11 +28,11 @@ export class Outlet implements PoolUser {
   #progressMs = 0
   #isClosed = false
 
-  constructor(ground: OutletGround, channel: Channel, owner: SideOwner) {
-    this.#ground = ground
+  constructor(deps: ResponseSenderDeps, channel: Channel, owner: ConnectionControl) {
+    this.#deps = deps
     this.#channel = channel
     this.#owner = owner
-    ground.responsePool.register(this)
+    deps.responsePool.register(this)
   }
 
   get unreadBytes(): number {
@@ -46,34 +46,34 @@ export class Outlet implements PoolUser {
   }
 
   /** Whether a request may start; if not, the owner is resumed later. `mayBeLarge` requires space in the shared response pool. */
-  hasRoom(mayBeLarge: boolean): boolean {
+  hasCapacity(mayBeLarge: boolean): boolean {
     if (this.#isClosed) return true
-    const { responsePool } = this.#ground
+    const { responsePool } = this.#deps
     if (this.unreadBytes > (responsePool.isFull ? 0 : UNREAD_BYTES_MAX)) return false
     return !mayBeLarge || responsePool.request(this, 0)
   }
 
   send(pieces: readonly Buffer[]): void {
     if (this.#isClosed || pieces.length === 0) return
-    if (this.#pieces.length === 0) this.#ground.clock.endOfJob(this.#flushAndProceed)
+    if (this.#pieces.length === 0) this.#deps.clock.endOfJob(this.#flushAndProceed)
     let bytes = 0
     for (const piece of pieces) {
       this.#pieces.push(piece)
       bytes += piece.length
     }
     this.#piecesBytes += bytes
-    this.#ground.responsePool.change(bytes)
-    this.#ground.metrics.bytesSent.add(bytes)
+    this.#deps.responsePool.change(bytes)
+    this.#deps.metrics.bytesSent.add(bytes)
   }
 
   /** Updates the accounting from the channel's queue. `handedBytes` were written since the last call. */
   measure(handedBytes = 0): void {
     if (this.#isClosed) return
     const queuedBytes = this.#channel.queuedBytes()
-    const goneBytes = this.#queuedBytes + handedBytes - queuedBytes
-    if (goneBytes > 0 || this.#queuedBytes === 0) this.#progressMs = this.#ground.clock.monotonic()
+    const drainedBytes = this.#queuedBytes + handedBytes - queuedBytes
+    if (drainedBytes > 0 || this.#queuedBytes === 0) this.#progressMs = this.#deps.clock.monotonic()
     this.#queuedBytes = queuedBytes
-    this.#ground.responsePool.change(-goneBytes)
+    this.#deps.responsePool.change(-drainedBytes)
   }
 
   /** Flushes, then closes the channel. */
@@ -84,8 +84,8 @@ export class Outlet implements PoolUser {
 
   /** The channel is closed, or being destroyed. */
   close(): void {
-    this.#ground.responsePool.change(-this.unreadBytes)
-    this.#ground.responsePool.unregister(this)
+    this.#deps.responsePool.change(-this.unreadBytes)
+    this.#deps.responsePool.unregister(this)
     this.#pieces = []
     this.#piecesBytes = this.#queuedBytes = 0
     this.#isClosed = true

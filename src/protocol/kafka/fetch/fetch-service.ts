@@ -10,9 +10,9 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { Call, Caller } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { type FETCH, FETCH_BY_ID_FROM } from './fetch-api.ts'
-import { awaitedLogOf, type GrowthWaiters } from './growth-waiters.ts'
-import { KAFKAJS_VERSION, type LossNotice } from './loss-notice.ts'
-import { PartitionFetch, type ReadParts, type ResponseRoom } from './partition-fetch.ts'
+import { awaitedLogOf, type DelayedFetches } from './growth-waiters.ts'
+import { type BrokerLossNotifier, KAFKAJS_VERSION } from './loss-notice.ts'
+import { PartitionFetch, type PartitionReadDeps, type ResponseBudget } from './partition-fetch.ts'
 import type { PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'
 
@@ -20,14 +20,14 @@ type Request = RequestOf<typeof FETCH>
 type Response = ResponseOf<typeof FETCH>
 type Result = Response['topics'][number]['partitions'][number]
 
-export interface FetchParts extends ReadParts {
+export interface FetchDeps extends PartitionReadDeps {
   readonly clock: Clock
   readonly metrics: Metrics
   readonly memory: Pick<Memory, 'noteBulk'>
   readonly topics: Pick<KafkaTopics, 'logOf' | 'byId'>
   readonly lookup: PartitionLookup
-  readonly waiters: GrowthWaiters
-  readonly losses: Pick<LossNotice, 'tells'>
+  readonly waiters: DelayedFetches
+  readonly losses: Pick<BrokerLossNotifier, 'shouldNotify'>
 }
 
 const WAIT_MS_MAX = 60_000
@@ -37,7 +37,7 @@ const KAFKAJS_WAIT_MS = { asked: 5_000, given: 500 } as const
  * The Java consumer's `close()` blocks on a final empty fetch, which is answered at once. Other empty fetches wait as requested, or
  * idle clients would busy-loop.
  */
-const FAREWELL = { sessionEpoch: -1, fromVersion: 13 } as const
+const CLOSING_FETCH = { sessionEpoch: -1, fromVersion: 13 } as const
 /** Memory budget for all responses being assembled. Finished responses are bounded by their connections. */
 const HELD_BYTES_MAX = 128 * 1024 * 1024
 /** A response is limited to `max` and to a share of the free budget, but may always hold `min` bytes or one batch. */
@@ -47,18 +47,18 @@ const READ_COMMITTED = 1
 const STORAGE_ERROR_FROM = 6
 
 export class FetchService {
-  readonly #parts: FetchParts
+  readonly #deps: FetchDeps
   /** Per connection, the partition that did not fit in the last response and is read first next time. */
-  readonly #passedOver = new WeakMap<Caller, { readonly topicId: string; readonly index: number }>()
+  readonly #starved = new WeakMap<Caller, { readonly topicId: string; readonly index: number }>()
   readonly #messages: Counter
   readonly #bytes: Counter
   /** Bytes used or reserved by responses being assembled. */
   #heldBytes = 0
   #waiting = 0
 
-  constructor(parts: FetchParts) {
-    const { metrics } = parts
-    this.#parts = parts
+  constructor(deps: FetchDeps) {
+    const { metrics } = deps
+    this.#deps = deps
     this.#messages = metrics.counter('robustmq_kafka_messages_sent_total', 'Messages in the batches that were sent to Kafka consumers.')
     this.#bytes = metrics.counter('robustmq_kafka_record_bytes_sent_total', 'Bytes of the batches that were sent to Kafka consumers.')
     metrics.gauge('robustmq_kafka_fetches_waiting', 'Fetches of Kafka consumers that wait for messages.', () => this.#waiting)
@@ -67,97 +67,104 @@ export class FetchService {
   async answer(request: Request, call: Call): Promise<Response> {
     // An incremental fetch needs a session.
     if (request.session !== 0 && request.sessionEpoch > 0) return { error: KAFKA_ERROR.fetchSessionIdNotFound, topics: [] }
-    const { clock, lookup } = this.#parts
+    const { clock, lookup } = this.#deps
     const untilMs = clock.monotonic() + waitMsOf(request, call)
     const byTopic = await lookup.find<Request['topics'][number]['partitions'][number], PartitionFetch | Result>(
       request.topics,
       call.caller,
-      (topic, wanted) => new PartitionFetch(this.#parts, topic, wanted),
+      (topic, wanted) => new PartitionFetch(this.#deps, topic, wanted),
       (error, { index }) => ({ index, error, records: [] }),
     )
     const all = byTopic.flat()
     const fetches = all.filter((one) => one instanceof PartitionFetch)
-    this.#tellLoss(fetches, call)
-    const room: ResponseRoom = { takenBytes: 0, bytesMax: 0 }
+    this.#reportBrokerLoss(fetches, call)
+    const budget: ResponseBudget = { takenBytes: 0, bytesMax: 0 }
     try {
       await this.#catchUp(fetches, call.caller)
       // Errors are returned without waiting.
-      await this.#gather(fetches, room, { ...request, bytesMin: fetches.length < all.length ? 0 : request.bytesMin }, call, untilMs)
+      await this.#gather(fetches, budget, { ...request, bytesMin: fetches.length < all.length ? 0 : request.bytesMin }, call, untilMs)
       const topics: Response['topics'][number][] = []
       let answered = 0
       for (const [at, { name, id }] of request.topics.entries()) {
         const partitions: Result[] = []
         for (const one of byTopic[at] ?? []) {
-          if (++answered % SLICE_ITEMS === 0) await this.#parts.share.enter()
+          if (++answered % SLICE_ITEMS === 0) await this.#deps.share.enter()
           partitions.push(one instanceof PartitionFetch ? await this.#resultOf(one, request, call) : one)
         }
         topics.push({ name, id, partitions })
       }
       return { topics }
     } finally {
-      this.#heldBytes -= room.takenBytes
-      this.#parts.memory.noteBulk?.(room.takenBytes)
+      this.#heldBytes -= budget.takenBytes
+      this.#deps.memory.noteBulk?.(budget.takenBytes)
     }
   }
 
-  #tellLoss(fetches: readonly PartitionFetch[], call: Call): void {
-    if (fetches.length > 0 && this.#parts.losses.tells(call)) for (const fetch of fetches) fetch.error = KAFKA_ERROR.notLeaderOrFollower
+  #reportBrokerLoss(fetches: readonly PartitionFetch[], call: Call): void {
+    if (fetches.length > 0 && this.#deps.losses.shouldNotify(call))
+      for (const fetch of fetches) fetch.error = KAFKA_ERROR.notLeaderOrFollower
   }
 
   /** An offset beyond the end may come from a node that is ahead of this one. */
   async #catchUp(fetches: readonly PartitionFetch[], caller: Caller): Promise<void> {
     const ahead = fetches.filter(({ isBeyondEnd }) => isBeyondEnd)
     if (ahead.length === 0) return
-    const code = await this.#parts.ends.catchUp(ahead).then(
+    const code = await this.#deps.ends.catchUp(ahead).then(
       () => KAFKA_ERROR.offsetOutOfRange,
       (error: unknown) => codeOfFailure(error, caller),
     )
     for (const fetch of ahead) if (fetch.isBeyondEnd) fetch.error = code
   }
 
-  async #gather(fetches: readonly PartitionFetch[], room: ResponseRoom, request: Request, call: Call, untilMs: number): Promise<void> {
+  async #gather(fetches: readonly PartitionFetch[], budget: ResponseBudget, request: Request, call: Call, untilMs: number): Promise<void> {
     const { caller } = call
-    const passedOver = this.#passedOver.get(caller)
+    const starved = this.#starved.get(caller)
     const first = Math.max(
       0,
-      fetches.findIndex(({ topic, index }) => topic.id === passedOver?.topicId && index === passedOver.index),
+      fetches.findIndex(({ topic, index }) => topic.id === starved?.topicId && index === starved.index),
     )
-    const inTurn = [...fetches.slice(first), ...fetches.slice(0, first)]
+    const rotated = [...fetches.slice(first), ...fetches.slice(0, first)]
     for (let hasWaited = false; ; hasWaited = true) {
-      if (hasWaited) this.#checkAgain(fetches, call)
-      await this.#readAll(inTurn, room, request.bytesMax, caller, untilMs)
-      const isFull = room.takenBytes > 0 && (room.takenBytes >= room.bytesMax || fetches.every((fetch) => fetch.isFull))
-      const isEnough = isFull || room.takenBytes >= request.bytesMin || fetches.some(({ error }) => error !== KAFKA_ERROR.none)
-      if (isEnough || caller.isClosed || this.#parts.clock.monotonic() >= untilMs) break
+      if (hasWaited) this.#revalidate(fetches, call)
+      await this.#readAll(rotated, budget, request.bytesMax, caller, untilMs)
+      const isFull = budget.takenBytes > 0 && (budget.takenBytes >= budget.bytesMax || fetches.every((fetch) => fetch.isFull))
+      const isEnough = isFull || budget.takenBytes >= request.bytesMin || fetches.some(({ error }) => error !== KAFKA_ERROR.none)
+      if (isEnough || caller.isClosed || this.#deps.clock.monotonic() >= untilMs) break
       if (!fetches.some(({ isBehind }) => isBehind)) await this.#wait(fetches, caller, untilMs)
     }
-    const next = inTurn.find(({ isFull, bytes }) => isFull && bytes === 0)
-    if (next === undefined) this.#passedOver.delete(caller)
-    else this.#passedOver.set(caller, { topicId: next.topic.id, index: next.index })
+    const next = rotated.find(({ isFull, bytes }) => isFull && bytes === 0)
+    if (next === undefined) this.#starved.delete(caller)
+    else this.#starved.set(caller, { topicId: next.topic.id, index: next.index })
   }
 
-  async #readAll(fetches: readonly PartitionFetch[], room: ResponseRoom, bytesMax: number, caller: Caller, untilMs: number): Promise<void> {
-    const before = room.takenBytes
+  async #readAll(
+    fetches: readonly PartitionFetch[],
+    budget: ResponseBudget,
+    bytesMax: number,
+    caller: Caller,
+    untilMs: number,
+  ): Promise<void> {
+    const before = budget.takenBytes
     const share = RESPONSE_BYTES.shareOfFree * (HELD_BYTES_MAX - this.#heldBytes)
-    room.bytesMax = Math.min(bytesMax, RESPONSE_BYTES.max, Math.max(RESPONSE_BYTES.min, Math.floor(share)))
-    const reserved = Math.max(0, room.bytesMax - before)
+    budget.bytesMax = Math.min(bytesMax, RESPONSE_BYTES.max, Math.max(RESPONSE_BYTES.min, Math.floor(share)))
+    const reserved = Math.max(0, budget.bytesMax - before)
     this.#heldBytes += reserved
     for (const fetch of fetches) {
       if (fetch.error !== KAFKA_ERROR.none || caller.isClosed) continue
       try {
-        if (fetch.isBehind && !fetch.isBeforeFirst) await fetch.read(room, untilMs)
+        if (fetch.isBehind && !fetch.isBeforeFirst) await fetch.read(budget, untilMs)
         if (fetch.bytes === 0 && fetch.isBeforeFirst) fetch.error = KAFKA_ERROR.offsetOutOfRange
         else if (fetch.isBeforeFirst) fetch.isFull = true
       } catch (error) {
         fetch.error = codeOfFailure(error, caller)
       }
     }
-    this.#heldBytes += room.takenBytes - before - reserved
+    this.#heldBytes += budget.takenBytes - before - reserved
   }
 
   /** Waits until a log grows, a topic or broker disappears, the deadline passes or the connection closes. */
   async #wait(fetches: readonly PartitionFetch[], caller: Caller, untilMs: number): Promise<void> {
-    const { clock, waiters } = this.#parts
+    const { clock, waiters } = this.#deps
     let stop = (): void => {}
     this.#waiting++
     await new Promise<void>((wake) => {
@@ -176,19 +183,19 @@ export class FetchService {
   }
 
   /** Topics, permissions, live brokers and the node's status may have changed during the wait. */
-  #checkAgain(fetches: readonly PartitionFetch[], call: Call): void {
+  #revalidate(fetches: readonly PartitionFetch[], call: Call): void {
     const { caller, version } = call
     const gone = version >= FETCH_BY_ID_FROM ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition
     let before: PartitionFetch | undefined
     for (const fetch of fetches) {
       const { id, name, filter } = fetch.topic
       if (before?.topic === fetch.topic) fetch.error = before.error
-      else if (this.#parts.lookup.isCutOff) fetch.error = KAFKA_ERROR.notLeaderOrFollower
-      else if (this.#parts.topics.byId(id) === undefined) fetch.error = gone
-      else if (!caller.rights.mayRead(name, filter)) fetch.error = KAFKA_ERROR.topicAuthorizationFailed
+      else if (this.#deps.lookup.isCutOff) fetch.error = KAFKA_ERROR.notLeaderOrFollower
+      else if (this.#deps.topics.byId(id) === undefined) fetch.error = gone
+      else if (!caller.permissions.mayRead(name, filter)) fetch.error = KAFKA_ERROR.topicAuthorizationFailed
       before = fetch
     }
-    this.#tellLoss(fetches, call)
+    this.#reportBrokerLoss(fetches, call)
   }
 
   async #resultOf(fetch: PartitionFetch, { isolation }: Request, { caller, version }: Call): Promise<Result> {
@@ -215,7 +222,7 @@ export class FetchService {
 }
 
 function waitMsOf({ waitMsMax, bytesMin, topics, sessionEpoch }: Request, { version }: Call): number {
-  if (topics.length === 0 && sessionEpoch === FAREWELL.sessionEpoch && version >= FAREWELL.fromVersion) return 0
+  if (topics.length === 0 && sessionEpoch === CLOSING_FETCH.sessionEpoch && version >= CLOSING_FETCH.fromVersion) return 0
   const isDefaultOfKafkajs = version === KAFKAJS_VERSION && waitMsMax === KAFKAJS_WAIT_MS.asked && bytesMin === 1
   return isDefaultOfKafkajs ? KAFKAJS_WAIT_MS.given : Math.min(waitMsMax, WAIT_MS_MAX)
 }

@@ -13,13 +13,13 @@ const LATE_STRIPE = 'stripe'
 export const awaitedLogOf = (topic: KafkaTopic, log: LogId | undefined): AwaitedLog =>
   log ?? (topic.filter === undefined ? topic.id : LATE_STRIPE)
 
-export class GrowthWaiters {
-  readonly #partitions: Pick<PartitionClient, 'follow'>
+export class DelayedFetches {
+  readonly #partitions: Pick<PartitionClient, 'watch'>
   readonly #store: Pick<EngineClient, 'describe'>
   readonly #waiters = new Map<AwaitedLog, Set<() => void>>()
-  #isFollowing = false
+  #isWatching = false
 
-  constructor(partitions: Pick<PartitionClient, 'follow'>, store: Pick<EngineClient, 'describe'>) {
+  constructor(partitions: Pick<PartitionClient, 'watch'>, store: Pick<EngineClient, 'describe'>) {
     this.#partitions = partitions
     this.#store = store
   }
@@ -27,8 +27,8 @@ export class GrowthWaiters {
   /** `wake` is called whenever one of the logs may have grown, until the returned function is called. */
   add(logs: readonly AwaitedLog[], wake: () => void): () => void {
     // Subscribe lazily, so that nodes without Kafka consumers pay nothing.
-    if (!this.#isFollowing) this.#partitions.follow((log) => this.#grown(log))
-    this.#isFollowing = true
+    if (!this.#isWatching) this.#partitions.watch((log) => this.#onAppend(log))
+    this.#isWatching = true
     for (const log of logs) this.#waiters.set(log, (this.#waiters.get(log) ?? new Set<() => void>()).add(wake))
     return () => {
       for (const log of logs) {
@@ -42,7 +42,7 @@ export class GrowthWaiters {
     for (const log of this.#waiters.keys()) this.#wake(log)
   }
 
-  #grown(log: LogId): void {
+  #onAppend(log: LogId): void {
     if (this.#waiters.size === 0) return
     this.#wake(log)
     const description = this.#store.describe(log)

@@ -13,7 +13,7 @@ import type { NamedTopic, PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'
 import type { TimedOffset, TimeSearch } from './time-search.ts'
 
-export interface OffsetParts {
+export interface OffsetDeps {
   readonly topics: Pick<KafkaTopics, 'logOf'>
   readonly lookup: PartitionLookup
   readonly ends: PartitionEnds
@@ -22,7 +22,7 @@ export interface OffsetParts {
 }
 
 /** Sentinel timestamps of ListOffsets. -5 (latest tiered offset) finds nothing. */
-const ASKED = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const
+const TIMESTAMP = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const
 
 interface Outcome {
   readonly index: number
@@ -30,10 +30,10 @@ interface Outcome {
 }
 
 export class OffsetService {
-  readonly #parts: OffsetParts
+  readonly #deps: OffsetDeps
 
-  constructor(parts: OffsetParts) {
-    this.#parts = parts
+  constructor(deps: OffsetDeps) {
+    this.#deps = deps
   }
 
   async list({ topics }: RequestOf<typeof LIST_OFFSETS>, caller: Caller): Promise<ResponseOf<typeof LIST_OFFSETS>> {
@@ -45,7 +45,7 @@ export class OffsetService {
     { topics }: RequestOf<typeof OFFSET_FOR_LEADER_EPOCH>,
     caller: Caller,
   ): Promise<ResponseOf<typeof OFFSET_FOR_LEADER_EPOCH>> {
-    const { ends } = this.#parts
+    const { ends } = this.#deps
     return {
       topics: await this.#answerEach(topics, caller, async (topic, { index, leaderEpoch }) => ({
         leaderEpoch,
@@ -59,7 +59,7 @@ export class OffsetService {
     caller: Caller,
     find: (topic: KafkaTopic, partition: Partition) => Promise<Found | undefined>,
   ): Promise<readonly { readonly name: string; readonly partitions: readonly (Outcome | (Outcome & Found))[] }[]> {
-    const { lookup, ends } = this.#parts
+    const { lookup, ends } = this.#deps
     const byTopic = await lookup.find<Partition, Outcome | { topic: KafkaTopic; index: number; partition: Partition }>(
       named,
       caller,
@@ -73,7 +73,7 @@ export class OffsetService {
     for (const [at, { name }] of named.entries()) {
       const partitions: Outcome[] = []
       for (const one of byTopic[at] ?? []) {
-        if (++answered % SLICE_ITEMS === 0) await this.#parts.share.enter()
+        if (++answered % SLICE_ITEMS === 0) await this.#deps.share.enter()
         if (caller.isClosed) break
         const found =
           'error' in one
@@ -87,12 +87,12 @@ export class OffsetService {
   }
 
   async #offsetAt(topic: KafkaTopic, index: number, timeMs: number): Promise<Partial<TimedOffset> | undefined> {
-    const { topics, ends, search } = this.#parts
-    if (timeMs === ASKED.earliest || timeMs === ASKED.earliestLocal) return { offset: ends.ofLog(topic, index).first }
-    if (timeMs === ASKED.latest) return { offset: (await ends.of(topic, index)).end }
+    const { topics, ends, search } = this.#deps
+    if (timeMs === TIMESTAMP.earliest || timeMs === TIMESTAMP.earliestLocal) return { offset: ends.ofLog(topic, index).first }
+    if (timeMs === TIMESTAMP.latest) return { offset: (await ends.of(topic, index)).end }
     const log = topics.logOf(topic, index)
     if (log === undefined) return undefined
-    if (timeMs === ASKED.newest) return await search.newest(topic, log)
+    if (timeMs === TIMESTAMP.newest) return await search.newest(topic, log)
     return timeMs < 0 || timeMs > Number.MAX_SAFE_INTEGER ? undefined : await search.firstSince(topic, log, timeMs)
   }
 }

@@ -10,7 +10,7 @@ import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { Ends, PartitionEnds } from './partition-ends.ts'
 import type { PartitionReader } from './partition-reader.ts'
 
-export interface ReadParts {
+export interface PartitionReadDeps {
   readonly clock: Pick<Clock, 'monotonic'>
   readonly topics: Pick<KafkaTopics, 'logOf'>
   readonly ends: PartitionEnds
@@ -20,7 +20,7 @@ export interface ReadParts {
 }
 
 /** The byte budget shared by all partitions of a response. */
-export interface ResponseRoom {
+export interface ResponseBudget {
   takenBytes: number
   /** Only the first batch of a response may exceed it, or the limit of its partition. */
   bytesMax: number
@@ -39,18 +39,18 @@ export class PartitionFetch {
   isFull = false
   bytes = 0
   messages = 0
-  readonly #parts: ReadParts
+  readonly #deps: PartitionReadDeps
   readonly #bytesMax: number
   readonly #batches: ServedBatch[] = []
   /** The next position to scan. */
   #next: Position
 
   constructor(
-    parts: ReadParts,
+    deps: PartitionReadDeps,
     topic: KafkaTopic,
     wanted: { readonly index: number; readonly offset: Position; readonly bytesMax: number },
   ) {
-    this.#parts = parts
+    this.#deps = deps
     this.topic = topic
     this.index = wanted.index
     this.offset = this.#next = wanted.offset
@@ -58,7 +58,7 @@ export class PartitionFetch {
   }
 
   get log(): LogId | undefined {
-    return this.#parts.topics.logOf(this.topic, this.index)
+    return this.#deps.topics.logOf(this.topic, this.index)
   }
 
   /** Whether unread records remain. */
@@ -76,28 +76,28 @@ export class PartitionFetch {
   }
 
   get #extent(): Ends {
-    return this.#parts.ends.ofLog(this.topic, this.index)
+    return this.#deps.ends.ofLog(this.topic, this.index)
   }
 
   /**
    * Reads the available batches that fit. Scanning past a view's non-matching messages stops at `untilMs`. Rejects if the log read
    * fails.
    */
-  async read(room: ResponseRoom, untilMs: number): Promise<void> {
-    const { clock, reader, share } = this.#parts
+  async read(budget: ResponseBudget, untilMs: number): Promise<void> {
+    const { clock, reader, share } = this.#deps
     const { log, topic, offset } = this
     if (log === undefined) return
     if (this.#next === offset) this.#next = reader.startOf(topic, log, offset)
     while (this.isBehind) {
-      const bytesMax = Math.min(this.#bytesMax - this.bytes, room.bytesMax - room.takenBytes)
-      this.isFull = bytesMax <= 0 && room.takenBytes > 0
+      const bytesMax = Math.min(this.#bytesMax - this.bytes, budget.bytesMax - budget.takenBytes)
+      this.isFull = bytesMax <= 0 && budget.takenBytes > 0
       if (this.isFull) return
       await share.enter()
       const from = this.#next
       const { batches, next } = await reader.read(topic, log, from, bytesMax)
       // Retention overtook the consumer, which must not skip the gap silently.
       if (topic.filter === undefined && from < this.#extent.first) this.isFull = true
-      if (this.isFull || !batches.every((batch) => this.#take(batch, room))) return
+      if (this.isFull || !batches.every((batch) => this.#take(batch, budget))) return
       this.#next = next
       if (topic.filter !== undefined && this.bytes === 0) reader.noteEmpty(topic, log, offset, next)
       if (batches.length === 0 && clock.monotonic() >= untilMs) return
@@ -113,7 +113,7 @@ export class PartitionFetch {
     const reached = this.#batches.at(-1)?.end ?? this.offset
     // The log of a partition ends in a gap when it was restored without its newest messages.
     if (this.topic.filter === undefined) return this.#next >= extent.end && reached < extent.end ? { ...extent, end: reached } : extent
-    const end = this.#next >= extent.end ? reached : Math.max(reached, (await this.#parts.ends.of(this.topic, this.index)).end)
+    const end = this.#next >= extent.end ? reached : Math.max(reached, (await this.#deps.ends.of(this.topic, this.index)).end)
     return { first: Math.min(extent.first, end), end }
   }
 
@@ -136,12 +136,12 @@ export class PartitionFetch {
   }
 
   /** Returns false if the batch does not fit. */
-  #take(batch: ServedBatch, room: ResponseRoom): boolean {
+  #take(batch: ServedBatch, budget: ResponseBudget): boolean {
     const { length } = batch.bytes
-    const fitsResponse = room.takenBytes + length <= room.bytesMax
-    if (room.takenBytes > 0 && (!fitsResponse || this.bytes + length > this.#bytesMax)) {
+    const fitsResponse = budget.takenBytes + length <= budget.bytesMax
+    if (budget.takenBytes > 0 && (!fitsResponse || this.bytes + length > this.#bytesMax)) {
       // Other partitions would be read only to find that their batches do not fit either.
-      if (!fitsResponse) room.bytesMax = room.takenBytes
+      if (!fitsResponse) budget.bytesMax = budget.takenBytes
       this.isFull = true
       return false
     }
@@ -149,7 +149,7 @@ export class PartitionFetch {
     this.#next = batch.end
     this.bytes += length
     this.messages += batch.messages
-    room.takenBytes += length
+    budget.takenBytes += length
     return true
   }
 }

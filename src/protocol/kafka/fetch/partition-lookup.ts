@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves and authorizes the partitions in a consumer's request.
 import { SLICE_ITEMS, type Sliced, type Slicer } from '#base/pace/slicer'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import { NO_UUID } from '../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'
@@ -20,12 +20,12 @@ export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate'>
 export class PartitionLookup {
   readonly #slicer: Slicer
   readonly #topics: FoundTopics
-  readonly #standing: Pick<ClusterStanding, 'hasMetadata'> | undefined
+  readonly #standing: Pick<ClusterLiveness, 'hasMetadata'> | undefined
 
-  constructor(topics: FoundTopics, standing: Pick<ClusterStanding, 'hasMetadata'> | undefined, slicer: Slicer) {
+  constructor(topics: FoundTopics, liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined, slicer: Slicer) {
     this.#slicer = slicer
     this.#topics = topics
-    this.#standing = standing
+    this.#standing = liveness
   }
 
   /** Whether this node has lost the meta service and may serve stale data. */
@@ -63,11 +63,11 @@ export class PartitionLookup {
   #refusalOf(
     named: NamedTopic,
     topic: KafkaTopic | undefined,
-    { rights }: Caller,
+    { permissions }: Caller,
     failure: KafkaError | undefined,
   ): KafkaError | undefined {
     if (topic === undefined && isById(named)) return failure ?? KAFKA_ERROR.unknownTopicId
-    if (!rights.mayRead(topic?.name ?? named.name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
+    if (!permissions.mayRead(topic?.name ?? named.name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
     return this.isCutOff ? KAFKA_ERROR.notLeaderOrFollower : undefined
   }
 

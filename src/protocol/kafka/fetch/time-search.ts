@@ -18,7 +18,7 @@ export interface TimedOffset {
   readonly timeMs: number
 }
 
-export interface SearchParts {
+export interface TimeSearchDeps {
   readonly compression: Compression
   readonly store: Pick<EngineClient, 'extent' | 'positionAt'>
   readonly partitions: Pick<PartitionClient, 'packedAt' | 'endOfMatching'>
@@ -32,14 +32,14 @@ const FURTHER_READ_BYTES = 256 * 1024
 
 /** Methods resolve with undefined if no message matches, and reject if the log read fails. */
 export class TimeSearch {
-  readonly #parts: SearchParts
+  readonly #deps: TimeSearchDeps
 
-  constructor(parts: SearchParts) {
-    this.#parts = parts
+  constructor(deps: TimeSearchDeps) {
+    this.#deps = deps
   }
 
   async firstSince(topic: KafkaTopic, log: LogId, timeMs: number): Promise<TimedOffset | undefined> {
-    const { store, partitions, reader, share, slicer } = this.#parts
+    const { store, partitions, reader, share, slicer } = this.#deps
     const start = topic.filter === undefined ? await partitions.packedAt(log, timeMs) : await store.positionAt(log, timeMs)
     if (start === undefined) return undefined
     const { first, end } = store.extent(log)
@@ -57,7 +57,7 @@ export class TimeSearch {
 
   /** The first of the messages with the highest time. */
   async newest(topic: KafkaTopic, log: LogId): Promise<TimedOffset | undefined> {
-    const { store, partitions, reader } = this.#parts
+    const { store, partitions, reader } = this.#deps
     const { filter } = topic
     const end = filter === undefined ? undefined : await partitions.endOfMatching(log, filter)
     const position = filter === undefined ? await partitions.packedAt(log, Number.POSITIVE_INFINITY) : end && end - 1
@@ -69,7 +69,7 @@ export class TimeSearch {
   /** Returns the start of an undecodable batch, so that a seeking consumer misses nothing. */
   *#firstIn(batch: ServedBatch, lowest: TimedOffset): Sliced<TimedOffset | undefined> {
     try {
-      const records = yield* openRecords(this.#parts.compression, batch.bytes)
+      const records = yield* openRecords(this.#deps.compression, batch.bytes)
       while (records.next()) {
         if (records.endsSlice()) yield
         const offset = batch.baseOffset + records.offsetDelta

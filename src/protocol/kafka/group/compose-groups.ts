@@ -8,47 +8,47 @@ import type { Service } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
 import { Coordinator } from './coordinator.ts'
 import type { GroupDirectory } from './group-directory.ts'
-import { AllGroups } from './operator/all-groups.ts'
+import { ClusterGroups } from './operator/all-groups.ts'
 import { GroupMetrics } from './operator/group-metrics.ts'
-import { LagSurvey } from './operator/lag.ts'
-import { OwnGroups, type PartitionLooks } from './operator/own-groups.ts'
+import { LagCalculator } from './operator/lag.ts'
+import { LocalGroups, type OffsetLookups } from './operator/own-groups.ts'
 import { adminServices } from './service/admin-services.ts'
 import { classicServices } from './service/classic-services.ts'
 import { consumerHeartbeatService } from './service/consumer-heartbeat.ts'
 import { findCoordinatorService } from './service/find-coordinator.ts'
-import type { GroupSide } from './service/group-side.ts'
+import type { GroupDeps } from './service/group-side.ts'
 import { offsetCommitService } from './service/offset-commit.ts'
 import { offsetServices } from './service/offset-services.ts'
 
-export interface GroupParts {
+export interface GroupComponents {
   /** To be started after topics and brokers, and before the listener. */
   readonly components: readonly Component[]
   readonly services: readonly Service[]
   readonly directory: GroupDirectory
 }
 
-export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers, looks: PartitionLooks): GroupParts {
+export function composeGroups(context: KafkaContext, topics: KafkaTopics, brokers: Brokers, lookups: OffsetLookups): GroupComponents {
   const { ports, nodes } = context
-  if (!servesKafka(context)) return { components: [], services: [], directory: new AllGroups(nodes, undefined) }
+  if (!servesKafka(context)) return { components: [], services: [], directory: new ClusterGroups(nodes, undefined) }
   const rebalances = ports.metrics.counter(
     'robustmq_kafka_group_rebalances_total',
     'Rebalances of the consumer groups that this node coordinates.',
   )
   const commits = ports.metrics.counter('robustmq_kafka_offset_commits_total', 'Requests that have committed offsets.')
   const coordinator = new Coordinator(context, brokers, topics, rebalances)
-  const side: GroupSide = { ports, coordinator, brokers, topics, commits }
+  const deps: GroupDeps = { ports, coordinator, brokers, topics, commits }
   return {
-    components: [coordinator, new GroupMetrics(ports, coordinator, () => new LagSurvey(topics, looks.ends))],
-    services: groupServices(side),
-    directory: new AllGroups(nodes, new OwnGroups(side, looks)),
+    components: [coordinator, new GroupMetrics(ports, coordinator, () => new LagCalculator(topics, lookups.ends))],
+    services: groupServices(deps),
+    directory: new ClusterGroups(nodes, new LocalGroups(deps, lookups)),
   }
 }
 
-export const groupServices = (side: GroupSide): readonly Service[] => [
-  findCoordinatorService(side),
-  ...classicServices(side),
-  consumerHeartbeatService(side),
-  offsetCommitService(side),
-  ...offsetServices(side),
-  ...adminServices(side),
+export const groupServices = (deps: GroupDeps): readonly Service[] => [
+  findCoordinatorService(deps),
+  ...classicServices(deps),
+  consumerHeartbeatService(deps),
+  offsetCommitService(deps),
+  ...offsetServices(deps),
+  ...adminServices(deps),
 ]

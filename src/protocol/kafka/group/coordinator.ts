@@ -5,18 +5,18 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import { inTurns } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
 import type { Brokers } from '../cluster/brokers.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
-import { type GroupHost, HeldGroup } from './held-group.ts'
+import { type GroupHost, LoadedGroup } from './held-group.ts'
 import { GROUP_ID_BYTES_MAX } from './store/group-keys.ts'
 import { GroupStore, type StoredClaim } from './store/group-store.ts'
 
-export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kv' | 'standing'> & {
+export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kv' | 'liveness'> & {
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
 
@@ -29,7 +29,7 @@ const EXPIRY_PAUSE_MS = 60_000
 const UNUSED_MS_MAX = 600_000
 /** Idle time after which an empty group is released to its preferred coordinator. */
 const RELEASED_AFTER_MS = 60_000
-const TAKEN_AT_ONCE = 64
+const LOAD_CONCURRENCY = 64
 
 export class Coordinator implements Component {
   readonly name = 'kafka groups'
@@ -38,13 +38,13 @@ export class Coordinator implements Component {
   readonly #topics: KafkaTopics
   readonly #store: GroupStore
   readonly #host: GroupHost
-  readonly #held = new Map<string, HeldGroup>()
+  readonly #loaded = new Map<string, LoadedGroup>()
   /** In-flight loads, deletions and releases. Requests for these groups wait. */
   readonly #busy = new Map<string, Promise<KafkaError>>()
   /** Unreadable groups: logged once, and retried only on a client's request. */
   readonly #unreadable = new Set<string>()
-  readonly #sweeps: Rounds
-  readonly #expiries: Rounds
+  readonly #sweeps: PeriodicTask
+  readonly #expiries: PeriodicTask
   readonly #catalogue: { version: number; byName: KafkaTopics['byName'] }
   #bytes = 0
   #haveBrokersChanged = false
@@ -56,16 +56,16 @@ export class Coordinator implements Component {
     this.#brokers = brokers
     this.#topics = topics
     this.#store = new GroupStore(ports.clock, kv, brokers.self)
-    this.#sweeps = new Rounds(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep())
-    this.#expiries = new Rounds(ports.clock, EXPIRY_PAUSE_MS, () =>
-      inTurns(ports.clock, this.#held.values(), (group) => this.#expire(group)),
+    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep())
+    this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>
+      inTurns(ports.clock, this.#loaded.values(), (group) => this.#expire(group)),
     )
     this.#catalogue = { version: 0, byName: (name) => topics.byName(name) }
     this.#host = {
       ports,
       catalogue: this.#catalogue,
       settings: () => this.settings,
-      room: () => this.room,
+      freeBytes: () => this.freeBytes,
       grown: (bytes) => {
         this.#bytes += bytes
       },
@@ -79,7 +79,7 @@ export class Coordinator implements Component {
   }
 
   /** Bytes left in this node's memory budget for groups. */
-  get room(): number {
+  get freeBytes(): number {
     return this.settings.groupsMemoryMax - this.#bytes
   }
 
@@ -88,40 +88,40 @@ export class Coordinator implements Component {
     return this.#catalogue.version
   }
 
-  get groups(): ReadonlyMap<string, HeldGroup> {
-    return this.#held
+  get groups(): ReadonlyMap<string, LoadedGroup> {
+    return this.#loaded
   }
 
   /** A node that is cut off from the metadata coordinates nothing, and does not know who does. */
   get isAvailable(): boolean {
-    return this.#isRunning && this.#context.standing?.hasMetadata !== false
+    return this.#isRunning && this.#context.liveness?.hasMetadata !== false
   }
 
   async start(): Promise<void> {
     this.#isRunning = true
-    this.#brokers.follow(() => {
+    this.#brokers.watch(() => {
       this.#haveBrokersChanged = true
-      this.#giveUpIfUnavailable()
+      this.#unloadIfUnavailable()
     })
-    this.#context.standing?.follow({ fenced: () => {}, cutOff: () => this.#giveUpIfUnavailable() })
-    this.#topics.follow((removed) => this.#onTopics(removed))
+    this.#context.liveness?.watch({ fenced: () => {}, cutOff: () => this.#unloadIfUnavailable() })
+    this.#topics.watch((removed) => this.#onTopics(removed))
     this.#sweeps.start()
     this.#expiries.start()
   }
 
   async stop(): Promise<void> {
-    const saves = [...this.#held.values()].map((group) => group.saved())
+    const saves = [...this.#loaded.values()].map((group) => group.saved())
     this.#isRunning = false
     this.#sweeps.stop()
     this.#expiries.stop()
-    this.#giveUpIfUnavailable()
+    this.#unloadIfUnavailable()
     await Promise.all([...saves, ...this.#busy.values()])
     await this.#store.idle()
   }
 
   /** The group, if this node has it in memory and is its coordinator. */
-  held(groupId: string): HeldGroup | undefined {
-    return this.isAvailable ? this.#held.get(groupId) : undefined
+  loaded(groupId: string): LoadedGroup | undefined {
+    return this.isAvailable ? this.#loaded.get(groupId) : undefined
   }
 
   /** The group's coordinator. May be briefly stale, in which case clients get NOT_COORDINATOR and retry. */
@@ -134,45 +134,50 @@ export class Coordinator implements Component {
    * Calls `found` with the loaded group, synchronously if it is already in memory. Otherwise calls `refused`, with groupIdNotFound for
    * an unknown group.
    */
-  use<T>(groupId: string, access: Access, found: (group: HeldGroup) => T | Promise<T>, refused: (error: KafkaError) => T): T | Promise<T> {
-    const held = this.held(groupId)
-    if (held !== undefined) return found(held)
-    return this.takeUp(groupId, access).then((error) => {
-      const group = this.held(groupId)
+  use<T>(
+    groupId: string,
+    access: Access,
+    found: (group: LoadedGroup) => T | Promise<T>,
+    refused: (error: KafkaError) => T,
+  ): T | Promise<T> {
+    const loaded = this.loaded(groupId)
+    if (loaded !== undefined) return found(loaded)
+    return this.ensureLoaded(groupId, access).then((error) => {
+      const group = this.loaded(groupId)
       return group === undefined ? refused(error === KAFKA_ERROR.none ? KAFKA_ERROR.notCoordinator : error) : found(group)
     })
   }
 
   /** Loads the group if needed. Resolves with an error code, or 0. */
-  async takeUp(groupId: string, access: Access): Promise<KafkaError> {
+  async ensureLoaded(groupId: string, access: Access): Promise<KafkaError> {
     if (Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX) return KAFKA_ERROR.invalidGroupId
     for (let busy = this.#busy.get(groupId); busy !== undefined; busy = this.#busy.get(groupId)) {
       const error = await busy
       if (error === KAFKA_ERROR.notCoordinator) return error
     }
     if (!this.isAvailable) return KAFKA_ERROR.notCoordinator
-    return this.#held.has(groupId) ? KAFKA_ERROR.none : await this.#occupy(groupId, this.#load(groupId, access))
+    return this.#loaded.has(groupId) ? KAFKA_ERROR.none : await this.#markBusy(groupId, this.#load(groupId, access))
   }
 
   /** Brings all stored groups of this node into memory. False when some may be missing. */
-  async takeUpAll(consistency: 'linearizable' | 'stale' = 'linearizable'): Promise<boolean> {
+  async loadAll(consistency: 'linearizable' | 'stale' = 'linearizable'): Promise<boolean> {
     const claims = this.isAvailable ? await this.#store.claims(consistency).catch(ignoreFailure) : undefined
     if (claims === undefined) return false
     // Another node has claimed the group in the meantime.
-    for (const group of this.#held.values()) if ((claims.get(group.id)?.revision ?? 0) > group.claimRevision) this.#giveUp(group)
-    const missing = [...claims.keys()].filter((id) => !this.#held.has(id) && !this.#unreadable.has(id) && this.#isOwn(id, claims.get(id)))
+    for (const group of this.#loaded.values()) if ((claims.get(group.id)?.revision ?? 0) > group.claimRevision) this.#unload(group)
+    const missing = [...claims.keys()].filter((id) => !this.#loaded.has(id) && !this.#unreadable.has(id) && this.#isOwn(id, claims.get(id)))
     while (missing.length > 0) {
-      const errors = await Promise.all(missing.splice(0, TAKEN_AT_ONCE).map((id) => this.takeUp(id, 'find')))
+      const errors = await Promise.all(missing.splice(0, LOAD_CONCURRENCY).map((id) => this.ensureLoaded(id, 'find')))
       if (errors.includes(KAFKA_ERROR.notCoordinator)) return false
     }
     return true
   }
 
   /** Deletes a group that this node holds, with its offsets. */
-  async delete(group: HeldGroup): Promise<KafkaError> {
+  async delete(group: LoadedGroup): Promise<KafkaError> {
     if (group.members.size > 0) return KAFKA_ERROR.nonEmptyGroup
-    this.#giveUp(group)
-    return await this.#occupy(
+    this.#unload(group)
+    return await this.#markBusy(
       group.id,
       group.erase().then((isDone) => (isDone ? KAFKA_ERROR.none : KAFKA_ERROR.notCoordinator)),
     )
@@ -192,23 +197,23 @@ export class Coordinator implements Component {
     return claim?.node !== undefined && !live.includes(claim.node) && Number.isFinite(missedAtMs) ? missedAtMs : undefined
   }
 
-  #occupy(groupId: string, work: Promise<KafkaError>): Promise<KafkaError> {
+  #markBusy(groupId: string, work: Promise<KafkaError>): Promise<KafkaError> {
     const busy = work.finally(() => this.#busy.delete(groupId))
     this.#busy.set(groupId, busy)
     return busy
   }
 
   async #load(groupId: string, access: Access): Promise<KafkaError> {
-    const isFull = this.#held.size + this.#busy.size >= this.settings.groupsMax
+    const isFull = this.#loaded.size + this.#busy.size >= this.settings.groupsMax
     try {
       const claim = await this.#store.claimOf(groupId, 'linearizable')
       if (!this.#isOwn(groupId, claim)) return KAFKA_ERROR.notCoordinator
       if (claim === undefined && access === 'find') return KAFKA_ERROR.groupIdNotFound
       if (claim === undefined && isFull) return KAFKA_ERROR.policyViolation
       // A coordinator that lags behind the last one would take partitions of new topics away from the members.
-      const [taken] = await Promise.all([this.#store.take(groupId, claim), this.#topics.upToDate()])
+      const [taken] = await Promise.all([this.#store.acquire(groupId, claim), this.#topics.upToDate()])
       if (!this.isAvailable) return KAFKA_ERROR.notCoordinator
-      this.#held.set(groupId, new HeldGroup(this.#host, groupId, taken, this.#lossOf(claim)))
+      this.#loaded.set(groupId, new LoadedGroup(this.#host, groupId, taken, this.#lossOf(claim)))
       return KAFKA_ERROR.none
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -220,32 +225,32 @@ export class Coordinator implements Component {
     }
   }
 
-  #giveUp(group: HeldGroup): void {
-    if (this.#held.get(group.id) !== group) return
-    this.#held.delete(group.id)
-    group.giveUp()
+  #unload(group: LoadedGroup): void {
+    if (this.#loaded.get(group.id) !== group) return
+    this.#loaded.delete(group.id)
+    group.unload()
   }
 
-  #giveUpIfUnavailable(): void {
-    if (!this.isAvailable) for (const group of this.#held.values()) this.#giveUp(group)
+  #unloadIfUnavailable(): void {
+    if (!this.isAvailable) for (const group of this.#loaded.values()) this.#unload(group)
   }
 
-  #release(group: HeldGroup): void {
-    this.#giveUp(group)
-    void this.#occupy(
+  #release(group: LoadedGroup): void {
+    this.#unload(group)
+    void this.#markBusy(
       group.id,
       group.release().then(() => KAFKA_ERROR.notCoordinator),
     )
   }
 
-  #fail(group: HeldGroup, error: PlatformError): void {
-    if (this.#held.get(group.id) !== group) return
+  #fail(group: LoadedGroup, error: PlatformError): void {
+    if (this.#loaded.get(group.id) !== group) return
     const level = error.code === ERROR_CODES.fenced ? 'debug' : 'warn'
     this.#context.ports.logger.log(level, 'a consumer group was unloaded and will be reloaded on demand', {
       group: group.id,
       error: messageOf(error),
     })
-    this.#giveUp(group)
+    this.#unload(group)
   }
 
   /**
@@ -255,15 +260,15 @@ export class Coordinator implements Component {
   async #sweep(): Promise<void> {
     const isSettled = !this.#haveBrokersChanged
     this.#haveBrokersChanged = false
-    this.#giveUpIfUnavailable()
-    if (isSettled) await this.takeUpAll('stale')
+    this.#unloadIfUnavailable()
+    if (isSettled) await this.loadAll('stale')
   }
 
   #onTopics(removed: readonly KafkaTopic[]): void {
     this.#catalogue.version++
     if (removed.length === 0) return
     const gone = new Set(removed.map(({ id }) => id))
-    void inTurns(this.#context.ports.clock, this.#held.values(), (group) => {
+    void inTurns(this.#context.ports.clock, this.#loaded.values(), (group) => {
       for (const id of group.offsets.topics.keys()) if (gone.has(id)) group.step(() => group.offsets.deleteOfTopic(id))
     })
   }
@@ -272,7 +277,7 @@ export class Coordinator implements Component {
    * An offset expires once it is older than the retention period, and the group has been empty that long or no member subscribes to
    * its topic.
    */
-  #expire(group: HeldGroup): void {
+  #expire(group: LoadedGroup): void {
     const { members, offsets } = group
     const nowMs = this.#context.ports.clock.realtime()
     const beforeMs = nowMs - this.settings.offsetsRetention

@@ -14,7 +14,7 @@ import type { TopicCatalogue } from './core/consumer-member.ts'
 import type { GroupLimits } from './core/membership.ts'
 import { OffsetTable } from './core/offset-table.ts'
 import { missedSince } from './core/predecessor.ts'
-import type { GroupRecord, TakenGroup } from './store/group-store.ts'
+import type { ClaimedGroup, GroupRecord } from './store/group-store.ts'
 
 /** The coordinator, as its groups see it. */
 export interface GroupHost {
@@ -22,10 +22,10 @@ export interface GroupHost {
   readonly catalogue: TopicCatalogue
   settings(): Config['kafka']
   /** Bytes by which all groups together may still grow. */
-  room(): number
+  freeBytes(): number
   grown(bytes: number): void
   rebalanced(count: number): void
-  failed(group: HeldGroup, error: PlatformError): void
+  failed(group: LoadedGroup, error: PlatformError): void
 }
 
 /** Write throttle for large groups, whose membership is always rewritten in full. */
@@ -33,7 +33,7 @@ const MEMBER_BYTES_PER_MS = 4096
 const UNPACED_BYTES_MAX = 64 * 1024
 const SAVED = Promise.resolve(true)
 
-export class HeldGroup {
+export class LoadedGroup {
   readonly id: string
   readonly offsets: OffsetTable
   readonly #host: GroupHost
@@ -51,10 +51,10 @@ export class HeldGroup {
   #nextSaveMs = 0
   #timer: Timer | undefined
   #timerMs = Number.POSITIVE_INFINITY
-  #isGivenUp = false
+  #isUnloaded = false
 
   /** `lostAtMs`: see `missedSince`. */
-  constructor(host: GroupHost, id: string, { record, members, blocks }: TakenGroup, lostAtMs: number | undefined) {
+  constructor(host: GroupHost, id: string, { record, members, blocks }: ClaimedGroup, lostAtMs: number | undefined) {
     const { clock } = host.ports
     this.id = id
     this.offsets = new OffsetTable(blocks)
@@ -92,7 +92,7 @@ export class HeldGroup {
 
   get limits(): GroupLimits {
     const { groupMembersMax, groupBytesMax } = this.#host.settings()
-    return { membersMax: groupMembersMax, bytesMax: Math.min(groupBytesMax, this.#members.bytes + this.#host.room()) }
+    return { membersMax: groupMembersMax, bytesMax: Math.min(groupBytesMax, this.#members.bytes + this.#host.freeBytes()) }
   }
 
   /** For a client that joins. An empty group changes its protocol; undefined when it has members of the other one. */
@@ -112,7 +112,7 @@ export class HeldGroup {
     const { clock } = this.#host.ports
     const result = work(clock.monotonic())
     this.#usedAtMs = clock.realtime()
-    if (!this.#isGivenUp) this.#afterStep()
+    if (!this.#isUnloaded) this.#afterStep()
     return result
   }
 
@@ -137,8 +137,8 @@ export class HeldGroup {
   }
 
   /** Queued writes are still attempted. */
-  giveUp(): void {
-    this.#isGivenUp = true
+  unload(): void {
+    this.#isUnloaded = true
     this.#timer?.cancel()
     this.#members.abandon()
     this.#host.grown(-this.#seen.bytes)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Backpressure on producers during a disk or memory alarm. Their connections stop being read at the in-flight request limit.
-import type { SharedParts } from '#broker'
+import type { SharedServices } from '#broker'
 import type { Caller } from '../service.ts'
 
-export type Alarm = Pick<SharedParts['diskAlarm'], 'raised' | 'wait' | 'forget'>
+export type Alarm = Pick<SharedServices['diskAlarm'], 'raised' | 'wait' | 'forget'>
 
-export class AlarmHold {
+export class AlarmGate {
   readonly #alarms: readonly Alarm[]
 
   constructor(alarms: readonly Alarm[]) {

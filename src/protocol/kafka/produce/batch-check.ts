@@ -24,14 +24,14 @@ import {
 import { openRecords } from '../record/kafka-record-cursor.ts'
 import type { ProduceRules } from '../topic/topic.ts'
 import { BatchRefusal, NO_TRANSACTIONS } from './batch-refusal.ts'
-import type { Numbering } from './sequence-guard.ts'
+import type { ProducerSequence } from './sequence-guard.ts'
 
 /** The maximum of librdkafka's batch.num.messages. */
 const MESSAGES_MAX = 1_000_000
 /** Consumers that know no later version of Produce may not know zstd. */
 const ZSTD_VERSION_MIN = 7
 /** Limit on reported record errors: a small compressed batch must not cause a large response. */
-const CULPRITS_MAX = 100
+const RECORD_ERRORS_MAX = 100
 /** Above the default batch limit, so that uncompressed batches are checked synchronously. */
 const CHECK_SLICE_BYTES = 1280 * 1024
 const STRICT = Object.freeze({ isStrict: true })
@@ -56,16 +56,16 @@ export function* admitBatch(ports: CheckPorts, batch: Buffer, rules: ProduceRule
     seal(batch)
   }
   batch.writeInt32BE(NONE, BATCH_AT.leaderEpoch)
-  const { producer, producerEpoch, firstSequence } = numberingOf(batch)
+  const { producer, producerEpoch, firstSequence } = producerSequenceOf(batch)
   return { count: batch.readInt32BE(BATCH_AT.count), newestMs: Math.max(0, newestMs), producer, producerEpoch, firstSequence }
 }
 
-const UNNUMBERED: Numbering = Object.freeze({ producer: NO_PRODUCER, producerEpoch: 0, firstSequence: 0 })
+const NO_SEQUENCE: ProducerSequence = Object.freeze({ producer: NO_PRODUCER, producerEpoch: 0, firstSequence: 0 })
 
 /** Safe on unvalidated bytes. Adds one to Kafka's producer id, which starts at 0. */
-export function numberingOf(batch: Buffer): Numbering {
+export function producerSequenceOf(batch: Buffer): ProducerSequence {
   const producer = batch.length < KAFKA_HEADER_BYTES ? NONE : readInt64(batch, BATCH_AT.producer)
-  if (producer < 0) return UNNUMBERED
+  if (producer < 0) return NO_SEQUENCE
   const producerEpoch = batch.readInt16BE(BATCH_AT.producerEpoch)
   return { producer: producer + 1, producerEpoch, firstSequence: batch.readInt32BE(BATCH_AT.firstSequence) }
 }
@@ -112,7 +112,7 @@ function* checkRecords({ compression }: CheckPorts, batch: Buffer, { isCompacted
   let keyless: number[] | undefined
   try {
     const records = yield* openRecords(compression, batch, STRICT)
-    for (let index = 0; keyless?.length !== CULPRITS_MAX && records.next(); index++) {
+    for (let index = 0; keyless?.length !== RECORD_ERRORS_MAX && records.next(); index++) {
       if (isCompacted && records.key.isNull) {
         keyless ??= []
         keyless.push(index)

@@ -9,12 +9,12 @@ export class BatchRefusal {
   /** For the client and the log of the node. */
   readonly why: string
   /** Indexes of the invalid records, so that the application can resend the others (KIP-467). */
-  readonly culprits: readonly number[]
+  readonly invalidRecords: readonly number[]
 
-  constructor(error: KafkaError, why: string, culprits: readonly number[] = []) {
+  constructor(error: KafkaError, why: string, invalidRecords: readonly number[] = []) {
     this.error = error
     this.why = why
-    this.culprits = culprits
+    this.invalidRecords = invalidRecords
   }
 }
 
@@ -25,12 +25,12 @@ export const NO_TRANSACTIONS = new BatchRefusal(
 )
 
 /** The code for "not stored, try again", which every client knows. */
-const later = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, why)
+const retriable = (why: string): BatchRefusal => new BatchRefusal(KAFKA_ERROR.notEnoughReplicas, why)
 
 /** Maps a transient failure to a retriable error. */
-export function notNow(error: unknown): BatchRefusal {
+export function transientRefusal(error: unknown): BatchRefusal {
   if (!isPlatformError(error)) throw error
-  return later(messageOf(error))
+  return retriable(messageOf(error))
 }
 
 export const INVALID_ACKS = new BatchRefusal(KAFKA_ERROR.invalidRequiredAcks, 'acks must be 0, 1 or -1')
@@ -42,17 +42,17 @@ export const VIEW = new BatchRefusal(
   'the topic is a view of MQTT messages; publish by MQTT, or to another topic',
 )
 export const CUT_OFF = new BatchRefusal(KAFKA_ERROR.notLeaderOrFollower, 'this node is cut off from its cluster')
-export const NO_ROOM = later('the disk or the memory of this node is nearly full')
-export const NO_LOG = later('the log of the partition is not ready')
-export const OVERTAKING = later('an earlier batch of the producer was not stored, and has to come first')
+export const RESOURCE_ALARM = retriable('the disk or the memory of this node is nearly full')
+export const NO_LOG = retriable('the log of the partition is not ready')
+export const EARLIER_BATCH_MISSING = retriable('an earlier batch of the producer was not stored, and has to come first')
 export const OUT_OF_ORDER = new BatchRefusal(
   KAFKA_ERROR.outOfOrderSequenceNumber,
   'its sequence does not follow the last one of the producer',
 )
 
 const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['reason'], BatchRefusal>> = {
-  busy: later('the log of the partition has no leader, or is busy'),
-  stopping: later('this node is stopping'),
+  busy: retriable('the log of the partition has no leader, or is busy'),
+  stopping: retriable('this node is stopping'),
   'too-large': new BatchRefusal(KAFKA_ERROR.messageTooLarge, 'the batch is too large for the log'),
   limit: new BatchRefusal(KAFKA_ERROR.policyViolation, 'the batch would exceed a limit of the log'),
   invalid: new BatchRefusal(KAFKA_ERROR.invalidRecord, 'the batch does not fit the schema of its topic'),
@@ -63,7 +63,7 @@ const REJECTIONS: Readonly<Record<Extract<AppendOutcome, { kind: 'rejected' }>['
 const OUTCOME_UNKNOWN = new BatchRefusal(KAFKA_ERROR.requestTimedOut, 'it is not known whether the log has stored it')
 
 /** Errors that need no SequenceGuard: later batches fail for the same reason, or are rejected by the log. */
-export const LASTING: ReadonlySet<BatchRefusal> = new Set([
+export const PERMANENT: ReadonlySet<BatchRefusal> = new Set([
   INVALID_ACKS,
   INVALID_NAME,
   NOT_ALLOWED,

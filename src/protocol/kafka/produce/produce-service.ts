@@ -8,7 +8,7 @@ import { Slicer } from '#base/pace/slicer'
 import { inTurns } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'
@@ -17,21 +17,21 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
 import type { Call, Caller } from '../service.ts'
 import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
-import type { AlarmHold } from './alarm-hold.ts'
-import { admitBatch, numberingOf } from './batch-check.ts'
+import type { AlarmGate } from './alarm-hold.ts'
+import { admitBatch, producerSequenceOf } from './batch-check.ts'
 import {
   BatchRefusal,
   CUT_OFF,
+  EARLIER_BATCH_MISSING,
   INVALID_ACKS,
   INVALID_NAME,
-  LASTING,
   NO_LOG,
-  NO_ROOM,
   NOT_ALLOWED,
-  notNow,
   OUT_OF_ORDER,
-  OVERTAKING,
+  PERMANENT,
+  RESOURCE_ALARM,
   refusalOf,
+  transientRefusal,
   UNKNOWN_PARTITION,
   VIEW,
 } from './batch-refusal.ts'
@@ -43,12 +43,12 @@ type Response = ResponseOf<typeof PRODUCE>
 type Checked = PackedFields | BatchRefusal
 type Result = Response['topics'][number]['partitions'][number]
 
-export interface ProduceParts {
+export interface ProduceDeps {
   readonly ports: Pick<Ports, 'clock' | 'compression' | 'memory' | 'metrics'>
   readonly store: Pick<EngineClient, 'append' | 'extent'>
   readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'>
-  readonly standing: Pick<ClusterStanding, 'hasMetadata'> | undefined
-  readonly alarms: AlarmHold
+  readonly liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
+  readonly alarms: AlarmGate
 }
 
 /** The batch of a request for one partition. */
@@ -83,17 +83,17 @@ const TURN_MS_MAX = 5
 const EMPTY = Buffer.alloc(0)
 
 export class ProduceService {
-  readonly #parts: ProduceParts
+  readonly #deps: ProduceDeps
   readonly #connections = new WeakMap<Caller, Connection>()
   readonly #slicer: Slicer
   readonly #messages: Counter
   readonly #bytes: Counter
   readonly #refused: Counter
 
-  constructor(parts: ProduceParts) {
-    const { metrics } = parts.ports
-    this.#parts = parts
-    this.#slicer = new Slicer(parts.ports.clock)
+  constructor(deps: ProduceDeps) {
+    const { metrics } = deps.ports
+    this.#deps = deps
+    this.#slicer = new Slicer(deps.ports.clock)
     this.#messages = metrics.counter('robustmq_kafka_messages_received_total', 'Messages of Kafka producers that were stored.')
     this.#bytes = metrics.counter('robustmq_kafka_record_bytes_received_total', 'Bytes of the batches that Kafka producers have stored.')
     this.#refused = metrics.counter(
@@ -110,10 +110,10 @@ export class ProduceService {
   async #answer(byTopic: readonly TopicEntries[], request: Pick<Request, 'acks' | 'timeoutMs'>, call: Call): Promise<Response | undefined> {
     const entries: Entry[] = []
     for (const topic of byTopic) for (const entry of topic.entries) entries.push(entry)
-    const ending = new Ending()
-    const timer = this.#parts.ports.clock.after(Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max), ending.reach)
-    this.#store(entries, call, ending)
-    await ending.reached
+    const completion = new Completion()
+    const timer = this.#deps.ports.clock.after(Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max), completion.reach)
+    this.#store(entries, call, completion)
+    await completion.reached
     timer.cancel()
     if (request.acks !== 0)
       return { topics: byTopic.map(({ name, entries }) => ({ name, partitions: entries.map(({ result }) => result) })) }
@@ -123,11 +123,10 @@ export class ProduceService {
   }
 
   /** Completes the request once every entry has a result. */
-  #store(entries: readonly Entry[], call: Call, { reached, reach, fail }: Ending): void {
+  #store(entries: readonly Entry[], call: Call, { reached, reach, fail }: Completion): void {
     const connection = this.#connectionOf(call.caller)
-    if (this.#parts.standing?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
-    const isReady =
-      !this.#parts.alarms.isRaised && entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
+    if (this.#deps.liveness?.hasMetadata === false) for (const entry of entries) entry.refusal ??= CUT_OFF
+    const isReady = !this.#deps.alarms.isRaised && entries.every((entry) => entry.refusal !== undefined || this.#logOf(entry) !== undefined)
     const prepared = isReady ? undefined : Promise.race([this.#prepare(entries, call.caller, reached), reached])
     const due = isReady && connection.unappended === 0 ? undefined : Promise.all([connection.last, prepared])
     connection.last = this.#appendAll(entries, call, due, reach).catch(fail)
@@ -135,18 +134,18 @@ export class ProduceService {
 
   /** Waits out alarms, resolves topics and creates logs. Failures are recorded on the entries. */
   async #prepare(entries: readonly Entry[], caller: Caller, expired: Promise<void>): Promise<void> {
-    const { ports, topics, alarms } = this.#parts
+    const { ports, topics, alarms } = this.#deps
     const open = entries.filter(({ refusal }) => refusal === undefined)
     await alarms.lifted(caller, expired)
     if (alarms.isRaised) return
     const unknown = open.filter((entry) => this.#topicOf(entry) === undefined)
     if (unknown.length > 0) {
-      const refusal = await topics.upToDate().then(() => UNKNOWN_PARTITION, notNow)
+      const refusal = await topics.upToDate().then(() => UNKNOWN_PARTITION, transientRefusal)
       for (const entry of unknown) if (this.#topicOf(entry) === undefined) entry.refusal = refusal
     }
     const creations: Promise<unknown>[] = []
     const create = async (topic: KafkaTopic, entry: Entry): Promise<void> => {
-      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, notNow)
+      entry.refusal = await topics.createLog(topic, entry.index).then(() => undefined, transientRefusal)
     }
     await inTurns(ports.clock, open, (entry) => {
       const topic = this.#topicOf(entry)
@@ -158,7 +157,7 @@ export class ProduceService {
 
   /** Starts after `due`. Resolves once every entry is submitted or rejected, and calls `done` once all have results. */
   async #appendAll(entries: readonly Entry[], call: Call, due: Promise<unknown> | undefined, done: () => void): Promise<void> {
-    const { clock } = this.#parts.ports
+    const { clock } = this.#deps.ports
     const connection = this.#connectionOf(call.caller)
     let left = entries.length + 1
     const settle = (): void => {
@@ -166,16 +165,16 @@ export class ProduceService {
     }
     connection.unappended++
     if (due !== undefined) await due
-    let beganMs = clock.monotonic()
+    let startMs = clock.monotonic()
     for (const entry of entries) {
-      if (clock.monotonic() - beganMs > TURN_MS_MAX) {
+      if (clock.monotonic() - startMs > TURN_MS_MAX) {
         await sleep(clock, 0)
-        beganMs = clock.monotonic()
+        startMs = clock.monotonic()
       }
       const checking = entry.refusal ?? this.#check(entry, call.version)
       const checked = checking instanceof Promise ? await checking : checking
-      const isInOrder = connection.guard.admits(entry.name, entry.index, numberingOf(entry.batch))
-      const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, checked, call.caller, settle) : OVERTAKING)
+      const isInOrder = connection.guard.admits(entry.name, entry.index, producerSequenceOf(entry.batch))
+      const refusal = entry.refusal ?? (isInOrder ? this.#append(entry, checked, call.caller, settle) : EARLIER_BATCH_MISSING)
       if (refusal === undefined) continue
       this.#refuse(entry, refusal, call.caller)
       settle()
@@ -186,17 +185,17 @@ export class ProduceService {
   }
 
   #check(entry: Entry, version: number): Checked | Promise<Checked> {
-    const { ports, alarms } = this.#parts
+    const { ports, alarms } = this.#deps
     const topic = this.#topicOf(entry)
     if (topic?.filter !== undefined) return VIEW
-    if (alarms.isRaised) return NO_ROOM
+    if (alarms.isRaised) return RESOURCE_ALARM
     return topic === undefined ? NO_LOG : this.#slicer.run(admitBatch(ports, entry.batch, topic.rules, version))
   }
 
   /** Calls `done` when the entry has its result, unless it returns a refusal. */
   #append(entry: Entry, fields: Checked, caller: Caller, done: () => void): BatchRefusal | undefined {
     if (fields instanceof BatchRefusal) return fields
-    const { store, topics } = this.#parts
+    const { store, topics } = this.#deps
     const { index, batch } = entry
     const topic = this.#topicOf(entry)
     const log = topic && topics.logOf(topic, index)
@@ -212,7 +211,7 @@ export class ProduceService {
   }
 
   #stored(entry: Entry, { rules }: KafkaTopic, log: LogId, { count, newestMs }: PackedFields, baseOffset: number): void {
-    const firstOffset = this.#parts.store.extent(log).first
+    const firstOffset = this.#deps.store.extent(log).first
     entry.result = {
       index: entry.index,
       error: KAFKA_ERROR.none,
@@ -222,32 +221,32 @@ export class ProduceService {
     }
     this.#messages.add(count)
     this.#bytes.add(entry.batch.length)
-    this.#parts.ports.memory.noteBulk?.(entry.batch.length)
+    this.#deps.ports.memory.noteBulk?.(entry.batch.length)
   }
 
   #refuse(entry: Entry, reason: BatchRefusal, caller: Caller): void {
     const { name, index, batch } = entry
     const { guard } = this.#connectionOf(caller)
     // OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to librdkafka if it considers the previous batch possibly persisted (D-870).
-    const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, numberingOf(batch)) ? OVERTAKING : reason
-    const recordErrors = refusal.culprits.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.why : null }))
+    const refusal = reason === OUT_OF_ORDER && guard.followsRefusal(name, index, producerSequenceOf(batch)) ? EARLIER_BATCH_MISSING : reason
+    const recordErrors = refusal.invalidRecords.map((culprit, at) => ({ index: culprit, message: at === 0 ? refusal.why : null }))
     entry.result = { index, error: refusal.error, message: refusal.why, recordErrors }
     this.#refused.add(1)
     // Authorization failures are already logged.
     if (refusal !== NOT_ALLOWED)
       caller.refused(`a batch of a Kafka producer was refused: ${refusal.why}`, { topic: name, partition: index })
-    if (LASTING.has(refusal) || guard.noteMissing(name, index, numberingOf(batch))) return
+    if (PERMANENT.has(refusal) || guard.noteMissing(name, index, producerSequenceOf(batch))) return
     caller.close('too many of its batches were refused')
   }
 
   #topicOf({ name, index }: Entry): KafkaTopic | undefined {
-    const topic = this.#parts.topics.byName(name)
+    const topic = this.#deps.topics.byName(name)
     return hasPartition(topic, index) ? topic : undefined
   }
 
   #logOf(entry: Entry): LogId | undefined {
     const topic = this.#topicOf(entry)
-    return topic && this.#parts.topics.logOf(topic, entry.index)
+    return topic && this.#deps.topics.logOf(topic, entry.index)
   }
 
   #connectionOf(caller: Caller): Connection {
@@ -261,7 +260,7 @@ export class ProduceService {
 }
 
 /** Resolves when all batches of a request have results, or on timeout. */
-class Ending {
+class Completion {
   reach!: () => void
   fail!: (error: unknown) => void
   readonly reached = new Promise<void>((resolve, reject) => {
@@ -270,10 +269,10 @@ class Ending {
   })
 }
 
-function refusalOfTopic(name: string, acks: number, { rights }: Caller): BatchRefusal | undefined {
+function refusalOfTopic(name: string, acks: number, { permissions }: Caller): BatchRefusal | undefined {
   if (Math.abs(acks) > 1) return INVALID_ACKS
   if (!KAFKA_TOPIC_NAME.test(name)) return INVALID_NAME
-  return rights.mayWrite(name) ? undefined : NOT_ALLOWED
+  return permissions.mayWrite(name) ? undefined : NOT_ALLOWED
 }
 
 function entriesOf({ acks, topics }: Request, caller: Caller): readonly TopicEntries[] {

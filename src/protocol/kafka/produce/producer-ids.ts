@@ -18,7 +18,7 @@ export class ProducerIds {
   readonly #kv: Pick<KvClient, 'get' | 'compareAndSet'>
   #next = 0
   #end = 0
-  #taking: Promise<void> | undefined
+  #reserving: Promise<void> | undefined
 
   constructor(kv: Pick<KvClient, 'get' | 'compareAndSet'>) {
     this.#kv = kv
@@ -32,10 +32,10 @@ export class ProducerIds {
     }
     try {
       while (this.#next === this.#end) {
-        this.#taking ??= this.#takeBlock().finally(() => {
-          this.#taking = undefined
+        this.#reserving ??= this.#reserveBlock().finally(() => {
+          this.#reserving = undefined
         })
-        await this.#taking
+        await this.#reserving
       }
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -45,7 +45,7 @@ export class ProducerIds {
   }
 
   /** A block whose reservation has an unknown outcome is never used. */
-  async #takeBlock(): Promise<void> {
+  async #reserveBlock(): Promise<void> {
     let { item } = await this.#kv.get(KEY, CALL)
     for (;;) {
       const first = item === undefined ? 0 : readUint64(item.value, 0)

@@ -3,7 +3,7 @@
 // second batch of a new one, and refuse the first when that comes again (D-831).
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 
-export type Numbering = Pick<PackedFields, 'producer' | 'producerEpoch' | 'firstSequence'>
+export type ProducerSequence = Pick<PackedFields, 'producer' | 'producerEpoch' | 'firstSequence'>
 
 /**
  * A producer has at most five requests in flight, so four can follow a rejected batch. The guard then lifts, since the retry may have
@@ -13,7 +13,7 @@ const FOLLOWERS_MAX = 4
 const GAPS_MAX = 10_000
 
 interface Gap {
-  readonly missing: Numbering
+  readonly missing: ProducerSequence
   followersLeft: number
 }
 
@@ -22,10 +22,10 @@ export class SequenceGuard {
   /** By partition and producer. */
   readonly #gaps = new Map<string, Gap>()
   /** The last batch rejected with a retriable error, by partition and producer. */
-  readonly #lastRefused = new Map<string, Numbering>()
+  readonly #lastRefused = new Map<string, ProducerSequence>()
 
   /** Records a batch that may not have been stored. Returns false if the table is full. */
-  noteMissing(topic: string, partition: number, batch: Numbering): boolean {
+  noteMissing(topic: string, partition: number, batch: ProducerSequence): boolean {
     if (batch.producer === NO_PRODUCER) return true
     const key = keyOf(topic, partition, batch)
     if (this.#lastRefused.size >= GAPS_MAX) this.#lastRefused.clear()
@@ -37,7 +37,7 @@ export class SequenceGuard {
   }
 
   /** False for a batch that has to be refused, because an earlier one is missing. */
-  admits(topic: string, partition: number, batch: Numbering): boolean {
+  admits(topic: string, partition: number, batch: ProducerSequence): boolean {
     if (this.#gaps.size === 0) return true
     const key = keyOf(topic, partition, batch)
     const gap = this.#gaps.get(key)
@@ -48,13 +48,13 @@ export class SequenceGuard {
   }
 
   /** Whether a gap before this batch may be one that the producer is about to fill. False when the batch comes again, and nothing before it was refused since. */
-  followsRefusal(topic: string, partition: number, batch: Numbering): boolean {
+  followsRefusal(topic: string, partition: number, batch: ProducerSequence): boolean {
     const refused = this.#lastRefused.get(keyOf(topic, partition, batch))
     return refused !== undefined && follows(batch, refused)
   }
 }
 
-const follows = (batch: Numbering, earlier: Numbering): boolean =>
+const follows = (batch: ProducerSequence, earlier: ProducerSequence): boolean =>
   batch.producerEpoch === earlier.producerEpoch && batch.firstSequence > earlier.firstSequence
 
-const keyOf = (topic: string, partition: number, { producer }: Numbering): string => `${producer}/${partition}/${topic}`
+const keyOf = (topic: string, partition: number, { producer }: ProducerSequence): string => `${producer}/${partition}/${topic}`

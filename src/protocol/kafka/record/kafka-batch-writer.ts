@@ -38,7 +38,7 @@ export class KafkaBatchWriter {
     const timeDelta = timeMs - this.#baseMs
     const offsetDelta = offset - this.#baseOffset
     const length = 1 + signedSize(timeDelta) + signedSize(offsetDelta) + spanSize(key) + spanSize(value) + headers.length
-    const bytes = this.#room(signedSize(length) + length)
+    const bytes = this.#reserve(signedSize(length) + length)
     let at = writeSigned(bytes, length, this.#at)
     bytes[at++] = 0
     at = writeSigned(bytes, offsetDelta, writeSigned(bytes, timeDelta, at))
@@ -70,7 +70,7 @@ export class KafkaBatchWriter {
     return batch
   }
 
-  #room(length: number): Buffer {
+  #reserve(length: number): Buffer {
     if (this.#at + length <= this.#bytes.length) return this.#bytes
     const larger = Buffer.allocUnsafe(Math.max(BUFFER_BYTES, 2 * this.#bytes.length, this.#at + length))
     this.#bytes.copy(larger, 0, 0, this.#at)

@@ -13,7 +13,7 @@ import { encodeMessageProperties } from '#contract/record/message-properties'
 import { ATTRIBUTE, PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { openRecords } from './kafka-record-cursor.ts'
 import { isUtf8, propertiesOf } from './property-mapping.ts'
-import { thinBatch } from './thin-batch.ts'
+import { compactBatch } from './thin-batch.ts'
 
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
 
@@ -85,8 +85,8 @@ export class KafkaFormat implements PackedFormat {
     return range
   }
 
-  thin(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
-    return thinBatch(this.#ports.compression, payload, keeps)
+  compact(payload: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
+    return compactBatch(this.#ports.compression, payload, keeps)
   }
 
   #warn(why: string, place: Readonly<Record<string, string | number>>): void {

@@ -21,7 +21,7 @@ interface Kept {
   newestMs: number
 }
 
-export function* thinBatch(compression: Compression, batch: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
+export function* compactBatch(compression: Compression, batch: Buffer, keeps: KeepsMessage): Sliced<Remainder> {
   const kept = yield* keptOf(compression, batch, keeps)
   if (kept === undefined || kept.count === batch.readInt32BE(BATCH_AT.count)) return 'all'
   if (kept.count === 0) return 'none'

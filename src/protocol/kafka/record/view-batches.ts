@@ -28,22 +28,22 @@ interface Converted {
 
 /** Batches stay small so that fetch size limits can be honoured. */
 const BATCH_BYTES = 32 * 1024
-const KEPT_BYTES_MAX = 16 * 1024 * 1024
+const CACHE_BYTES_MAX = 16 * 1024 * 1024
 /** Estimated overhead of a cache entry. */
 const OVERHEAD_BYTES = 512
 
 export class ViewBatches {
-  readonly #keptBytesMax: number
+  readonly #cacheBytesMax: number
   readonly #cursor = new RecordCursor()
   readonly #writer = new KafkaBatchWriter()
   /** The oldest first. */
-  readonly #kept = new Map<string, Converted>()
-  #keptBytes = 0
+  readonly #cache = new Map<string, Converted>()
+  #cacheBytes = 0
   /** The previous message's headers, which the next usually shares. */
   #last = { properties: Buffer.alloc(0), kind: -1, headers: Buffer.alloc(0) as Buffer }
 
-  constructor(keptBytesMax = KEPT_BYTES_MAX) {
-    this.#keptBytesMax = keptBytesMax
+  constructor(cacheBytesMax = CACHE_BYTES_MAX) {
+    this.#cacheBytesMax = cacheBytesMax
   }
 
   /** `batch`: as a read of `log` with the filter of the view has returned it. Messages that have expired at `nowMs` are left out; no batch is empty. */
@@ -51,21 +51,21 @@ export class ViewBatches {
     this.#cursor.reset(batch)
     this.#cursor.next()
     const key = `${viewId}/${log}/${this.#cursor.position}/${batch.recordCount}`
-    const known = this.#kept.get(key)
+    const known = this.#cache.get(key)
     if (known !== undefined && nowMs < known.untilMs) return known.batches
     const converted = this.#convert(batch, nowMs)
-    this.#kept.set(key, converted)
-    this.#keptBytes += converted.sizeBytes - (known?.sizeBytes ?? 0)
-    if (this.#keptBytes > this.#keptBytesMax) this.#evict()
+    this.#cache.set(key, converted)
+    this.#cacheBytes += converted.sizeBytes - (known?.sizeBytes ?? 0)
+    if (this.#cacheBytes > this.#cacheBytesMax) this.#evict()
     return converted.batches
   }
 
   /** Evicts a quarter at a time, because iterating a Map rescans its deleted leading slots. */
   #evict(): void {
-    for (const [key, { sizeBytes }] of this.#kept) {
-      if (this.#keptBytes <= 0.75 * this.#keptBytesMax) return
-      this.#kept.delete(key)
-      this.#keptBytes -= sizeBytes
+    for (const [key, { sizeBytes }] of this.#cache) {
+      if (this.#cacheBytes <= 0.75 * this.#cacheBytesMax) return
+      this.#cache.delete(key)
+      this.#cacheBytes -= sizeBytes
     }
   }
 

@@ -2,27 +2,27 @@
 // Applies ACL rules to Kafka clients: reading a topic needs subscribe permission on its name, and writing needs publish (D-853,
 // D-854).
 import { type Access, authorize, IMPLIED_QOS, type ResourceKind, type Security } from '#broker'
-import type { Caller, Rights } from '../service.ts'
+import type { Caller, KafkaPermissions } from '../service.ts'
 
 export const CONSUMER_GROUP: ResourceKind = { prefix: '$kafka/group/', ignoresAclDefault: true }
 
 /** Size of the per-connection decision cache, which is cleared when full. */
-const REMEMBERED_MAX = 1024
+const CACHED_MAX = 1024
 /** Longer names are not cached, to bound memory. */
-const REMEMBERED_LENGTH_MAX = 256
+const CACHED_LENGTH_MAX = 256
 
 /** The permissions of a client that has not been admitted. */
-export const NO_RIGHTS: Rights = Object.freeze({
-  sees: () => false,
+export const NO_PERMISSIONS: KafkaPermissions = Object.freeze({
+  canDescribe: () => false,
   mayRead: () => false,
   mayWrite: () => false,
   mayManage: () => false,
   grants: () => ({ read: false, write: false }),
-  seesGroup: () => false,
+  canDescribeGroup: () => false,
   mayUseGroup: () => false,
 })
 
-export class RuleRights implements Rights {
+export class AclPermissions implements KafkaPermissions {
   readonly #security: Pick<Security, 'version' | 'metrics'>
   readonly #access: Access
   readonly #caller: Pick<Caller, 'refused'>
@@ -37,7 +37,7 @@ export class RuleRights implements Rights {
     this.#caller = caller
   }
 
-  sees(topic: string, filter?: string): boolean {
+  canDescribe(topic: string, filter?: string): boolean {
     return this.#reads(topic, filter) || (filter === undefined && this.#writes(topic))
   }
 
@@ -58,18 +58,18 @@ export class RuleRights implements Rights {
     return { read: this.#reads(topic, filter), write: filter === undefined && this.#writes(topic) }
   }
 
-  seesGroup(group: string): boolean {
+  canDescribeGroup(group: string): boolean {
     return authorize(this.#access, 'read', { kind: CONSUMER_GROUP, name: group })
   }
 
   mayUseGroup(group: string): boolean {
-    return this.seesGroup(group) || this.#deny('subscribe', 'use the consumer group', { group })
+    return this.canDescribeGroup(group) || this.#deny('subscribe', 'use the consumer group', { group })
   }
 
   #reads(topic: string, filter: string | undefined): boolean {
     const { version } = this.#security
     const { account } = this.#access
-    if (version !== this.#version || account !== this.#account || this.#readable.size >= REMEMBERED_MAX) this.#readable.clear()
+    if (version !== this.#version || account !== this.#account || this.#readable.size >= CACHED_MAX) this.#readable.clear()
     this.#version = version
     this.#account = account
     const key = filter === undefined ? `topic ${topic}` : `view ${topic} ${filter}`
@@ -78,13 +78,13 @@ export class RuleRights implements Rights {
     const may =
       authorize(this.#access, 'read', { kind: 'topic', name: filter ?? topic }) &&
       (filter === undefined || !this.#access.deniesByName(topic, IMPLIED_QOS))
-    if (key.length <= REMEMBERED_LENGTH_MAX) this.#readable.set(key, may)
+    if (key.length <= CACHED_LENGTH_MAX) this.#readable.set(key, may)
     return may
   }
 
   #writes(topic: string): boolean {
     // Truncate because Access caches names; no valid topic name is longer.
-    return authorize(this.#access, 'write', { kind: 'topic', name: topic.slice(0, REMEMBERED_LENGTH_MAX) })
+    return authorize(this.#access, 'write', { kind: 'topic', name: topic.slice(0, CACHED_LENGTH_MAX) })
   }
 
   #deny(action: 'publish' | 'subscribe', what: string, fields: Readonly<Record<string, string | undefined>>): false {

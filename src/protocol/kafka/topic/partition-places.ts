@@ -6,7 +6,7 @@ import type { KafkaContext } from '../context.ts'
 import type { KafkaTopics } from './topic.ts'
 import type { KnownTopic } from './topics.ts'
 
-export interface PartitionPlace {
+export interface PartitionPlacement {
   /** A live broker. */
   readonly leader: number
   readonly replicas: readonly number[]
@@ -14,14 +14,14 @@ export interface PartitionPlace {
   readonly offline: readonly number[]
 }
 
-type PlaceContext = Pick<KafkaContext, 'config' | 'roster'> & { readonly partitions: Pick<PartitionClient, 'placeOf'> }
+type PlacementContext = Pick<KafkaContext, 'config' | 'roster'> & { readonly partitions: Pick<PartitionClient, 'replicaSetOf'> }
 
-export class PartitionPlaces {
-  readonly #context: PlaceContext
+export class PartitionPlacements {
+  readonly #context: PlacementContext
   readonly #topics: Pick<KafkaTopics, 'logOf'>
   readonly #brokers: Pick<Brokers, 'live' | 'pick'>
 
-  constructor(context: PlaceContext, topics: Pick<KafkaTopics, 'logOf'>, brokers: Pick<Brokers, 'live' | 'pick'>) {
+  constructor(context: PlacementContext, topics: Pick<KafkaTopics, 'logOf'>, brokers: Pick<Brokers, 'live' | 'pick'>) {
     this.#context = context
     this.#topics = topics
     this.#brokers = brokers
@@ -32,12 +32,12 @@ export class PartitionPlaces {
     return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#liveEngines().length)
   }
 
-  of(topic: KnownTopic, partition: number): PartitionPlace {
+  of(topic: KnownTopic, partition: number): PartitionPlacement {
     const { live } = this.#brokers
     const log = this.#topics.logOf(topic, partition)
-    const place = log === undefined ? undefined : this.#context.partitions.placeOf(log)
+    const place = log === undefined ? undefined : this.#context.partitions.replicaSetOf(log)
     const logLeader = place?.leader
-    const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#inTurn(topic, partition)
+    const leader = logLeader !== undefined && live.includes(logLeader) ? logLeader : this.#roundRobin(topic, partition)
     if (place === undefined || place.replicas.length === 0) {
       // An empty partition is in sync on every engine.
       const engines = this.#liveEngines()
@@ -67,7 +67,7 @@ export class PartitionPlaces {
   }
 
   /** Round-robin spreads leadership, because the first broker produced to creates and leads the log. */
-  #inTurn(topic: KnownTopic, partition: number): number {
+  #roundRobin(topic: KnownTopic, partition: number): number {
     const { live } = this.#brokers
     return live[(live.indexOf(this.#brokers.pick(topic.id)) + partition) % live.length] as number
   }

@@ -66,7 +66,9 @@ export class TopicChanges {
       const settings = changeSettings({}, topic.settings ?? [], this.#config())
       if (settings instanceof Refusal) return settings
       const refusal =
-        topic.flaw ?? checkCounts(partitionCount, replicationFactor) ?? this.#checkRoom(partitionCount, partitionCount, entries, options)
+        topic.flaw ??
+        checkCounts(partitionCount, replicationFactor) ??
+        this.#checkPartitionLimit(partitionCount, partitionCount, entries, options)
       // Round up to odd: an even replica count adds no fault tolerance to a quorum.
       const replicas = replicationFactor === undefined ? {} : { replicas: Math.min(replicationFactor | 1, REPLICAS_MAX) }
       return refusal ?? { id, partitionCount, ...replicas, settings }
@@ -84,7 +86,7 @@ export class TopicChanges {
       if (entry === undefined) return this.#missing(name)
       const added = partitionCount - entry.partitionCount
       if (added > 0)
-        return options.flawOf?.(added) ?? this.#checkRoom(added, partitionCount, entries, options) ?? { ...entry, partitionCount }
+        return options.flawOf?.(added) ?? this.#checkPartitionLimit(added, partitionCount, entries, options) ?? { ...entry, partitionCount }
       const message = `Topic already has ${entry.partitionCount} partition(s); ${partitionCount} would not be an increase.`
       return new Refusal(KAFKA_ERROR.invalidPartitions, message)
     })
@@ -158,7 +160,7 @@ export class TopicChanges {
     return undefined
   }
 
-  #checkRoom(added: number, ofTopic: number, entries: TopicEntries, { hasQuota }: ChangeOptions): Refusal | undefined {
+  #checkPartitionLimit(added: number, ofTopic: number, entries: TopicEntries, { hasQuota }: ChangeOptions): Refusal | undefined {
     const { partitionsMax } = this.#config().kafka
     let count = 0
     for (const { partitionCount } of entries.values()) count += partitionCount

@@ -2,24 +2,24 @@
 // Dependencies shared by the topic request handlers and admin routes.
 import type { Brokers } from '../cluster/brokers.ts'
 import type { KafkaContext } from '../context.ts'
-import { PartitionPlaces } from './partition-places.ts'
-import { ShownSettings } from './setting/shown-settings.ts'
+import { PartitionPlacements } from './partition-places.ts'
+import { SettingDescriber } from './setting/shown-settings.ts'
 import type { Topics } from './topics.ts'
 
-export interface TopicSide {
+export interface TopicDeps {
   readonly context: KafkaContext
   readonly topics: Topics
   readonly brokers: Brokers
-  readonly places: PartitionPlaces
-  readonly settings: ShownSettings
+  readonly places: PartitionPlacements
+  readonly settings: SettingDescriber
 }
 
-export const topicSideOf = (context: KafkaContext, topics: Topics, brokers: Brokers): TopicSide => ({
+export const topicDepsOf = (context: KafkaContext, topics: Topics, brokers: Brokers): TopicDeps => ({
   context,
   topics,
   brokers,
-  places: new PartitionPlaces(context, topics, brokers),
-  settings: new ShownSettings(context.config),
+  places: new PartitionPlacements(context, topics, brokers),
+  settings: new SettingDescriber(context.config),
 })
 
 /** Any broker can act as controller. All advertise the same one, so a client reads its own writes. */

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import { KV_LIMITS } from '#contract/client/kv-client'
 import { Refusal } from './refusal.ts'
-import { type OwnSettings, SETTINGS_LENGTH_MAX } from './setting/topic-settings.ts'
+import { SETTINGS_LENGTH_MAX, type TopicOverrides } from './setting/topic-settings.ts'
 
 /** Stored under the name of its topic. */
 export interface TopicEntry {
@@ -15,7 +15,7 @@ export interface TopicEntry {
   readonly partitionCount: number
   /** 1, 3 or 5; absent for the default. */
   readonly replicas?: number
-  readonly settings: OwnSettings
+  readonly settings: TopicOverrides
 }
 
 export type TopicEntries = ReadonlyMap<string, TopicEntry>
@@ -34,7 +34,7 @@ interface Change {
 
 const READ_DEADLINE_MS = 3_000
 /** With room for name and id. */
-const CHANGES_AT_ONCE = Math.floor(KV_LIMITS.transactionBytesMax / (SETTINGS_LENGTH_MAX + 1024))
+const CHANGES_PER_COMMIT = Math.floor(KV_LIMITS.transactionBytesMax / (SETTINGS_LENGTH_MAX + 1024))
 const WAITING_MAX = 20_000
 /** Each failed attempt means that another node has succeeded. */
 const ATTEMPTS_MAX = 100
@@ -43,8 +43,8 @@ export class TopicTable {
   readonly #table: SerialTable<TopicEntry>
   readonly #waiting: Change[] = []
   #isCommitting = false
-  #look: Promise<void> | undefined
-  #nextLook: Promise<void> | undefined
+  #refresh: Promise<void> | undefined
+  #nextRefresh: Promise<void> | undefined
 
   constructor(tables: Pick<ClusterTables, 'serialTable'>) {
     this.#table = tables.serialTable('kafka-topics', readEntry)
@@ -59,24 +59,24 @@ export class TopicTable {
     return this.#table.isComplete
   }
 
-  follow(follower: (changed: readonly string[]) => void): Promise<void> {
-    return this.#table.follow(follower)
+  watch(follower: (changed: readonly string[]) => void): Promise<void> {
+    return this.#table.watch(follower)
   }
 
   /** Callers share reads of the metadata, but never one that had begun before their call. */
   upToDate(): Promise<void> {
-    if (this.#look === undefined) {
-      this.#look = this.#table.upToDate(READ_DEADLINE_MS).finally(() => {
-        this.#look = undefined
+    if (this.#refresh === undefined) {
+      this.#refresh = this.#table.upToDate(READ_DEADLINE_MS).finally(() => {
+        this.#refresh = undefined
       })
-      return this.#look
+      return this.#refresh
     }
     const again = (): Promise<void> => {
-      this.#nextLook = undefined
+      this.#nextRefresh = undefined
       return this.upToDate()
     }
-    this.#nextLook ??= this.#look.then(again, again)
-    return this.#nextLook
+    this.#nextRefresh ??= this.#refresh.then(again, again)
+    return this.#nextRefresh
   }
 
   /** Resolves once `entries` reflects the decision. Queued changes share a commit. Rejects if the write fails. */
@@ -93,7 +93,7 @@ export class TopicTable {
   async #commitAll(): Promise<void> {
     this.#isCommitting = true
     while (this.#waiting.length > 0) {
-      const changes = this.#waiting.splice(0, CHANGES_AT_ONCE)
+      const changes = this.#waiting.splice(0, CHANGES_PER_COMMIT)
       try {
         const outcomes = await this.#commit(changes)
         for (const [at, { resolve }] of changes.entries()) resolve(outcomes[at])

@@ -32,7 +32,7 @@ export interface KafkaTopics {
   /** Resolves once the cache reflects all earlier changes. Call before reporting a topic as unknown. Rejects with a retriable code. */
   upToDate(): Promise<void>
   /** Calls `changed` after topics are created, expanded or deleted. */
-  follow(changed: (removed: readonly KafkaTopic[]) => void): void
+  watch(changed: (removed: readonly KafkaTopic[]) => void): void
   /** Undefined for a partition that nothing was produced to yet, as far as this node knows: it is empty. */
   logOf(topic: KafkaTopic, partition: number): LogId | undefined
   /** Gets or creates a partition's log; not for views. Rejects with a retriable code. */

@@ -3,11 +3,11 @@
 // retention.
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { LogDescription, LogId, PartitionName } from '#contract/client/engine-client'
 import type { KafkaContext } from '../context.ts'
 import { OrphanLogs } from './orphan-logs.ts'
-import { keepingOf, type OwnSettings, produceRulesOf } from './setting/topic-settings.ts'
+import { produceRulesOf, retentionOf, type TopicOverrides } from './setting/topic-settings.ts'
 import type { KafkaTopic, KafkaTopics } from './topic.ts'
 import { TopicChanges } from './topic-changes.ts'
 import { type TopicEntry, TopicTable } from './topic-table.ts'
@@ -17,7 +17,7 @@ import { logsOf, type View, viewsOf } from './view.ts'
 export interface KnownTopic extends KafkaTopic {
   /** The replication factor; undefined for the default. */
   readonly replicas: number | undefined
-  readonly settings: OwnSettings
+  readonly settings: TopicOverrides
 }
 
 const SWEEP_PAUSE_MS = 60_000
@@ -28,10 +28,10 @@ export class Topics implements KafkaTopics, Component {
   readonly #context: KafkaContext
   readonly #table: TopicTable
   readonly #orphans: OrphanLogs
-  readonly #sweeps: Rounds
+  readonly #sweeps: PeriodicTask
   readonly #byName = new Map<string, KnownTopic>()
   readonly #byId = new Map<string, KnownTopic>()
-  readonly #followers: ((removed: readonly KafkaTopic[]) => void)[] = []
+  readonly #watchers: ((removed: readonly KafkaTopic[]) => void)[] = []
   #sorted: readonly KnownTopic[] | undefined
   #views = new Map<string, View>()
   #mqttTopics: readonly TopicRow[]
@@ -44,7 +44,7 @@ export class Topics implements KafkaTopics, Component {
     this.#context = context
     this.#table = new TopicTable(tables)
     this.#orphans = new OrphanLogs(ports.logger, this.#table, () => shared.store.logs(), partitions)
-    this.#sweeps = new Rounds(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
+    this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#orphans.sweep())
     this.changes = new TopicChanges(ports, config, this.#table, {
       isView: (name) => this.#views.has(name),
       removed: () => void this.#orphans.sweep(),
@@ -55,11 +55,11 @@ export class Topics implements KafkaTopics, Component {
   }
 
   async start(): Promise<void> {
-    await this.#table.follow((changed) => this.#renew(changed))
+    await this.#table.watch((changed) => this.#refresh(changed))
     this.reload()
-    this.#context.partitions.keepBy(({ topicId }) => {
+    this.#context.partitions.setRetentionLookup(({ topicId }) => {
       const topic = this.#byId.get(topicId)
-      return topic && keepingOf(topic.settings, this.#context.config())
+      return topic && retentionOf(topic.settings, this.#context.config())
     })
     this.#sweeps.start()
   }
@@ -70,10 +70,10 @@ export class Topics implements KafkaTopics, Component {
   }
 
   reload(): void {
-    const { ports, config, standing } = this.#context
+    const { ports, config, liveness } = this.#context
     this.#storeViews()
-    this.#views = new Map(viewsOf(ports.hashing, config(), this.#mqttTopics, standing !== undefined).map((view) => [view.name, view]))
-    this.#renew(new Set([...this.#byName.keys(), ...this.#views.keys()]))
+    this.#views = new Map(viewsOf(ports.hashing, config(), this.#mqttTopics, liveness !== undefined).map((view) => [view.name, view]))
+    this.#refresh(new Set([...this.#byName.keys(), ...this.#views.keys()]))
   }
 
   setMqttTopics(rows: readonly TopicRow[]): void {
@@ -102,8 +102,8 @@ export class Topics implements KafkaTopics, Component {
     return this.#table.upToDate()
   }
 
-  follow(changed: (removed: readonly KafkaTopic[]) => void): void {
-    this.#followers.push(changed)
+  watch(changed: (removed: readonly KafkaTopic[]) => void): void {
+    this.#watchers.push(changed)
   }
 
   logOf(topic: KafkaTopic, partition: number): LogId | undefined {
@@ -132,10 +132,10 @@ export class Topics implements KafkaTopics, Component {
 
   #storeViews(): void {
     const filters = this.#context.config().kafka.topic.map(({ filter }) => filter)
-    this.#context.shared.router.storeWhole('kafka views', filters)
+    this.#context.shared.router.forceDurable('kafka views', filters)
   }
 
-  #renew(names: Iterable<string>): void {
+  #refresh(names: Iterable<string>): void {
     const removed: KnownTopic[] = []
     let hasChanged = false
     for (const name of names) {
@@ -153,7 +153,7 @@ export class Topics implements KafkaTopics, Component {
     }
     this.#sorted = undefined
     this.#warn()
-    if (hasChanged) for (const follower of this.#followers) follower(removed)
+    if (hasChanged) for (const watcher of this.#watchers) watcher(removed)
   }
 
   /** A topic with messages of its own is never hidden by a view. */

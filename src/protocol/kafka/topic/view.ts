@@ -23,7 +23,7 @@ export interface View {
   readonly warnings: readonly string[]
 }
 
-const FIRST_STRIPES_REPLICAS = 3
+const INITIAL_STRIPE_REPLICAS = 3
 
 /** `rows`: the settings of MQTT topics, of which the first that matches a topic decides. */
 export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: readonly TopicRow[], isCluster: boolean): readonly View[] {
@@ -34,7 +34,7 @@ export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: re
     // What a view shows is stored durably, whatever is set.
     return {
       storage: storage === 'memory' ? 'segment' : storage,
-      replicas: isCluster && replicas !== FIRST_STRIPES_REPLICAS ? replicas : undefined,
+      replicas: isCluster && replicas !== INITIAL_STRIPE_REPLICAS ? replicas : undefined,
     }
   }
   return config.kafka.topic.map(({ name, filter }) => {
@@ -44,11 +44,11 @@ export function viewsOf(hashing: Pick<Hashing, 'hash'>, config: Config, rows: re
     const exceptions = covering === undefined ? touching : touching.slice(0, touching.indexOf(covering))
     const stripes = stripesOf(covering)
     const warnings = [...exceptions, covering].flatMap((row) => {
-      const problem = whyElsewhere(stripes, stripesOf(row), (row?.model ?? defaultModel) === 'independent')
+      const problem = exclusionReason(stripes, stripesOf(row), (row?.model ?? defaultModel) === 'independent')
       const topics = row === undefined ? 'topics without settings of their own' : `topics that match '${row.filter}'`
       return problem === undefined ? [] : [`the Kafka view '${name}' lacks the messages of ${topics}: ${problem}`]
     })
-    const identity = Buffer.from(JSON.stringify([name, filter, stripes.storage, stripes.replicas ?? FIRST_STRIPES_REPLICAS]))
+    const identity = Buffer.from(JSON.stringify([name, filter, stripes.storage, stripes.replicas ?? INITIAL_STRIPE_REPLICAS]))
     return { name, filter, id: hashing.hash('sha256', identity).toString('hex', 0, 16), stripes, warnings }
   })
 }
@@ -62,7 +62,7 @@ export function logsOf({ storage, replicas }: Stripes, logs: readonly LogDescrip
   return found
 }
 
-function whyElsewhere(shown: Stripes, theirs: Stripes, hasOwnLogs: boolean): string | undefined {
+function exclusionReason(shown: Stripes, theirs: Stripes, hasOwnLogs: boolean): string | undefined {
   if (hasOwnLogs) return 'each has a log of its own (model "independent")'
   if (theirs.storage !== shown.storage) return `they are stored in "${theirs.storage}", and it shows "${shown.storage}"`
   return theirs.replicas === shown.replicas ? undefined : 'they have another number of replicas'

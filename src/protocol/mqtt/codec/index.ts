@@ -18,8 +18,8 @@ export {
   type UnsubscribePacket,
   type UserProperty,
 } from './packet.ts'
-export { seePackets } from './packet-sight.ts'
-export { PROBLEM, ProtocolProblem } from './problem.ts'
+export { summarizePackets } from './packet-sight.ts'
+export { ProtocolViolation, VIOLATION } from './problem.ts'
 export { PropertyCursor } from './property.ts'
 export { PacketReader, READER_LIMITS, type ReaderLimits } from './read/reader.ts'
 export { connackReturnCode, isFailure, REASON, RETURN_CODE, subackReturnCode } from './reason-code.ts'
@@ -36,6 +36,6 @@ export {
   prepareReplies,
   type ReplyNotes,
 } from './reply.ts'
-export { SpareBuffers } from './spare-buffers.ts'
+export { BufferPool } from './spare-buffers.ts'
 export { traceparentIn, withTraceparent } from './trace-property.ts'
 export { type EncodedPublish, encodePublish, encodePublishHead, OutgoingPublish, PacketWriter } from './writer.ts'

@@ -10,32 +10,32 @@ const KEPT_TIMES_MAX = 4
 /** Bytes hashed at each end of a payload. */
 const SAMPLE_BYTES = 256
 
-interface Shared {
+interface SharedPayload {
   readonly key: number
   readonly bytes: Buffer
   /** Reference count. */
-  holders: number
+  references: number
 }
 
 /** The large payloads queued on any connection of the node. */
 export class LargePayloads {
   /** On a hash collision, the later payload replaces the earlier. */
-  readonly #byKey = new Map<number, Shared>()
+  readonly #byKey = new Map<number, SharedPayload>()
 
-  take(payload: Buffer): Shared {
+  take(payload: Buffer): SharedPayload {
     const { length } = payload
     const key = crc32c(payload, crc32c(payload, length, 0, SAMPLE_BYTES), length - SAMPLE_BYTES, length)
     let shared = this.#byKey.get(key)
     if (shared === undefined || !isEqual(shared.bytes, payload)) {
-      shared = { key, bytes: length * KEPT_TIMES_MAX >= payload.buffer.byteLength ? payload : Buffer.from(payload), holders: 0 }
+      shared = { key, bytes: length * KEPT_TIMES_MAX >= payload.buffer.byteLength ? payload : Buffer.from(payload), references: 0 }
       this.#byKey.set(key, shared)
     }
-    shared.holders++
+    shared.references++
     return shared
   }
 
-  release(shared: Shared): void {
-    if (--shared.holders === 0 && this.#byKey.get(shared.key) === shared) this.#byKey.delete(shared.key)
+  release(shared: SharedPayload): void {
+    if (--shared.references === 0 && this.#byKey.get(shared.key) === shared) this.#byKey.delete(shared.key)
   }
 }
 
@@ -46,7 +46,7 @@ const isEqual = (one: Buffer, other: Buffer): boolean =>
 export class QueuedPayloads {
   readonly #all: LargePayloads
   /** In the order of the queue. */
-  readonly #queued: { readonly shared: Shared; readonly end: number }[] = []
+  readonly #queued: { readonly shared: SharedPayload; readonly end: number }[] = []
 
   constructor(all: LargePayloads) {
     this.#all = all
@@ -63,7 +63,7 @@ export class QueuedPayloads {
   }
 
   /** Releases the payloads within the first `bytes` of the output stream, which have been sent. */
-  left(bytes: number): void {
+  releaseUpTo(bytes: number): void {
     for (let first = this.#queued[0]; first !== undefined && first.end <= bytes; first = this.#queued[0]) {
       this.#all.release(first.shared)
       this.#queued.shift()

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Summarizes packets of either direction for packet traces. Parsing is best effort and never fails. User names, passwords and will
 // messages are omitted.
-import type { PacketSight } from '#broker'
+import type { PacketSummary } from '#broker'
 import { PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
 import { readVariableInteger, variableIntegerSize } from './variable-integer.ts'
@@ -16,74 +16,74 @@ const PAYLOAD_BYTES_MAX = 100
 const ENTRIES_MAX = 20
 
 /** Calls `visit` for each packet in `bytes`, which holds only whole packets. */
-export function seePackets(bytes: Buffer, version: ProtocolVersion, see: (packet: PacketSight) => void): void {
+export function summarizePackets(bytes: Buffer, version: ProtocolVersion, visit: (packet: PacketSummary) => void): void {
   for (let at = 0; at < bytes.length; ) {
     const first = bytes[at] as number
     const length = Math.max(0, readVariableInteger(bytes, at + 1, bytes.length))
     const start = at + 1 + variableIntegerSize(length)
     const end = Math.min(start + length, bytes.length)
     const type = first >> 4
-    see({ type: NAMES[type] as string, bytes: end - at, ...fieldsOf(type, first, new Walk(bytes, start, end), version) })
+    visit({ type: NAMES[type] as string, bytes: end - at, ...fieldsOf(type, first, new LenientReader(bytes, start, end), version) })
     at = end
   }
 }
 
-function fieldsOf(type: number, first: number, walk: Walk, version: ProtocolVersion): Partial<PacketSight> {
+function fieldsOf(type: number, first: number, reader: LenientReader, version: ProtocolVersion): Partial<PacketSummary> {
   const isV5 = version === 5
   switch (type) {
     case PACKET.connect:
-      return connectFields(walk)
+      return connectFields(reader)
     case PACKET.connack:
-      walk.uint8()
-      return { reasonCode: walk.uint8() }
+      reader.uint8()
+      return { reasonCode: reader.uint8() }
     case PACKET.publish:
-      return publishFields(first, walk, isV5)
+      return publishFields(first, reader, isV5)
     case PACKET.subscribe:
     case PACKET.unsubscribe: {
-      const packetId = walk.uint16()
-      if (isV5) walk.skip(walk.varint())
+      const packetId = reader.uint16()
+      if (isV5) reader.skip(reader.varint())
       const filters: string[] = []
-      while (walk.left > 0 && filters.length < ENTRIES_MAX) {
-        const filter = walk.text()
-        filters.push(type === PACKET.subscribe ? `${filter} (QoS ${walk.uint8() & 3})` : filter)
+      while (reader.left > 0 && filters.length < ENTRIES_MAX) {
+        const filter = reader.text()
+        filters.push(type === PACKET.subscribe ? `${filter} (QoS ${reader.uint8() & 3})` : filter)
       }
       return { packetId, filters }
     }
     case PACKET.suback:
     case PACKET.unsuback: {
-      const packetId = walk.uint16()
-      if (isV5) walk.skip(walk.varint())
-      return { packetId, ...(walk.left > 0 && { reasonCodes: [...walk.rest(ENTRIES_MAX)] }) }
+      const packetId = reader.uint16()
+      if (isV5) reader.skip(reader.varint())
+      return { packetId, ...(reader.left > 0 && { reasonCodes: [...reader.rest(ENTRIES_MAX)] }) }
     }
     case PACKET.puback:
     case PACKET.pubrec:
     case PACKET.pubrel:
     case PACKET.pubcomp:
-      return { packetId: walk.uint16(), ...(isV5 && { reasonCode: walk.uint8() }) }
+      return { packetId: reader.uint16(), ...(isV5 && { reasonCode: reader.uint8() }) }
     case PACKET.disconnect:
     case PACKET.auth:
-      return isV5 ? { reasonCode: walk.uint8() } : {}
+      return isV5 ? { reasonCode: reader.uint8() } : {}
     default:
       return {}
   }
 }
 
-function connectFields(walk: Walk): Partial<PacketSight> {
-  walk.text()
-  const level = walk.uint8()
+function connectFields(reader: LenientReader): Partial<PacketSummary> {
+  reader.text()
+  const level = reader.uint8()
   // Flags and keep alive.
-  walk.skip(3)
-  if (level === 5) walk.skip(walk.varint())
-  return { clientId: walk.text() }
+  reader.skip(3)
+  if (level === 5) reader.skip(reader.varint())
+  return { clientId: reader.text() }
 }
 
-function publishFields(first: number, walk: Walk, isV5: boolean): Partial<PacketSight> {
-  const topic = walk.text()
+function publishFields(first: number, reader: LenientReader, isV5: boolean): Partial<PacketSummary> {
+  const topic = reader.text()
   const qos = (first >> 1) & 3
-  const packetId = qos > 0 ? walk.uint16() : undefined
-  const propertiesSize = isV5 ? walk.varint() : 0
-  const topicAlias = isV5 && topic === '' ? walk.within(propertiesSize).topicAlias() : undefined
-  walk.skip(propertiesSize)
+  const packetId = qos > 0 ? reader.uint16() : undefined
+  const propertiesSize = isV5 ? reader.varint() : 0
+  const topicAlias = isV5 && topic === '' ? reader.within(propertiesSize).topicAlias() : undefined
+  reader.skip(propertiesSize)
   return {
     ...(topic !== '' && { topic }),
     ...(topicAlias !== undefined && { topicAlias }),
@@ -91,13 +91,13 @@ function publishFields(first: number, walk: Walk, isV5: boolean): Partial<Packet
     retain: (first & 1) === 1,
     duplicate: (first & 8) === 8,
     ...(packetId !== undefined && { packetId }),
-    payloadBytes: walk.left,
-    payload: Buffer.from(walk.rest(PAYLOAD_BYTES_MAX)),
+    payloadBytes: reader.left,
+    payload: Buffer.from(reader.rest(PAYLOAD_BYTES_MAX)),
   }
 }
 
 /** A field reader that returns zeros past the end. */
-class Walk {
+class LenientReader {
   readonly #bytes: Buffer
   readonly #end: number
   #at: number
@@ -113,8 +113,8 @@ class Walk {
   }
 
   /** A reader for the next `size` bytes. */
-  within(size: number): Walk {
-    return new Walk(this.#bytes, this.#at, Math.min(this.#at + size, this.#end))
+  within(size: number): LenientReader {
+    return new LenientReader(this.#bytes, this.#at, Math.min(this.#at + size, this.#end))
   }
 
   skip(size: number): void {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decoded client packets, and the interface of their handler.
 import type { ExpirySeconds, Will } from '#contract/record/session'
-import type { ProtocolProblem } from './problem.ts'
+import type { ProtocolViolation } from './problem.ts'
 
 /** Protocol levels: MQTT 3.1, 3.1.1 and 5.0. */
 export type ProtocolVersion = 3 | 4 | 5
@@ -140,5 +140,5 @@ export interface PacketHandler {
   onDisconnect(packet: DisconnectPacket): void
   onAuth(packet: AuthPacket): void
   /** The reader has stopped. Its `version` is the protocol version for an error reply; 0 means close without one. */
-  onMalformed(problem: ProtocolProblem): void
+  onMalformed(violation: ProtocolViolation): void
 }

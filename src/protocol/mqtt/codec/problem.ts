@@ -3,22 +3,22 @@
 import { REASON } from './reason-code.ts'
 
 /** Why a connection must close: an MQTT 5 reason code and a log message. */
-export class ProtocolProblem {
+export class ProtocolViolation {
   readonly reasonCode: number
-  readonly sentence: string
+  readonly message: string
 
-  constructor(reasonCode: number, sentence: string) {
+  constructor(reasonCode: number, message: string) {
     this.reasonCode = reasonCode
-    this.sentence = sentence
+    this.message = message
   }
 }
 
-const malformed = (sentence: string) => Object.freeze(new ProtocolProblem(REASON.malformedPacket, sentence))
-const forbidden = (sentence: string) => Object.freeze(new ProtocolProblem(REASON.protocolError, sentence))
-const refused = (reasonCode: number, sentence: string) => Object.freeze(new ProtocolProblem(reasonCode, sentence))
+const malformed = (message: string) => Object.freeze(new ProtocolViolation(REASON.malformedPacket, message))
+const forbidden = (message: string) => Object.freeze(new ProtocolViolation(REASON.protocolError, message))
+const refused = (reasonCode: number, message: string) => Object.freeze(new ProtocolViolation(reasonCode, message))
 
 /** `malformed`: not a valid packet. `forbidden`: a valid packet that the client may not send. `refused`: exceeds a server limit. */
-export const PROBLEM = Object.freeze({
+export const VIOLATION = Object.freeze({
   // Fixed header
   packetType: malformed('The packet type is reserved.'),
   headerFlags: malformed('The flags of the fixed header are not those of the packet type [MQTT-2.1.3-1].'),

@@ -3,7 +3,7 @@
 //
 //   section  := length varint | property*
 //   property := identifier u8 | value          value: u8, u16, u32, varint, text, binary, or a pair of texts
-import { PROBLEM, type ProtocolProblem } from './problem.ts'
+import { type ProtocolViolation, VIOLATION } from './problem.ts'
 import { hasWildcardByte, isText } from './text.ts'
 import { readVariableInteger, variableIntegerSize } from './variable-integer.ts'
 
@@ -96,7 +96,7 @@ export class PropertyCursor {
   #hop2Start = 0
   #hop2End = 0
   /** The violation that stopped the iteration. */
-  problem: ProtocolProblem | undefined
+  violation: ProtocolViolation | undefined
   id = 0
   /** The value of a numeric property. */
   value = 0
@@ -125,13 +125,13 @@ export class PropertyCursor {
     this.#userProperties = 0
     this.#hop1Start = this.#hop1End = this.#hop2Start = this.#hop2End = 0
     if (length < 0) {
-      this.problem = at < limit ? PROBLEM.variableInteger : PROBLEM.truncated
+      this.violation = at < limit ? VIOLATION.variableInteger : VIOLATION.truncated
       return false
     }
     this.#at = this.#sectionStart = at + variableIntegerSize(length)
     this.sectionEnd = this.#at + length
-    this.problem = this.sectionEnd > limit ? PROBLEM.truncated : undefined
-    return this.problem === undefined
+    this.violation = this.sectionEnd > limit ? VIOLATION.truncated : undefined
+    return this.violation === undefined
   }
 
   /** Moves to the next property. Returns false at the end of the section or on a violation. */
@@ -140,8 +140,8 @@ export class PropertyCursor {
     if (at >= this.sectionEnd) return false
     const id = this.#bytes[at] as number
     this.id = id
-    this.problem = this.#identify(id) ?? this.#read(at + 1, KIND_OF[id] as number) ?? this.#rule(id)
-    if (this.problem !== undefined) return false
+    this.violation = this.#identify(id) ?? this.#read(at + 1, KIND_OF[id] as number) ?? this.#validateValue(id)
+    if (this.violation !== undefined) return false
     if ((HOP & (BIT_OF[id] as number)) !== 0) this.#noteHop(at)
     return true
   }
@@ -166,42 +166,42 @@ export class PropertyCursor {
     return headers
   }
 
-  #identify(id: number): ProtocolProblem | undefined {
+  #identify(id: number): ProtocolViolation | undefined {
     const bit = id < IDS ? (BIT_OF[id] as number) : 0
-    if ((bit & this.#allowed) === 0) return PROBLEM.propertyUnknown
-    if (bit === USER_PROPERTY_BIT) return ++this.#userProperties > this.#userPropertiesMax ? PROBLEM.userProperties : undefined
-    if ((bit & this.#seen) !== 0) return PROBLEM.propertyTwice
+    if ((bit & this.#allowed) === 0) return VIOLATION.propertyUnknown
+    if (bit === USER_PROPERTY_BIT) return ++this.#userProperties > this.#userPropertiesMax ? VIOLATION.userProperties : undefined
+    if ((bit & this.#seen) !== 0) return VIOLATION.propertyTwice
     this.#seen |= bit
     return undefined
   }
 
   /** Reads the value at `at` and moves past it. */
-  #read(at: number, kind: number): ProtocolProblem | undefined {
+  #read(at: number, kind: number): ProtocolViolation | undefined {
     const bytes = this.#bytes
     const limit = this.sectionEnd
     switch (kind) {
       case KIND.uint8:
-        if (at + 1 > limit) return PROBLEM.truncated
+        if (at + 1 > limit) return VIOLATION.truncated
         this.value = bytes[at] as number
         this.#at = at + 1
         return undefined
       case KIND.uint16:
-        if (at + 2 > limit) return PROBLEM.truncated
+        if (at + 2 > limit) return VIOLATION.truncated
         this.value = bytes.readUInt16BE(at)
         this.#at = at + 2
         return undefined
       case KIND.uint32:
-        if (at + 4 > limit) return PROBLEM.truncated
+        if (at + 4 > limit) return VIOLATION.truncated
         this.value = bytes.readUInt32BE(at)
         this.#at = at + 4
         return undefined
       case KIND.varint:
         this.value = readVariableInteger(bytes, at, limit)
         this.#at = at + variableIntegerSize(this.value)
-        return this.value < 0 ? PROBLEM.variableInteger : undefined
+        return this.value < 0 ? VIOLATION.variableInteger : undefined
       case KIND.pair: {
-        const problem = this.#readContent(at, true)
-        if (problem !== undefined) return problem
+        const violation = this.#readContent(at, true)
+        if (violation !== undefined) return violation
         const { start, end } = this
         const second = this.#readContent(end, true)
         this.secondStart = this.start
@@ -215,29 +215,29 @@ export class PropertyCursor {
     }
   }
 
-  #readContent(at: number, text: boolean): ProtocolProblem | undefined {
-    if (at + 2 > this.sectionEnd) return PROBLEM.truncated
+  #readContent(at: number, text: boolean): ProtocolViolation | undefined {
+    if (at + 2 > this.sectionEnd) return VIOLATION.truncated
     this.start = at + 2
     this.end = this.start + this.#bytes.readUInt16BE(at)
     this.#at = this.end
-    if (this.end > this.sectionEnd) return PROBLEM.truncated
-    return text && !isText(this.#bytes, this.start, this.end) ? PROBLEM.text : undefined
+    if (this.end > this.sectionEnd) return VIOLATION.truncated
+    return text && !isText(this.#bytes, this.start, this.end) ? VIOLATION.text : undefined
   }
 
-  #rule(id: number): ProtocolProblem | undefined {
+  #validateValue(id: number): ProtocolViolation | undefined {
     switch (id) {
       case P.payloadFormatIndicator:
       case P.requestProblemInformation:
       case P.requestResponseInformation:
-        return this.value > 1 ? PROBLEM.propertyValue : undefined
+        return this.value > 1 ? VIOLATION.propertyValue : undefined
       case P.receiveMaximum:
       case P.maximumPacketSize:
       case P.subscriptionIdentifier:
-        return this.value === 0 ? PROBLEM.propertyValue : undefined
+        return this.value === 0 ? VIOLATION.propertyValue : undefined
       case P.topicAlias:
-        return this.value === 0 ? PROBLEM.topicAliasZero : undefined
+        return this.value === 0 ? VIOLATION.topicAliasZero : undefined
       case P.responseTopic:
-        return this.start === this.end || hasWildcardByte(this.#bytes, this.start, this.end) ? PROBLEM.responseTopic : undefined
+        return this.start === this.end || hasWildcardByte(this.#bytes, this.start, this.end) ? VIOLATION.responseTopic : undefined
       default:
         return undefined
     }

@@ -8,27 +8,27 @@ const SPARE_SIZE_MAX = 128 * 1024
 /** Total size of the pooled buffers. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
 
-export class SpareBuffers {
+export class BufferPool {
   /** Indexed by the base-2 logarithm of the size. */
-  readonly #kept: Buffer[][] = Array.from({ length: powerFor(SPARE_SIZE_MAX) + 1 }, () => [])
-  #keptBytes = 0
+  readonly #free: Buffer[][] = Array.from({ length: powerFor(SPARE_SIZE_MAX) + 1 }, () => [])
+  #freeBytes = 0
 
   /** At least `size` bytes and less than twice as many, with any content. */
   take(size: number): Buffer {
     if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX) return Buffer.allocUnsafe(size)
     const power = powerFor(size)
-    const spare = this.#kept[power]?.pop()
+    const spare = this.#free[power]?.pop()
     if (spare === undefined) return Buffer.allocUnsafeSlow(1 << power)
-    this.#keptBytes -= spare.length
+    this.#freeBytes -= spare.length
     return spare
   }
 
   /** Returns a buffer from `take` that is no longer in use. */
-  give(buffer: Buffer): void {
+  release(buffer: Buffer): void {
     const size = buffer.length
-    if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX || this.#keptBytes + size > KEPT_BYTES_MAX) return
-    this.#kept[powerFor(size)]?.push(buffer)
-    this.#keptBytes += size
+    if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX || this.#freeBytes + size > KEPT_BYTES_MAX) return
+    this.#free[powerFor(size)]?.push(buffer)
+    this.#freeBytes += size
   }
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates MQTT strings and topic names on their bytes, before decoding.
-import { PROBLEM, type ProtocolProblem } from './problem.ts'
+import { type ProtocolViolation, VIOLATION } from './problem.ts'
 
 const SLASH = 0x2f
 const PLUS = 0x2b
@@ -53,20 +53,20 @@ export function levelCount(bytes: Buffer, start: number, end: number): number {
 }
 
 /** Validates a non-empty topic name, in one pass if it is ASCII. */
-export function topicProblem(bytes: Buffer, start: number, end: number, limits: TopicLimits): ProtocolProblem | undefined {
+export function topicViolation(bytes: Buffer, start: number, end: number, limits: TopicLimits): ProtocolViolation | undefined {
   let levels = 1
   for (let at = start; at < end; at++) {
     const byte = bytes[at] as number
     if (byte === SLASH) levels++
-    else if (byte === PLUS || byte === HASH) return PROBLEM.topicWildcard
-    else if (byte === 0) return PROBLEM.text
-    else if (byte > 0x7f) return otherTopicProblem(bytes, start, end, limits)
+    else if (byte === PLUS || byte === HASH) return VIOLATION.topicWildcard
+    else if (byte === 0) return VIOLATION.text
+    else if (byte > 0x7f) return nonAsciiTopicViolation(bytes, start, end, limits)
   }
-  return levels > limits.topicLevelsMax ? PROBLEM.topicShape : undefined
+  return levels > limits.topicLevelsMax ? VIOLATION.topicShape : undefined
 }
 
-function otherTopicProblem(bytes: Buffer, start: number, end: number, limits: TopicLimits): ProtocolProblem | undefined {
-  if (!isText(bytes, start, end)) return PROBLEM.text
-  if (hasWildcardByte(bytes, start, end)) return PROBLEM.topicWildcard
-  return levelCount(bytes, start, end) > limits.topicLevelsMax ? PROBLEM.topicShape : undefined
+function nonAsciiTopicViolation(bytes: Buffer, start: number, end: number, limits: TopicLimits): ProtocolViolation | undefined {
+  if (!isText(bytes, start, end)) return VIOLATION.text
+  if (hasWildcardByte(bytes, start, end)) return VIOLATION.topicWildcard
+  return levelCount(bytes, start, end) > limits.topicLevelsMax ? VIOLATION.topicShape : undefined
 }

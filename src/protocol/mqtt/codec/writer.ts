@@ -5,7 +5,7 @@
 import { ByteCopier, copyBytes } from '#base/binary/byte-copier'
 import { type AckType, PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
-import type { SpareBuffers } from './spare-buffers.ts'
+import type { BufferPool } from './spare-buffers.ts'
 import { VARIABLE_INTEGER_MAX, variableIntegerSize, writeVariableInteger } from './variable-integer.ts'
 
 const EMPTY = Buffer.alloc(0)
@@ -73,10 +73,10 @@ export class PacketWriter {
   #at = 0
   #expected = TURN_SIZE_MIN
   #copier: ByteCopier | undefined
-  readonly #spares: SpareBuffers | undefined
+  readonly #pool: BufferPool | undefined
 
-  constructor(spares?: SpareBuffers) {
-    this.#spares = spares
+  constructor(pool?: BufferPool) {
+    this.#pool = pool
   }
 
   /** The backing buffer of the next `take`, to be returned to the pool once sent. */
@@ -95,7 +95,7 @@ export class PacketWriter {
     const length = remainingLength(publish, properties)
     const size = 1 + variableIntegerSize(length) + length
     if (size > sizeMax || length > VARIABLE_INTEGER_MAX) return false
-    const bytes = this.#room(size)
+    const bytes = this.#reserve(size)
     if (this.#at >= BUSY_TURN_SIZE) this.#copier ??= new ByteCopier()
     this.#at = writePublish(bytes, this.#at, publish, length, properties, this.#copier)
     return true
@@ -114,7 +114,7 @@ export class PacketWriter {
   /** Appends a PUBACK, PUBREC, PUBREL or PUBCOMP. A reason is left out for success, and in 3.x. */
   ack(version: ProtocolVersion, type: AckType, packetId: number, reasonCode: number): void {
     const hasReason = version === 5 && reasonCode !== 0
-    const bytes = this.#room(5)
+    const bytes = this.#reserve(5)
     let at = this.#at
     bytes[at++] = ACK_FIRST[type]
     bytes[at++] = hasReason ? 3 : 2
@@ -125,14 +125,14 @@ export class PacketWriter {
   }
 
   pingresp(): void {
-    const bytes = this.#room(2)
+    const bytes = this.#reserve(2)
     bytes[this.#at++] = PACKET.pingresp << 4
     bytes[this.#at++] = 0
   }
 
   /** Appends a copy of bytes: a packet that was encoded elsewhere. */
   append(packet: Buffer): void {
-    const bytes = this.#room(packet.length)
+    const bytes = this.#reserve(packet.length)
     packet.copy(bytes, this.#at)
     this.#at += packet.length
   }
@@ -149,16 +149,16 @@ export class PacketWriter {
     return taken
   }
 
-  #room(size: number): Buffer {
+  #reserve(size: number): Buffer {
     if (this.#at + size > this.#bytes.length) this.#grow(this.#at + size)
     return this.#bytes
   }
 
   #grow(needed: number): void {
-    const room = Math.max(this.#expected, 2 * this.#at, needed)
-    const larger = this.#spares?.take(room) ?? Buffer.allocUnsafe(room)
+    const capacity = Math.max(this.#expected, 2 * this.#at, needed)
+    const larger = this.#pool?.take(capacity) ?? Buffer.allocUnsafe(capacity)
     if (this.#at > 0) this.#bytes.copy(larger, 0, 0, this.#at)
-    this.#spares?.give(this.#bytes)
+    this.#pool?.release(this.#bytes)
     this.#bytes = larger
   }
 }

@@ -7,15 +7,15 @@ import type { ListenerAdmission } from '#base/config/listener'
 import type { Channel, ClientCertificate } from '#base/port/network'
 import type { Access, Account, Exchange, LoginStep, LoginVerdict, Principal, Security } from '#broker'
 import { type AuthPacket, type ConnectPacket, REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 
 /** What authentication needs of the connection. */
-export interface Dialogue {
+export interface AuthChannel {
   sendAuth(reasonCode: number, method: string, data: Buffer | undefined): void
   /** Resumes reading before the session exists, to receive the client's next AUTH. */
-  listen(): void
+  awaitAuth(): void
   /** Pauses reading while an AUTH is verified. */
-  hush(): void
+  pauseReading(): void
   /** Disconnects a client whose re-authentication failed. */
   disconnect(reasonCode: number): void
   fail(error: unknown): void
@@ -44,8 +44,8 @@ const NO_PASSWORD = Buffer.alloc(0)
 
 export class Authentication {
   readonly #security: Security
-  readonly #refusals: BrokerContext['refusals']
-  readonly #dialogue: Dialogue
+  readonly #refusals: MqttContext['refusals']
+  readonly #channel: AuthChannel
   readonly #address: string
   readonly #certificate: ClientCertificate | undefined
   readonly #admission: ListenerAdmission
@@ -54,20 +54,20 @@ export class Authentication {
   #access: Access | undefined
   #exchange: Exchange | undefined
   /** The user name claimed in the last exchange. */
-  #named: string | undefined
+  #claimedUser: string | undefined
   /** Resolves the wait for the client's next AUTH. */
   #expecting: ((packet: AuthPacket | undefined) => void) | undefined
   #ended = false
 
   constructor(
-    { security, refusals }: Pick<BrokerContext, 'security' | 'refusals'>,
-    dialogue: Dialogue,
+    { security, refusals }: Pick<MqttContext, 'security' | 'refusals'>,
+    channel: AuthChannel,
     peer: Peer,
     admission: ListenerAdmission,
   ) {
     this.#security = security
     this.#refusals = refusals
-    this.#dialogue = dialogue
+    this.#channel = channel
     this.#address = hostOf(peer.remote)
     this.#certificate = peer.certificate
     this.#admission = admission
@@ -80,7 +80,7 @@ export class Authentication {
       method === undefined ? await this.#admitByPassword(packet, clientId) : await this.#admitByExchange(method, packet, clientId)
     if (admission.kind === 'admitted') this.#access = admission.access
     // A server-assigned id differs every time, so it is not logged.
-    else this.#tellRefused(admission, packet.clientId === '' ? undefined : clientId, this.#named ?? userName)
+    else this.#logRefusal(admission, packet.clientId === '' ? undefined : clientId, this.#claimedUser ?? userName)
     return admission
   }
 
@@ -97,7 +97,7 @@ export class Authentication {
     if (expecting === undefined) return REASON.protocolError
     this.#expecting = undefined
     // Before CONNACK nothing else may be read until this is answered.
-    if (this.#access === undefined) this.#dialogue.hush()
+    if (this.#access === undefined) this.#channel.pauseReading()
     expecting(packet)
     return REASON.success
   }
@@ -115,8 +115,8 @@ export class Authentication {
     const certified = security.accountOf(this.#certificate, this.#admission)
     if (certified !== undefined) return this.#admitted(clientId, certified, undefined)
     // An unverified user name is ignored, so ACL rules never see it.
-    const isNameless = userName === undefined && (password === undefined || !security.takesTokens(this.#admission))
-    if (isNameless || !security.hasUsers(this.#admission)) {
+    const isAnonymous = userName === undefined && (password === undefined || !security.takesTokens(this.#admission))
+    if (isAnonymous || !security.hasUsers(this.#admission)) {
       return security.allowsAnonymous(this.#admission) ? this.#admitted(clientId, undefined, undefined) : NO_USER
     }
     if (!this.#accepts('password')) return NO_PASSWORDS
@@ -129,7 +129,7 @@ export class Authentication {
     const exchange = this.#accepts('scram') ? this.#security.begin(method, this.#admission) : undefined
     if (exchange === undefined) return UNKNOWN_METHOD
     this.#method = method
-    const step = await this.#converse(exchange, packet.authenticationData)
+    const step = await this.#runExchange(exchange, packet.authenticationData)
     if (step.kind !== 'accepted') return refusalOf(step)
     return this.#admitted(clientId, step.account, { method, data: step.data })
   }
@@ -138,42 +138,42 @@ export class Authentication {
     const exchange = this.#security.begin(method, this.#admission)
     assert(exchange !== undefined, 'a method that was agreed on is known')
     try {
-      const step = await this.#converse(exchange, data)
+      const step = await this.#runExchange(exchange, data)
       if (this.#ended) return
       if (step.kind !== 'accepted' || step.account.userName !== access.principal.userName) {
         // Whatever was wrong, DISCONNECT has one reason code for it.
         const { clientId, userName, address } = access.principal
         this.#refusals.refused({ clientId, address }, 'a client is disconnected: it did not prove itself again', { user: userName })
-        this.#dialogue.disconnect(REASON.notAuthorized)
+        this.#channel.disconnect(REASON.notAuthorized)
         return
       }
       access.renew(step.account)
-      this.#dialogue.sendAuth(REASON.success, method, step.data)
+      this.#channel.sendAuth(REASON.success, method, step.data)
     } catch (error) {
-      this.#dialogue.fail(error)
+      this.#channel.fail(error)
     }
   }
 
   /** Runs challenge and response rounds until the exchange ends. */
-  async #converse(exchange: Exchange, first: Buffer | undefined): Promise<Exclude<LoginStep, { kind: 'challenge' }>> {
+  async #runExchange(exchange: Exchange, first: Buffer | undefined): Promise<Exclude<LoginStep, { kind: 'challenge' }>> {
     this.#exchange = exchange
     try {
       let data = first
       for (let round = 0; round < ROUNDS_MAX; round++) {
         const step = await this.#security.step(exchange, data, this.#address)
         if (step.kind !== 'challenge') return step
-        const answer = this.#ended ? undefined : await this.#ask(exchange.method, step.data)
+        const answer = this.#ended ? undefined : await this.#challenge(exchange.method, step.data)
         if (answer === undefined) return { kind: 'invalid', why: 'the client left' }
         data = answer.authenticationData ?? NO_PASSWORD
       }
       return { kind: 'invalid', why: 'the exchange does not come to an end' }
     } finally {
-      this.#named = exchange.userName
+      this.#claimedUser = exchange.userName
       this.#exchange = undefined
     }
   }
 
-  #tellRefused(refusal: Refused, clientId: string | undefined, userName: string | undefined): void {
+  #logRefusal(refusal: Refused, clientId: string | undefined, userName: string | undefined): void {
     // A client that disconnected during the exchange was not refused.
     if (this.#ended) return
     // A failed authentication source affects all clients, so its log line is rate-limited as one.
@@ -181,12 +181,12 @@ export class Authentication {
     this.#refusals.refused({ clientId, address: this.#address }, refusal.why, { user: userName }, concerned)
   }
 
-  #ask(method: string, data: Buffer | undefined): Promise<AuthPacket | undefined> {
+  #challenge(method: string, data: Buffer | undefined): Promise<AuthPacket | undefined> {
     const answered = new Promise<AuthPacket | undefined>((resolve) => {
       this.#expecting = resolve
     })
-    this.#dialogue.sendAuth(REASON.continueAuthentication, method, data)
-    if (this.#access === undefined) this.#dialogue.listen()
+    this.#channel.sendAuth(REASON.continueAuthentication, method, data)
+    if (this.#access === undefined) this.#channel.awaitAuth()
     return answered
   }
 

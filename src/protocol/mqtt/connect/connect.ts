@@ -5,12 +5,12 @@ import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
 import { type ExpirySeconds, type SessionKey, TENANT } from '#contract/record/session'
 import { type ConnectPacket, REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { openOwnSession } from './session-claim.ts'
-import { takeUp } from './take-up.ts'
+import { resumeSession } from './take-up.ts'
 
 /** The result of an accepted CONNECT. */
 export interface Accepted {
@@ -27,7 +27,7 @@ const CLIENT_ID_RANDOM_BYTES = 12
 const CLIENT_BYTES = 16 * 1024
 
 /** The checks before authentication. Returns REASON.success or the reason for refusal. */
-export function refuseConnect(context: BrokerContext, address: string, packet: ConnectPacket): number {
+export function checkConnect(context: MqttContext, address: string, packet: ConnectPacket): number {
   const { config } = context
   if (!context.flapping.receive(address, packet.clientId, packet.userName)) return refuseFlapping(context, address, packet)
   if (context.membership?.canOpenSessions === false) return REASON.serverUnavailable
@@ -44,7 +44,7 @@ export function refuseConnect(context: BrokerContext, address: string, packet: C
   return REASON.success
 }
 
-function refuseForHeap({ metrics, refusals }: BrokerContext, address: string, { userName }: ConnectPacket): number {
+function refuseForHeap({ metrics, refusals }: MqttContext, address: string, { userName }: ConnectPacket): number {
   metrics.limits.heap.add(1)
   // Without the client id, so that these refusals share one rate-limited log line.
   refusals.refused({ clientId: undefined, address }, 'a client is refused: the heap has no room for it (--max-old-space-size)', {
@@ -53,7 +53,7 @@ function refuseForHeap({ metrics, refusals }: BrokerContext, address: string, { 
   return REASON.quotaExceeded
 }
 
-function refuseFlapping({ metrics, refusals }: BrokerContext, address: string, { clientId, userName }: ConnectPacket): number {
+function refuseFlapping({ metrics, refusals }: MqttContext, address: string, { clientId, userName }: ConnectPacket): number {
   metrics.limits.flapping.add(1)
   const what = 'a client is refused: it, or its address, has connected too often (security.flapping)'
   refusals.refused({ clientId: clientId === '' ? undefined : clientId, address }, what, { user: userName })
@@ -61,7 +61,7 @@ function refuseFlapping({ metrics, refusals }: BrokerContext, address: string, {
 }
 
 /** The checks after authentication: bans, will message and flapping. Returns REASON.success or the reason for refusal. */
-export function refuseKnown(context: BrokerContext, packet: ConnectPacket, access: Access): number {
+export function checkAuthenticated(context: MqttContext, packet: ConnectPacket, access: Access): number {
   const ban = context.security.banOf(access.principal)
   if (ban !== undefined) {
     const { clientId, userName: user, address: from } = access.principal
@@ -72,13 +72,13 @@ export function refuseKnown(context: BrokerContext, packet: ConnectPacket, acces
     })
     return REASON.banned
   }
-  const refusal = refuseWill(context, packet, access)
+  const refusal = checkWill(context, packet, access)
   if (refusal !== REASON.success) return refusal
   const { userName, address } = access.principal
   return context.flapping.admit(packet.clientId, userName) ? REASON.success : refuseFlapping(context, address, packet)
 }
 
-function refuseWill(context: BrokerContext, { will }: ConnectPacket, access: Access): number {
+function checkWill(context: MqttContext, { will }: ConnectPacket, access: Access): number {
   if (will === undefined) return REASON.success
   const topic = willTopicOf(context, will.topic, access.principal)
   if (topic === undefined) return REASON.topicNameInvalid
@@ -93,24 +93,19 @@ function refuseWill(context: BrokerContext, { will }: ConnectPacket, access: Acc
 }
 
 /** The client's id, or a random one if it sent none. */
-export const clientIdOf = (context: BrokerContext, packet: ConnectPacket): string =>
+export const clientIdOf = (context: MqttContext, packet: ConnectPacket): string =>
   packet.clientId === '' ? `auto-${context.random.bytes(CLIENT_ID_RANDOM_BYTES).toString('hex')}` : packet.clientId
 
 /**
  * Returns undefined if the session belongs to another user. The session registry serializes opens and closes of one session on this
  * node.
  */
-export async function openSession(
-  context: BrokerContext,
-  link: Link,
-  packet: ConnectPacket,
-  access: Access,
-): Promise<Accepted | undefined> {
+export async function openSession(context: MqttContext, link: Link, packet: ConnectPacket, access: Access): Promise<Accepted | undefined> {
   const { config } = context
   const { clientId, userName, address } = access.principal
   const key: SessionKey = { tenant: TENANT, clientId }
   const expirySeconds = Math.min(packet.sessionExpirySeconds, config.sessionExpiryMaxSeconds)
-  const nowMs = await context.away.settleBefore(key, packet.cleanStart)
+  const nowMs = await context.offlineSessions.prepareOpen(key, packet.cleanStart)
   if (packet.cleanStart) await context.shares.ending(clientId)
   const request = {
     tenant: TENANT,
@@ -130,27 +125,27 @@ export async function openSession(
   if (opened === undefined) return undefined
   try {
     opened = await settlePrevious(context, opened)
-    const session = await takeUp(context, link, opened, access, Math.min(packet.receiveMaximum, config.inflightMax))
+    const session = await resumeSession(context, link, opened, access, Math.min(packet.receiveMaximum, config.inflightMax))
     return { session, present: opened.present, expirySeconds }
   } catch (error) {
     // The meta service already records the client as connected.
-    await context.away.leave(opened.session, true)
+    await context.offlineSessions.leave(opened.session, true)
     throw error
   }
 }
 
 /** Cancels the offline session's timers, and publishes the previous connection's will message if it is due. */
-async function settlePrevious(context: BrokerContext, opened: OpenedSession): Promise<OpenedSession> {
+async function settlePrevious(context: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
   const { session, previous } = opened
-  if (previous !== undefined) context.away.returned(previous)
+  if (previous !== undefined) context.offlineSessions.reconnected(previous)
   if (session.owed !== undefined) {
-    await context.away.settleOwed(session)
+    await context.offlineSessions.publishOwedWill(session)
     // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
     // be refused.
     if (context.sessions.isDisplaced(session.clientId, session.epoch)) throw new Error('another connection has taken it over meanwhile')
     return { ...opened, session: { ...session, owed: undefined } }
   }
-  if (previous?.will !== undefined && endsWill(opened)) await context.wills.publishTaken(previous, previous.will)
+  if (previous?.will !== undefined && isWillDue(opened)) await context.wills.publishTaken(previous, previous.will)
   return opened
 }
 
@@ -158,4 +153,4 @@ async function settlePrevious(context: BrokerContext, opened: OpenedSession): Pr
  * Whether the previous will message is due now: its session has ended [MQTT-3.1.2-8], or it has no delay. Another broker may be
  * publishing it too, under the same sequence. Needed only during a rolling upgrade; otherwise the meta service marks it as pending.
  */
-const endsWill = ({ present, previous }: OpenedSession): boolean => !present || previous?.will?.delaySeconds === 0
+const isWillDue = ({ present, previous }: OpenedSession): boolean => !present || previous?.will?.delaySeconds === 0

@@ -5,29 +5,29 @@ import type { Access } from '#broker'
 import type { ForeignSession, OpenedSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
 import { type SessionUser, TENANT } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 
 /**
  * Whether the client may use the session under its id. Its user is checked again, since the client may have waited. `connected` is the
  * session if another connection has it.
  */
-export function admitsToSession(context: BrokerContext, access: Access, connected: RegisteredSession | undefined): boolean {
-  const { security, away } = context
+export function admitsToSession(context: MqttContext, access: Access, connected: RegisteredSession | undefined): boolean {
+  const { security, offlineSessions } = context
   const { clientId, userName, address } = access.principal
   if (security.review(access) !== 'good') {
     context.refusals.refused({ clientId, address }, 'a client is refused: its user was changed while it connected', { user: userName })
     return false
   }
-  const holder = connected === undefined ? away.userOf({ tenant: TENANT, clientId }) : connected.user
-  return holder === undefined || mayHave(context, access, holder)
+  const holder = connected === undefined ? offlineSessions.userOf({ tenant: TENANT, clientId }) : connected.user
+  return holder === undefined || mayTakeOver(context, access, holder)
 }
 
 /** The reason code for a client that was not admitted. */
-export const refusedSession = ({ security }: BrokerContext, access: Access): number =>
+export const refusedSession = ({ security }: MqttContext, access: Access): number =>
   security.review(access) === 'good' ? REASON.clientIdentifierNotValid : REASON.notAuthorized
 
-function mayHave({ security, refusals }: BrokerContext, access: Access, holder: SessionUser): boolean {
+function mayTakeOver({ security, refusals }: MqttContext, access: Access, holder: SessionUser): boolean {
   if (security.mayHaveSessionOf(holder, access)) return true
   const { clientId, userName, address } = access.principal
   const what =
@@ -38,11 +38,11 @@ function mayHave({ security, refusals }: BrokerContext, access: Access, holder: 
 
 /** Opens the session. Returns undefined if the meta service has it bound to another user. */
 export async function openOwnSession(
-  context: BrokerContext,
+  context: MqttContext,
   request: OpenSessionRequest,
   access: Access,
 ): Promise<OpenedSession | undefined> {
-  let holder = context.away.userOf(request)
+  let holder = context.offlineSessions.userOf(request)
   for (;;) {
     const opened: OpenedSession | ForeignSession = await context.meta.openOwnSession(
       request,
@@ -50,7 +50,7 @@ export async function openOwnSession(
       context.displace,
     )
     if (!('foreign' in opened)) return opened
-    if (opened.foreign.userName === holder?.userName || !mayHave(context, access, opened.foreign)) return undefined
+    if (opened.foreign.userName === holder?.userName || !mayTakeOver(context, access, opened.foreign)) return undefined
     holder = opened.foreign
   }
 }

@@ -6,8 +6,8 @@
 import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
-import { ConcernedLogs, DELAYED_LOG, isShared } from '#messaging'
-import type { BrokerContext } from '../context.ts'
+import { DELAYED_LOG, isShared, MatchingLogs } from '#messaging'
+import type { MqttContext } from '../context.ts'
 import { withoutFeed } from '../retained/retained-feed.ts'
 import type { Link } from '../session/link.ts'
 import { SessionCore } from '../session/session-core.ts'
@@ -17,8 +17,8 @@ import { releaseExclusive } from '../subscribe/unsubscribe.ts'
 
 const PACKET_ID_MAX = 0xffff
 
-export async function takeUp(
-  context: BrokerContext,
+export async function resumeSession(
+  context: MqttContext,
   link: Link,
   opened: OpenedSession,
   access: Access,
@@ -28,7 +28,7 @@ export async function takeUp(
   const allowed = await keepAllowed(context, opened, access)
   const own = allowed.filter(({ filter }) => !isShared(filter))
   const session = new SessionCore(context, link, opened.session, access, windowLimit)
-  const concerned = new ConcernedLogs(context.store)
+  const concerned = new MatchingLogs(context.store)
   try {
     if (present) {
       await restoreSubscriptions(session, own, opened, concerned)
@@ -37,13 +37,13 @@ export async function takeUp(
       context.shares.ended([previous.uid])
       await context.sequences.forget([previous.uid])
     }
-    const seats = await session.shared.reclaim(allowed.filter(({ filter }) => isShared(filter)))
+    const memberships = await session.shared.reclaim(allowed.filter(({ filter }) => isShared(filter)))
     const automatic = await prepareAutomatic(session)
     // No await from here to CONNACK, so live delivery starts exactly where the cursors are restored.
     session.goLive()
     if (present) {
       session.restore(opened.cursors, concerned)
-      session.shared.takeUp(seats)
+      session.shared.rejoin(memberships)
       const unfinished = own.filter(({ retainedAfter }) => retainedAfter !== undefined)
       const feeds = unfinished.map((subscription) => feedFor(session, subscription, concerned))
       session.feeds.add(feeds)
@@ -62,7 +62,7 @@ async function restoreSubscriptions(
   session: SessionCore,
   stored: readonly Subscription[],
   { cursors }: OpenedSession,
-  concerned: ConcernedLogs,
+  concerned: MatchingLogs,
 ): Promise<void> {
   const { table, changes } = session.context
   const failures: unknown[] = []
@@ -94,21 +94,21 @@ async function restoreReleases({ context, uid, releases }: SessionCore): Promise
 }
 
 /** Returns the stored subscriptions that the ACL still allows, and deletes the others. */
-async function keepAllowed(context: BrokerContext, opened: OpenedSession, access: Access): Promise<readonly Subscription[]> {
+async function keepAllowed(context: MqttContext, opened: OpenedSession, access: Access): Promise<readonly Subscription[]> {
   const { meta, security, refusals, changes } = context
   const allowed: Subscription[] = []
-  const lost: Subscription[] = []
-  await changes.each(opened.subscriptions, (one) => (access.maySubscribe(one.filter, one.qos, one.exclusive) ? allowed : lost).push(one))
-  if (lost.length === 0) return allowed
-  security.metrics.denied.subscribe.add(lost.length)
-  const filters = lost.map(({ filter }) => filter)
+  const denied: Subscription[] = []
+  await changes.each(opened.subscriptions, (one) => (access.maySubscribe(one.filter, one.qos, one.exclusive) ? allowed : denied).push(one))
+  if (denied.length === 0) return allowed
+  security.metrics.denied.subscribe.add(denied.length)
+  const filters = denied.map(({ filter }) => filter)
   const { clientId, userName, address } = access.principal
   refusals.refused({ clientId, address }, 'a session resumes without the subscriptions that the ACL no longer allows', {
     user: userName,
-    count: lost.length,
+    count: denied.length,
     first: filters[0],
   })
   await meta.unsubscribe(opened.session, opened.session.epoch, filters)
-  await releaseExclusive(context, opened.session, lost)
+  await releaseExclusive(context, opened.session, denied)
   return allowed
 }

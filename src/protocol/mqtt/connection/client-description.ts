@@ -3,9 +3,12 @@
 import type { DisconnectCause } from '#broker'
 import type { ConnectPacket } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
-import type { Arrival } from './listed-client.ts'
+import type { ConnectInfo } from './listed-client.ts'
 
-export const arrivalOf = ({ version, cleanStart }: ConnectPacket, rest: Omit<Arrival, 'protocolVersion' | 'cleanStart'>): Arrival => ({
+export const connectInfoOf = (
+  { version, cleanStart }: ConnectPacket,
+  rest: Omit<ConnectInfo, 'protocolVersion' | 'cleanStart'>,
+): ConnectInfo => ({
   protocolVersion: version,
   cleanStart,
   remote: rest.remote,
@@ -14,7 +17,7 @@ export const arrivalOf = ({ version, cleanStart }: ConnectPacket, rest: Omit<Arr
   keepAliveSeconds: rest.keepAliveSeconds,
 })
 
-export function tellConnected(
+export function reportConnected(
   { context, clientId, access }: SessionCore,
   remote: string,
   { version, cleanStart, keepAliveSeconds }: ConnectPacket,
@@ -22,10 +25,10 @@ export function tellConnected(
 ): void {
   context.systemValues.noteConnected()
   const { userName } = access.principal
-  context.events.tell('clientConnected', clientId, { remote, userName, version, cleanStart, sessionPresent, keepAliveSeconds })
+  context.events.emit('clientConnected', clientId, { remote, userName, version, cleanStart, sessionPresent, keepAliveSeconds })
 }
 
-export function tellDisconnected({ context: { metrics, events }, clientId }: SessionCore, reason: DisconnectCause, remote: string): void {
+export function reportDisconnected({ context: { metrics, events }, clientId }: SessionCore, reason: DisconnectCause, remote: string): void {
   metrics.disconnects[reason].add(1)
-  events.tell('clientDisconnected', clientId, { reason, remote })
+  events.emit('clientDisconnected', clientId, { reason, remote })
 }

@@ -16,33 +16,33 @@ import {
   type DisconnectPacket,
   type PacketHandler,
   PacketReader,
-  type ProtocolProblem,
+  type ProtocolViolation,
   type PublishView,
   REASON,
   type SubscribePacket,
   type UnsubscribePacket,
 } from '../codec/index.ts'
-import { type Admission, Authentication, type Dialogue, type ServerProof } from '../connect/authenticate.ts'
-import { type Accepted, clientIdOf, openSession, refuseConnect, refuseKnown } from '../connect/connect.ts'
+import { type Admission, type AuthChannel, Authentication, type ServerProof } from '../connect/authenticate.ts'
+import { type Accepted, checkAuthenticated, checkConnect, clientIdOf, openSession } from '../connect/connect.ts'
 import { admitsToSession, refusedSession } from '../connect/session-claim.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import { handleAcknowledgement } from '../publish/acknowledge.ts'
 import { handlePublish } from '../publish/publish.ts'
-import { tellTooLarge } from '../session/dropped-messages.ts'
+import { reportTooLarge } from '../session/dropped-messages.ts'
 import type { SessionCore } from '../session/session-core.ts'
-import { reviewSession } from '../subscribe/access-review.ts'
-import { takeSubscribe } from '../subscribe/subscribe.ts'
-import { takeUnsubscribe } from '../subscribe/unsubscribe.ts'
-import { arrivalOf, tellConnected, tellDisconnected } from './client-description.ts'
+import { reauthorizeSession } from '../subscribe/access-review.ts'
+import { queueSubscribe } from '../subscribe/subscribe.ts'
+import { queueUnsubscribe } from '../subscribe/unsubscribe.ts'
+import { connectInfoOf, reportConnected, reportDisconnected } from './client-description.ts'
 import { closeReasonOf } from './close-reason.ts'
-import { causeOf, tellTakenOver } from './disconnect-cause.ts'
-import { IntakeLimits } from './intake-limits.ts'
+import { causeOf, reportTakeover } from './disconnect-cause.ts'
+import { InboundLimits } from './intake-limits.ts'
 import { ListedClient } from './listed-client.ts'
-import { grantedKeepAlive, Liveness, type Living } from './liveness.ts'
+import { grantedKeepAlive, KeepAlive, type KeepAliveClient } from './liveness.ts'
 import { LoginExpiry } from './login-expiry.ts'
 import { Outgoing } from './outgoing.ts'
 import { PublishHold } from './publish-hold.ts'
-import { refusalSentence } from './refusal.ts'
+import { refusalMessage } from './refusal.ts'
 import { tracedConnection } from './traced-connection.ts'
 import { ValidationPacer } from './validation-pacer.ts'
 
@@ -60,12 +60,12 @@ interface MqttListener {
   readonly traffic: ListenerTraffic
 }
 
-export class Connection implements ClientConnection, ChannelHandler, PacketHandler, Living, Pausable, Dialogue {
-  readonly #context: BrokerContext
+export class Connection implements ClientConnection, ChannelHandler, PacketHandler, KeepAliveClient, Pausable, AuthChannel {
+  readonly #context: MqttContext
   readonly #channel: Channel
   readonly #reader: PacketReader
   readonly #out: Outgoing
-  readonly #intake: IntakeLimits
+  readonly #inbound: InboundLimits
   readonly #listener: MqttListener
   #session: SessionCore | undefined
   /** Set once CONNECT is accepted. */
@@ -73,7 +73,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   #clientId: string | undefined
   /** Set during authentication, and kept if the client may re-authenticate. */
   #authentication: Authentication | undefined
-  readonly #liveness: Liveness
+  readonly #keepAlive: KeepAlive
   #expiry: LoginExpiry | undefined
   #hold: PublishHold | undefined
   #pacer: ValidationPacer | undefined
@@ -88,15 +88,15 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   /** The client id, while this connection is queued behind others with the same id. */
   #waitsFor: string | undefined
 
-  constructor(context: BrokerContext, channel: Channel, listener: MqttListener) {
+  constructor(context: MqttContext, channel: Channel, listener: MqttListener) {
     this.#context = context
     this.#channel = channel
     this.#listener = listener
     this.#reader = new PacketReader(this, context.readerLimits, context.propertyCursor)
     this.#out = new Outgoing(context, channel, listener.traffic, this)
-    this.#intake = new IntakeLimits(context, channel, listener.traffic, this)
-    this.#liveness = new Liveness(context.clock, context.deadlines, context.config.connectTimeout, this)
-    if (context.traces.size > 0) context.traces.review(this.traced)
+    this.#inbound = new InboundLimits(context, channel, listener.traffic, this)
+    this.#keepAlive = new KeepAlive(context.clock, context.deadlines, context.config.connectTimeout, this)
+    if (context.traces.size > 0) context.traces.tapIfMatching(this.traced)
   }
 
   get clientId(): string | undefined {
@@ -116,20 +116,20 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   onData(chunk: Buffer): void {
     if (this.#ended) return
     const { metrics, clock } = this.#context
-    const isLone = clock.lone?.begin(chunk.length)
+    const isLone = clock.fastPath?.begin(chunk.length)
     metrics.bytesReceived.add(chunk.length)
-    const heard = this.#reader.packetCount
+    const packetsBefore = this.#reader.packetCount
     this.#hold?.expect(chunk.length)
-    if (heard === 0 && this.#reader.keptBytes === 0 && resemblesProxyHeader(chunk)) this.#refuse(UNEXPECTED_PROXY_HEADER)
+    if (packetsBefore === 0 && this.#reader.keptBytes === 0 && resemblesProxyHeader(chunk)) this.#refuse(UNEXPECTED_PROXY_HEADER)
     else this.#reader.push(chunk)
-    this.#liveness.heard(chunk.length, this.#reader.packetCount > heard)
-    if (this.#session !== undefined && !this.#ended) this.#intake.review(chunk.length)
+    this.#keepAlive.onReceived(chunk.length, this.#reader.packetCount > packetsBefore)
+    if (this.#session !== undefined && !this.#ended) this.#inbound.review(chunk.length)
     else if (this.#reader.keptBytes > AHEAD_BYTES_MAX) this.#channel.pause()
-    if (isLone) clock.lone?.end()
+    if (isLone) clock.fastPath?.end()
   }
 
   onPart(bytes: number): void {
-    this.#liveness.heard(bytes, false)
+    this.#keepAlive.onReceived(bytes, false)
   }
 
   onDrain(): void {
@@ -153,7 +153,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   /** False while unstored messages, subscription changes or unread replies exceed their limits. */
   get relieved(): boolean {
     const session = this.#session
-    return !this.#out.overfull && (session === undefined || (session.inbound.size < INBOUND_MAX && session.changes.hasRoom))
+    return !this.#out.overfull && (session === undefined || (session.inbound.size < INBOUND_MAX && session.changes.hasCapacity))
   }
 
   get publisher(): number {
@@ -163,12 +163,12 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   resumeReading(): void {
     if (this.#ended) return
     // The pause must not count against the keep alive.
-    this.#liveness.prolong()
-    this.#intake.release()
+    this.#keepAlive.extend()
+    this.#inbound.release()
   }
 
   get isHeld(): boolean {
-    return this.#intake.held
+    return this.#inbound.held
   }
 
   get waitingBytes(): number {
@@ -179,15 +179,15 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     return this.#out.takenBytes
   }
 
-  silent(): void {
+  onTimeout(): void {
     const { changes } = this.#context
     if (this.#session !== undefined) changes.run(() => this.disconnect(REASON.keepAliveTimeout))
     else
       changes.run(() => {
         // The client may have been accepted while this callback was queued.
         if (this.#session !== undefined) return
-        const hasSaidAll = this.#opening !== undefined && this.#reader.isPaused
-        if (hasSaidAll)
+        const isWaitingForServer = this.#opening !== undefined && this.#reader.isPaused
+        if (isWaitingForServer)
           this.#refuseConnect(REASON.serverUnavailable, 'a client is refused: it could not be let in within mqtt.connect_timeout')
         else this.#refuse('a client did not connect within mqtt.connect_timeout')
       })
@@ -197,8 +197,8 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
 
   onConnect(packet: ConnectPacket): void {
     this.#clientId = packet.clientId || undefined
-    const refusal = refuseConnect(this.#context, hostOf(this.#channel.remote), packet)
-    this.#out.setDialect(packet.version, packet.maximumPacketSize, packet.requestProblemInformation)
+    const refusal = checkConnect(this.#context, hostOf(this.#channel.remote), packet)
+    this.#out.setVersion(packet.version, packet.maximumPacketSize, packet.requestProblemInformation)
     this.#out.setAliasMaximum(packet.topicAliasMaximum)
     if (refusal !== REASON.success) {
       this.#refuseConnect(refusal)
@@ -212,10 +212,10 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   onPublish(publish: PublishView): void {
     const session = this.#session
     if (session === undefined) {
-      this.#tooEarly()
+      this.#refuseBeforeConnack()
       return
     }
-    this.#intake.published()
+    this.#inbound.published()
     const reasonCode = handlePublish(session, publish)
     if (reasonCode === REASON.success) return
     if (reasonCode === REASON.protocolError) this.#context.metrics.malformedPackets.add(1)
@@ -223,29 +223,29 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   }
 
   chargeValidation(elapsedMs: number): void {
-    this.#pacer ??= new ValidationPacer(this.#context, this.#reader, this.#intake, () => {
+    this.#pacer ??= new ValidationPacer(this.#context, this.#reader, this.#inbound, () => {
       if (this.#ended) return
-      this.#liveness.prolong()
-      this.#intake.review(0)
+      this.#keepAlive.extend()
+      this.#inbound.review(0)
       this.#finishInput()
     })
     this.#pacer.charge(elapsedMs)
   }
 
   onAck(type: AckType, packetId: number, reasonCode: number): void {
-    if (this.#session === undefined) this.#tooEarly()
+    if (this.#session === undefined) this.#refuseBeforeConnack()
     else if (handleAcknowledgement(this.#session, type, packetId, reasonCode) !== REASON.success)
       this.disconnect(REASON.protocolError, 'a client acknowledged a message by the wrong packet')
   }
 
   onSubscribe(packet: SubscribePacket): void {
-    if (this.#session === undefined) this.#tooEarly()
-    else this.#changed(this.#session, takeSubscribe(this.#session, packet, this.#out))
+    if (this.#session === undefined) this.#refuseBeforeConnack()
+    else this.#changed(this.#session, queueSubscribe(this.#session, packet, this.#out))
   }
 
   onUnsubscribe(packet: UnsubscribePacket): void {
-    if (this.#session === undefined) this.#tooEarly()
-    else this.#changed(this.#session, takeUnsubscribe(this.#session, packet, this.#out))
+    if (this.#session === undefined) this.#refuseBeforeConnack()
+    else this.#changed(this.#session, queueUnsubscribe(this.#session, packet, this.#out))
   }
 
   #changed({ changes }: SessionCore, isTaken: boolean): void {
@@ -258,7 +258,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   }
 
   onPingreq(): void {
-    if (this.#session === undefined) this.#tooEarly()
+    if (this.#session === undefined) this.#refuseBeforeConnack()
     else this.#out.sendPingresp()
   }
 
@@ -287,7 +287,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   }
 
   /** While it is being authenticated, a client sends nothing but AUTH and DISCONNECT [MQTT-3.1.2-30]. */
-  #tooEarly(): void {
+  #refuseBeforeConnack(): void {
     this.#refuseConnect(REASON.protocolError)
   }
 
@@ -297,29 +297,29 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#out.sendAuth(reasonCode, method, data)
   }
 
-  listen(): void {
+  awaitAuth(): void {
     if (this.#ended) return
     this.#channel.resume()
     this.#reader.resume()
     this.#finishInput()
   }
 
-  hush(): void {
+  pauseReading(): void {
     this.#reader.pause()
   }
 
   reauthorize(): void {
-    if (!this.#ended && this.#session !== undefined) reviewSession(this.#session)
+    if (!this.#ended && this.#session !== undefined) reauthorizeSession(this.#session)
   }
 
-  onMalformed(problem: ProtocolProblem): void {
+  onMalformed(violation: ProtocolViolation): void {
     this.#context.metrics.malformedPackets.add(1)
-    const sentence = `closing a connection: ${problem.sentence}`
-    if (this.#session !== undefined) this.disconnect(problem.reasonCode, sentence)
-    else if (this.#reader.version === 0) this.#refuse(sentence)
+    const message = `closing a connection: ${violation.message}`
+    if (this.#session !== undefined) this.disconnect(violation.reasonCode, message)
+    else if (this.#reader.version === 0) this.#refuse(message)
     else {
-      this.#out.setDialect(this.#reader.version, Number.POSITIVE_INFINITY)
-      this.#refuseConnect(problem.reasonCode, sentence)
+      this.#out.setVersion(this.#reader.version, Number.POSITIVE_INFINITY)
+      this.#refuseConnect(violation.reasonCode, message)
     }
   }
 
@@ -331,29 +331,29 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   // ---- the ways to end
 
   /** Sends DISCONNECT to an MQTT 5 client, logs `message` and closes. */
-  disconnect(reasonCode: number, sentence = refusalSentence(reasonCode)): void {
+  disconnect(reasonCode: number, message = refusalMessage(reasonCode)): void {
     if (this.#ended) return
-    this.#tellRefused(reasonCode, sentence)
+    this.#logRefusal(reasonCode, message)
     this.#cause = causeOf(reasonCode)
-    const goesElsewhere = reasonCode === REASON.useAnotherServer
-    if (this.#session !== undefined) this.#out.sendDisconnect(reasonCode, goesElsewhere ? this.#context.config.serverReference : '')
+    const isRedirect = reasonCode === REASON.useAnotherServer
+    if (this.#session !== undefined) this.#out.sendDisconnect(reasonCode, isRedirect ? this.#context.config.serverReference : '')
     this.#end()
     this.#channel.end(GRACE_MS, closeReasonOf(reasonCode))
   }
 
-  turnAway(): void {
+  reject(): void {
     this.#refuseConnect(REASON.serverUnavailable)
   }
 
   takenOver(): void {
-    this.#hold?.giveUp()
+    this.#hold?.abort()
     this.#pacer?.runSlice()
-    tellTakenOver(this.#context, this.#session?.clientId ?? '', this.#channel.remote)
+    reportTakeover(this.#context, this.#session?.clientId ?? '', this.#channel.remote)
     this.disconnect(REASON.sessionTakenOver)
   }
 
   tooLarge(): void {
-    if (this.#session !== undefined) tellTooLarge(this.#session)
+    if (this.#session !== undefined) reportTooLarge(this.#session)
   }
 
   /** Drops a client that has stopped reading. Its stored messages are kept. */
@@ -380,7 +380,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   async shutDown(hasOtherBrokers: boolean): Promise<void> {
     // A client that has already closed will not resend, so its pipelined packets are processed first.
     if (this.#closed) await this.#opening
-    this.#hold?.giveUp()
+    this.#hold?.abort()
     this.#pacer?.runSlice()
     this.disconnect(hasOtherBrokers ? REASON.useAnotherServer : REASON.serverShuttingDown)
     await this.#opening
@@ -428,7 +428,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     const authentication = new Authentication(this.#context, this, this.#channel, this.#listener.admission)
     this.#authentication = authentication
     const admission = await authentication.admit(packet, clientId)
-    const reasonCode = admission.kind === 'refused' ? admission.reasonCode : refuseKnown(this.#context, packet, admission.access)
+    const reasonCode = admission.kind === 'refused' ? admission.reasonCode : checkAuthenticated(this.#context, packet, admission.access)
     if (reasonCode !== REASON.success) this.#refuseConnect(reasonCode)
     if (admission.kind === 'refused' || this.#ended) return undefined
     if (admission.proof === undefined) this.#authentication = undefined
@@ -440,7 +440,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#session = session
     if (this.#ended) return
     const granted = grantedKeepAlive(packet, config.keepAliveMax)
-    this.#liveness.begin(granted)
+    this.#keepAlive.begin(granted)
     const expiresAtMs = session.access.account?.outside?.expiresAtMs ?? Number.POSITIVE_INFINITY
     if (Number.isFinite(expiresAtMs)) this.#expiry = new LoginExpiry(clock, this.#context.deadlines, expiresAtMs, () => this.reauthorize())
     const arrived = {
@@ -449,31 +449,31 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
       connectedMs: clock.realtime(),
       keepAliveSeconds: granted,
     }
-    this.#listed = new ListedClient(session, arrivalOf(packet, arrived), this.#out, this.#intake)
+    this.#listed = new ListedClient(session, connectInfoOf(packet, arrived), this.#out, this.#inbound)
     clients.add(this.#listed)
     metrics.connectionsAccepted.add(1)
-    tellConnected(session, this.#channel.remote, packet, present)
-    const said = this.#out.sendConnack(present, {
+    reportConnected(session, this.#channel.remote, packet, present)
+    const isSent = this.#out.sendConnack(present, {
       assignedClientId: packet.clientId === '' ? clientId : undefined,
       sessionExpirySeconds: expirySeconds === packet.sessionExpirySeconds ? undefined : expirySeconds,
       serverKeepAliveSeconds: granted === packet.keepAliveSeconds ? undefined : granted,
       proof,
     })
     // CONNACK exceeds the client's Maximum Packet Size, and no DISCONNECT may precede it [MQTT-3.14.0-1].
-    if (!said) this.#endQuietly()
+    if (!isSent) this.#endQuietly()
     // Users and ACL rules may have changed since authentication.
-    else reviewSession(session)
-    if (!this.#ended) this.#readOn(session)
+    else reauthorizeSession(session)
+    if (!this.#ended) this.#readPipelined(session)
   }
 
   /** Processes the packets pipelined behind CONNECT, before a takeover can intervene. */
-  #readOn(session: SessionCore): void {
+  #readPipelined(session: SessionCore): void {
     const { keptBytes } = this.#reader
     this.#channel.resume()
     this.#reader.resume()
     this.#finishInput()
     if (this.#ended) return
-    this.#intake.review(keptBytes)
+    this.#inbound.review(keptBytes)
     session.resume()
   }
 
@@ -484,7 +484,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     // A queued connection with no further packets is closed without opening its session.
     if (isPaused && (keptBytes > 0 || (!this.#closed && this.#waitsFor === undefined))) return
     if (this.#closed || this.#session === undefined) this.#endQuietly()
-    else void this.#session.answered().then(() => this.#endQuietly())
+    else void this.#session.acknowledged().then(() => this.#endQuietly())
   }
 
   #endQuietly(): void {
@@ -492,9 +492,9 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     this.#channel.end(GRACE_MS)
   }
 
-  #refuseConnect(reasonCode: number, sentence = refusalSentence(reasonCode)): void {
+  #refuseConnect(reasonCode: number, message = refusalMessage(reasonCode)): void {
     if (this.#ended) return
-    this.#tellRefused(reasonCode, sentence)
+    this.#logRefusal(reasonCode, message)
     this.#context.metrics.connectionsRefused.add(1)
     this.#out.sendRefusal(reasonCode)
     this.#end()
@@ -502,29 +502,29 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   }
 
   /** Closes without a reply, because the protocol version is unknown. */
-  #refuse(sentence: string): void {
+  #refuse(message: string): void {
     if (this.#ended) return
     this.#context.metrics.connectionsRefused.add(1)
-    this.#tellRefused(undefined, sentence)
+    this.#logRefusal(undefined, message)
     this.#end()
     this.#channel.destroy('protocolError')
   }
 
-  #tellRefused(reasonCode: number | undefined, sentence: string | undefined): void {
-    if (sentence === undefined) return
+  #logRefusal(reasonCode: number | undefined, message: string | undefined): void {
+    if (message === undefined) return
     const client = { clientId: this.clientId, address: hostOf(this.#channel.remote) }
-    this.#context.refusals.refused(client, sentence, reasonCode === undefined ? {} : { code: `0x${reasonCode.toString(16)}` })
+    this.#context.refusals.refused(client, message, reasonCode === undefined ? {} : { code: `0x${reasonCode.toString(16)}` })
   }
 
   /** Nothing is read or acknowledged from here on; the session is closed in meta. */
   #end(): void {
     if (this.#ended) return
     this.#ended = true
-    this.#intake.end()
-    if (this.#session !== undefined) tellDisconnected(this.#session, this.#cause, this.#channel.remote)
+    this.#inbound.end()
+    if (this.#session !== undefined) reportDisconnected(this.#session, this.#cause, this.#channel.remote)
     this.#authentication?.end()
     this.#reader.stop()
-    this.#liveness.end()
+    this.#keepAlive.end()
     this.#expiry?.end()
     if (this.#listed !== undefined) this.#context.clients.remove(this.#listed)
     if (this.#waitsFor !== undefined) this.#context.sessions.leave(this.#waitsFor, this)

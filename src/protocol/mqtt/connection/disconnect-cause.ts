@@ -2,7 +2,7 @@
 // Maps reason codes to the disconnect causes of metrics and events.
 import type { DisconnectCause } from '#broker'
 import { REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 
 const CAUSES: ReadonlyMap<number, DisconnectCause> = new Map([
   [REASON.keepAliveTimeout, 'keep_alive'],
@@ -21,7 +21,7 @@ const CAUSES: ReadonlyMap<number, DisconnectCause> = new Map([
 /** The cause of a server-initiated disconnect. Unlisted codes count as protocol violations. */
 export const causeOf = (reasonCode: number): DisconnectCause => CAUSES.get(reasonCode) ?? 'protocol'
 
-export function tellTakenOver({ metrics, events }: BrokerContext, clientId: string, remote: string): void {
+export function reportTakeover({ metrics, events }: MqttContext, clientId: string, remote: string): void {
   metrics.takeovers.add(1)
-  events.tell('sessionTakenOver', clientId, { remote })
+  events.emit('sessionTakenOver', clientId, { remote })
 }

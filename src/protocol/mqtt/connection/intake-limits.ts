@@ -5,10 +5,10 @@
 import type { Timer } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import { type ListenerTraffic, type Pausable, RateLimit } from '#broker'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 
-export class IntakeLimits {
-  readonly #context: BrokerContext
+export class InboundLimits {
+  readonly #context: MqttContext
   readonly #channel: Channel
   readonly #traffic: ListenerTraffic
   readonly #connection: Pausable
@@ -23,7 +23,7 @@ export class IntakeLimits {
   #isSuspended = false
   #ended = false
 
-  constructor(context: BrokerContext, channel: Channel, traffic: ListenerTraffic, connection: Pausable) {
+  constructor(context: MqttContext, channel: Channel, traffic: ListenerTraffic, connection: Pausable) {
     this.#context = context
     this.#channel = channel
     this.#traffic = traffic
@@ -51,7 +51,7 @@ export class IntakeLimits {
     this.#bytesTotal += bytes
     const messages = this.#messages
     this.#messages = 0
-    const waitMs = this.#owedMs(messages, bytes)
+    const waitMs = this.#throttleMs(messages, bytes)
     // Chunks that the transport had already read still arrive during a pause.
     if (this.#held) return
     const { backpressure, diskAlarm, memoryAlarm, metrics } = this.#context
@@ -102,7 +102,7 @@ export class IntakeLimits {
     this.#channel.pause()
   }
 
-  #owedMs(messages: number, bytes: number): number {
+  #throttleMs(messages: number, bytes: number): number {
     const { clock, config, metrics } = this.#context
     const { maxMessageRate, maxByteRate } = config
     let waitMs = this.#traffic.take(messages, bytes)

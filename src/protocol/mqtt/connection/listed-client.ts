@@ -7,7 +7,7 @@ import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /** The attributes of a connection that are fixed at CONNECT. */
-export interface Arrival {
+export interface ConnectInfo {
   readonly remote: string
   readonly listener: string
   readonly connectedMs: number
@@ -17,20 +17,20 @@ export interface Arrival {
 }
 
 /** One direction of a connection. */
-interface Way {
+interface Direction {
   readonly total: ClientTraffic
 }
 
 export class ListedClient implements SessionClient {
   readonly #session: SessionCore
-  readonly #arrival: Arrival
-  readonly #sent: Way
-  readonly #received: Way
+  readonly #info: ConnectInfo
+  readonly #sent: Direction
+  readonly #received: Direction
   readonly #rate: TrafficRate
 
-  constructor(session: SessionCore, arrival: Arrival, sent: Way, received: Way) {
+  constructor(session: SessionCore, info: ConnectInfo, sent: Direction, received: Direction) {
     this.#session = session
-    this.#arrival = arrival
+    this.#info = info
     this.#sent = sent
     this.#received = received
     this.#rate = new TrafficRate(this.#now())
@@ -41,7 +41,7 @@ export class ListedClient implements SessionClient {
   }
 
   noteTraffic(): void {
-    this.#rate.note(this.#now(), this.#sent.total, this.#received.total)
+    this.#rate.snapshot(this.#now(), this.#sent.total, this.#received.total)
   }
 
   describe(): ConnectedClient {
@@ -51,14 +51,14 @@ export class ListedClient implements SessionClient {
       clientId: session.clientId,
       userName: session.access.principal.userName,
       node: session.context.identity().node,
-      ...this.#arrival,
+      ...this.#info,
       sessionExpirySeconds: session.record.expirySeconds,
       subscriptions: session.subscriptions.size + session.shared.size,
       inFlightOut: session.outbound.size,
       inFlightIn: session.inbound.size,
       sent,
       received,
-      rates: this.#rate.until(this.#now(), sent, received),
+      rates: this.#rate.ratesAt(this.#now(), sent, received),
     }
   }
 
@@ -69,7 +69,12 @@ export class ListedClient implements SessionClient {
 
   window(): ClientWindow {
     const { outbound, sample, link } = this.#session
-    return { inFlight: outbound.counted, inFlightMax: outbound.limit, waitsSinceMs: sample.open?.publishedMs, hasRoom: link.roomy }
+    return {
+      inFlight: outbound.counted,
+      inFlightMax: outbound.limit,
+      waitsSinceMs: sample.open?.publishedMs,
+      hasRoom: link.isBelowHighWater,
+    }
   }
 
   async expel(): Promise<void> {

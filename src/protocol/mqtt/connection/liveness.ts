@@ -4,34 +4,34 @@ import type { Clock } from '#base/port/clock'
 import type { DeadlineWheel, Expiring } from '#broker'
 import type { ConnectPacket } from '../codec/index.ts'
 
-export interface Living {
+export interface KeepAliveClient {
   /** The broker has paused reading, so silence is not the client's fault. */
   readonly isHeld: boolean
   /** Bytes queued for the client. */
   readonly waitingBytes: number
   /** Bytes that the transport has sent so far. */
   readonly takenBytes: number
-  silent(): void
+  onTimeout(): void
 }
 
 /**
  * This many bytes count as activity: a large message on a slow link can outlast the keep alive, and the client cannot ping meanwhile.
  * A slower trickle does not count.
  */
-const LIFE_BYTES = 256
+const ACTIVITY_BYTES_MIN = 256
 
-export class Liveness implements Expiring {
+export class KeepAlive implements Expiring {
   readonly #clock: Clock
   readonly #deadlines: DeadlineWheel
-  readonly #client: Living
+  readonly #client: KeepAliveClient
   #periodMs = Number.POSITIVE_INFINITY
   /** Bytes received since the deadline was last extended. */
-  #heardBytes = 0
+  #receivedBytes = 0
   /** `takenBytes` at the last deadline; -1 if the client has been active since. */
   #takenBytes = -1
   deadlineMs: number
 
-  constructor(clock: Clock, deadlines: DeadlineWheel, connectTimeoutMs: number, client: Living) {
+  constructor(clock: Clock, deadlines: DeadlineWheel, connectTimeoutMs: number, client: KeepAliveClient) {
     this.#clock = clock
     this.#deadlines = deadlines
     this.#client = client
@@ -44,29 +44,29 @@ export class Liveness implements Expiring {
     this.#deadlines.remove(this)
     if (keepAliveSeconds === 0) return
     this.#periodMs = keepAliveSeconds * 1500
-    this.prolong()
+    this.extend()
     this.#deadlines.add(this)
   }
 
-  heard(bytes: number, isPacket: boolean): void {
+  onReceived(bytes: number, isPacket: boolean): void {
     if (this.#periodMs === Number.POSITIVE_INFINITY) return
-    this.#heardBytes += bytes
-    if (!isPacket && this.#heardBytes < LIFE_BYTES) return
+    this.#receivedBytes += bytes
+    if (!isPacket && this.#receivedBytes < ACTIVITY_BYTES_MIN) return
     this.#takenBytes = -1
-    this.prolong()
+    this.extend()
   }
 
-  prolong(): void {
-    this.#heardBytes = 0
+  extend(): void {
+    this.#receivedBytes = 0
     this.deadlineMs = this.#clock.monotonic() + this.#periodMs
   }
 
   onDeadline(): void {
-    if (this.#periodMs === Number.POSITIVE_INFINITY || !(this.#client.isHeld || this.#isTaking())) {
-      this.#client.silent()
+    if (this.#periodMs === Number.POSITIVE_INFINITY || !(this.#client.isHeld || this.#isDownloading())) {
+      this.#client.onTimeout()
       return
     }
-    this.prolong()
+    this.extend()
     this.#deadlines.add(this)
   }
 
@@ -75,7 +75,7 @@ export class Liveness implements Expiring {
   }
 
   /** Whether the client is still downloading queued output. Progress can be judged only from the second deadline on. */
-  #isTaking(): boolean {
+  #isDownloading(): boolean {
     const { waitingBytes, takenBytes } = this.#client
     if (waitingBytes === 0 || takenBytes === this.#takenBytes) return false
     this.#takenBytes = takenBytes
@@ -87,7 +87,7 @@ export class Liveness implements Expiring {
 const KEEP_ALIVE_LIMIT = 65_535
 
 /** The keep alive in seconds; 0 for none. Only MQTT 5 clients can be given less than they requested. */
-export function grantedKeepAlive({ version, keepAliveSeconds: asked }: ConnectPacket, maxMs: number): number {
+export function grantedKeepAlive({ version, keepAliveSeconds: requested }: ConnectPacket, maxMs: number): number {
   const secondsMax = Math.floor(maxMs / 1000)
-  return version === 5 && (asked === 0 || asked > secondsMax) && secondsMax < KEEP_ALIVE_LIMIT ? secondsMax : asked
+  return version === 5 && (requested === 0 || requested > secondsMax) && secondsMax < KEEP_ALIVE_LIMIT ? secondsMax : requested
 }

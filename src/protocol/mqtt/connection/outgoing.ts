@@ -22,17 +22,17 @@ import {
   type ProtocolVersion,
   QueuedPayloads,
 } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { Link } from '../session/link.ts'
 import { OutboundAliases } from './outbound-aliases.ts'
 
 /** The connection's callbacks for failures and shutdown. */
-interface Ending {
+interface ConnectionCallbacks {
   disconnect(reasonCode: number): void
   chargeValidation(elapsedMs: number): void
   takenOver(): void
   /** Handles no more packets. */
-  hush(): void
+  pauseReading(): void
   /** A message was larger than the client accepts. */
   tooLarge(): void
   /** The client has stopped reading. */
@@ -50,9 +50,9 @@ export interface ConnackTerms {
 }
 
 /** Queued output above which stored messages stay in the log instead of being sent. */
-const ROOMY_BYTES_MAX = 1024 * 1024
+const HIGH_WATER_BYTES = 1024 * 1024
 /** Unread replies above which the client's input is paused. */
-const ANSWERS_BYTES_MAX = 1024 * 1024
+const REPLY_BYTES_MAX = 1024 * 1024
 /** Buffered output at which a write happens before the end of the turn. */
 const TURN_BYTES_MAX = 64 * 1024
 /** Approximate size of a PUBLISH without topic, forwarded properties and payload. */
@@ -60,10 +60,10 @@ const HEAD_BYTES = 16
 const RECEIVE_MAXIMUM_DEFAULT = 65_535
 
 export class Outgoing implements Link, Flushable, Congestible, Stallable {
-  readonly #context: BrokerContext
+  readonly #context: MqttContext
   readonly #channel: Channel
   readonly #traffic: Pick<ListenerTraffic, 'sent'>
-  readonly #ending: Ending
+  readonly #connection: ConnectionCallbacks
   readonly #writer: PacketWriter
   #version: ProtocolVersion = 4
   #sizeMax = PACKET_SIZE_UNLIMITED
@@ -79,22 +79,22 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   /** Messages sent so far. */
   #messages = 0
   /** Bytes handed to the transport so far. */
-  #handedBytes = 0
+  #writtenBytes = 0
   /** Receives outgoing packets. Set only while the connection is traced. */
   tap: ((packets: Buffer) => void) | undefined
   /** The client is too slow to exert backpressure on publishers any longer. */
   #slow = false
 
-  constructor(context: BrokerContext, channel: Channel, traffic: Pick<ListenerTraffic, 'sent'>, ending: Ending) {
+  constructor(context: MqttContext, channel: Channel, traffic: Pick<ListenerTraffic, 'sent'>, connection: ConnectionCallbacks) {
     this.#context = context
     this.#channel = channel
     this.#traffic = traffic
-    this.#ending = ending
-    this.#writer = new PacketWriter(context.spareBuffers)
+    this.#connection = connection
+    this.#writer = new PacketWriter(context.bufferPool)
   }
 
   /** Known from CONNECT. `sizeMax`: largest packet that the client accepts. */
-  setDialect(version: ProtocolVersion, sizeMax: number, wantsReasons = false): void {
+  setVersion(version: ProtocolVersion, sizeMax: number, wantsReasons = false): void {
     this.#wantsReasons = wantsReasons
     this.#version = version
     this.#sizeMax = sizeMax
@@ -110,26 +110,26 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   }
 
   get writable(): boolean {
-    return !this.#finished && this.#hasRoom(this.#context.config.writeQueueBytes)
+    return !this.#finished && this.#hasCapacity(this.#context.config.writeQueueBytes)
   }
 
-  get roomy(): boolean {
-    return !this.#finished && this.#hasRoom(ROOMY_BYTES_MAX)
+  get isBelowHighWater(): boolean {
+    return !this.#finished && this.#hasCapacity(HIGH_WATER_BYTES)
   }
 
   /** Returns false only while output is queued, so a drain event will follow. The client is then watched for a stall. */
-  #hasRoom(bytesMax: number): boolean {
+  #hasCapacity(bytesMax: number): boolean {
     if (this.#queuedBytes === 0) return true
     if (this.#queuedBytes + this.#writer.size < Math.min(bytesMax, this.#context.output.queueBytesMax)) return true
     this.#context.stalls.watch(this)
     return false
   }
 
-  get explains(): boolean {
+  get hasReasonCodes(): boolean {
     return this.#version === 5
   }
 
-  get countsInbound(): boolean {
+  get hasReceiveMaximum(): boolean {
     return this.#version === 5
   }
 
@@ -146,7 +146,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     offset = -1,
   ): boolean {
     const publish = this.#fromRecord(batch, cursor, qos, packetId, duplicate, retain, identifiers, offset)
-    if (this.#queuedBytes > ROOMY_BYTES_MAX && !this.#slow) this.#context.backpressure.relieve(this, cursor.publisher)
+    if (this.#queuedBytes > HIGH_WATER_BYTES && !this.#slow) this.#context.backpressure.relieve(this, cursor.publisher)
     const aliases = this.#aliases
     aliases?.apply(publish, batch.topics[cursor.topic] as string)
     if (!this.#send(publish)) return false
@@ -162,7 +162,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     const payloadBytes = publish.payloadEnd - publish.payloadStart
     // Flush instead of growing the buffer, which would copy it and create garbage.
     const size = HEAD_BYTES + publish.topicEnd - publish.topicStart + publish.headersEnd - publish.headersStart + payloadBytes
-    if (this.#writer.size + size > TURN_BYTES_MAX) this.#hand()
+    if (this.#writer.size + size > TURN_BYTES_MAX) this.#write()
     const isLarge = payloadBytes >= LARGE_PAYLOAD_BYTES_MIN
     if (!(isLarge ? this.#sendLarge(publish) : this.#writer.publish(this.#version, publish, this.#sizeMax))) return this.#tooLarge()
     this.#context.metrics.messagesSent.add(publish.qos, payloadBytes)
@@ -180,8 +180,8 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     const payload = publish.payload.subarray(publish.payloadStart, publish.payloadEnd)
     const size = head.length + payload.length
     this.#payloads ??= new QueuedPayloads(this.#context.largePayloads)
-    this.#channel.writeJoined(head, this.#payloads.add(payload, this.#handedBytes + size))
-    this.#handed(size)
+    this.#channel.writeJoined(head, this.#payloads.add(payload, this.#writtenBytes + size))
+    this.#onWritten(size)
     return true
   }
 
@@ -238,10 +238,10 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     offset: number,
   ): OutgoingPublish {
     const publish = this.#context.outgoingPublish
-    const topicPlace = batch.placeOfTopic(cursor.topic)
+    const topicOffset = batch.topicOffset(cursor.topic)
     publish.topicBytes = batch.bytes
-    publish.topicStart = topicPlace + 2
-    publish.topicEnd = topicPlace + 2 + batch.view.getUint16(topicPlace)
+    publish.topicStart = topicOffset + 2
+    publish.topicEnd = topicOffset + 2 + batch.view.getUint16(topicOffset)
     publish.qos = qos
     publish.packetId = packetId
     publish.dup = duplicate
@@ -273,7 +273,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   /** A message the client cannot take is dropped as if it had been sent [MQTT-3.1.2-25]. */
   #tooLarge(): false {
     this.#context.metrics.droppedTooLarge.add(1)
-    this.#ending.tooLarge()
+    this.#connection.tooLarge()
     return false
   }
 
@@ -293,7 +293,7 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   sendAck(type: number, packetId: number, reasonCode: number): boolean {
     // MQTT 3.x has no negative acknowledgement. Disconnecting makes the client resend the message.
     if (isFailure(reasonCode) && this.#version !== 5 && type <= PACKET.pubrec) {
-      this.#ending.disconnect(reasonCode)
+      this.#connection.disconnect(reasonCode)
       return false
     }
     this.#writer.ack(this.#version, type as AckType, packetId, reasonCode)
@@ -355,26 +355,26 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
 
   flush(): void {
     this.#waiting = false
-    this.#hand()
+    this.#write()
   }
 
-  #hand(): void {
+  #write(): void {
     if (this.#writer.size === 0 || this.#finished) return
     const { memory } = this.#writer
     const bytes = this.#writer.take()
     if (this.tap !== undefined) this.tap(bytes)
     if (this.#channel.lend === undefined) this.#channel.write(bytes)
-    else if (this.#channel.lend(bytes)) this.#context.spareBuffers.give(memory)
-    this.#handed(bytes.length)
+    else if (this.#channel.lend(bytes)) this.#context.bufferPool.release(memory)
+    this.#onWritten(bytes.length)
   }
 
   /** Accounts for bytes passed to the transport. */
-  #handed(bytes: number): void {
+  #onWritten(bytes: number): void {
     this.#context.metrics.bytesSent.add(bytes)
     this.#traffic.sent(bytes)
-    this.#handedBytes += bytes
+    this.#writtenBytes += bytes
     this.#setQueued(this.#channel.queuedBytes())
-    if (this.#queuedBytes > ROOMY_BYTES_MAX) this.#context.stalls.watch(this)
+    if (this.#queuedBytes > HIGH_WATER_BYTES) this.#context.stalls.watch(this)
   }
 
   /** A finished connection's queue is not counted, because it is gone within the close grace period. */
@@ -382,19 +382,19 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     const counted = this.#finished ? 0 : bytes
     if (counted !== this.#queuedBytes) this.#context.output.change(counted - this.#queuedBytes)
     this.#queuedBytes = counted
-    this.#payloads?.left(this.#handedBytes - counted)
+    this.#payloads?.releaseUpTo(this.#writtenBytes - counted)
   }
 
   get total(): { readonly messages: number; readonly bytes: number } {
-    return { messages: this.#messages, bytes: this.#handedBytes }
+    return { messages: this.#messages, bytes: this.#writtenBytes }
   }
 
   get takenBytes(): number {
-    return this.#handedBytes - this.#channel.queuedBytes()
+    return this.#writtenBytes - this.#channel.queuedBytes()
   }
 
   stalled(): void {
-    this.#ending.stalled()
+    this.#connection.stalled()
   }
 
   drained(): void {
@@ -404,12 +404,12 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
 
   get congested(): boolean {
     if (this.#queuedBytes > 0) this.#setQueued(this.#channel.queuedBytes())
-    return this.#queuedBytes > Math.max(0, Math.min(ROOMY_BYTES_MAX, this.#context.output.queueBytesMax))
+    return this.#queuedBytes > Math.max(0, Math.min(HIGH_WATER_BYTES, this.#context.output.queueBytesMax))
   }
 
   /** Whether more is queued than messages can account for: the client sends requests without reading the replies. */
   get overfull(): boolean {
-    const bytesMax = this.#context.config.writeQueueBytes + ANSWERS_BYTES_MAX
+    const bytesMax = this.#context.config.writeQueueBytes + REPLY_BYTES_MAX
     if (this.#queuedBytes + this.#writer.size <= bytesMax) return false
     this.#setQueued(this.#channel.queuedBytes())
     return this.#queuedBytes + this.#writer.size > bytesMax
@@ -438,30 +438,30 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
     this.#finish()
   }
 
-  hush(): void {
+  pauseReading(): void {
     this.#channel.pause()
-    this.#ending.hush()
+    this.#connection.pauseReading()
   }
 
   chargeValidation(elapsedMs: number): void {
-    this.#ending.chargeValidation(elapsedMs)
+    this.#connection.chargeValidation(elapsedMs)
   }
 
   takenOver(): void {
-    this.#ending.takenOver()
+    this.#connection.takenOver()
   }
 
   refuse(reasonCode: number): void {
-    this.#ending.disconnect(reasonCode)
+    this.#connection.disconnect(reasonCode)
   }
 
   fail(error: unknown): void {
-    this.#ending.fail(error)
+    this.#connection.fail(error)
   }
 
   #schedule(): void {
     // One turn may produce megabytes, so backpressure must show before it ends.
-    if (this.#writer.size >= TURN_BYTES_MAX) this.#hand()
+    if (this.#writer.size >= TURN_BYTES_MAX) this.#write()
     if (this.#waiting || this.#finished) return
     this.#waiting = true
     this.#context.flushQueue.add(this)

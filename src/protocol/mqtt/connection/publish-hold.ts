@@ -26,18 +26,18 @@ export class PublishHold {
   readonly #released: Released
   readonly #timer: Timer
   #isWatching = false
-  #isGivenUp = false
+  #isAborted = false
 
   constructor(clock: Pick<Clock, 'after'>, reader: HeldReader, changes: Changes, released: Released) {
     this.#reader = reader
     this.#changes = changes
     this.#released = released
-    this.#timer = clock.after(WAIT_MS_MAX, () => this.giveUp())
+    this.#timer = clock.after(WAIT_MS_MAX, () => this.abort())
   }
 
   /** Reports a SUBSCRIBE or UNSUBSCRIBE. */
   changed(): void {
-    if (!this.#isGivenUp) this.#reader.holdPublishes()
+    if (!this.#isAborted) this.#reader.holdPublishes()
     if (this.#isWatching) return
     this.#isWatching = true
     void this.#changes.settled().then(() => this.#settled())
@@ -46,12 +46,12 @@ export class PublishHold {
   /** Must be called before a chunk of this size is pushed to the reader. */
   expect(bytes: number): void {
     const { keptBytes } = this.#reader
-    if (keptBytes > 0 && keptBytes + bytes > BYTES_MAX) this.giveUp()
+    if (keptBytes > 0 && keptBytes + bytes > BYTES_MAX) this.abort()
   }
 
   /** Stops delaying packets for the rest of this hold. */
-  giveUp(): void {
-    this.#isGivenUp = true
+  abort(): void {
+    this.#isAborted = true
     this.#reader.releasePublishes()
     this.#released(false)
   }

@@ -3,7 +3,7 @@
 import { REASON } from '../codec/index.ts'
 
 /** Authentication, ACL and internal failures are logged where they occur. */
-const SENTENCES: ReadonlyMap<number, string> = new Map([
+const MESSAGES: ReadonlyMap<number, string> = new Map([
   [REASON.protocolError, 'a client violated the MQTT protocol'],
   [REASON.clientIdentifierNotValid, 'a client id is longer than mqtt.client_id_bytes_max, or empty where the session needs a name'],
   [REASON.serverBusy, 'too many connections wait for the same client id'],
@@ -16,4 +16,4 @@ const SENTENCES: ReadonlyMap<number, string> = new Map([
 ])
 
 /** Undefined for a code that is logged elsewhere. */
-export const refusalSentence = (reasonCode: number): string | undefined => SENTENCES.get(reasonCode)
+export const refusalMessage = (reasonCode: number): string | undefined => MESSAGES.get(reasonCode)

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time-slices a connection's schema validation. Each payload has a work budget, but one chunk can hold hundreds of payloads.
 import type { PacketReader } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
-import type { IntakeLimits } from './intake-limits.ts'
+import type { MqttContext } from '../context.ts'
+import type { InboundLimits } from './intake-limits.ts'
 
 const SLICE_MS = 10
 
 export class ValidationPacer {
-  readonly #context: BrokerContext
+  readonly #context: MqttContext
   readonly #reader: PacketReader
-  readonly #intake: IntakeLimits
+  readonly #inbound: InboundLimits
   readonly #afterSlice: () => void
   /** Since the connection last yielded. */
   #spentMs = 0
 
-  constructor(context: BrokerContext, reader: PacketReader, intake: IntakeLimits, afterSlice: () => void) {
+  constructor(context: MqttContext, reader: PacketReader, intake: InboundLimits, afterSlice: () => void) {
     this.#context = context
     this.#reader = reader
-    this.#intake = intake
+    this.#inbound = intake
     this.#afterSlice = afterSlice
   }
 
@@ -26,7 +26,7 @@ export class ValidationPacer {
     this.#spentMs += elapsedMs
     if (this.#spentMs < SLICE_MS) return
     this.#reader.suspend()
-    this.#intake.suspend()
+    this.#inbound.suspend()
     const { clock, changes } = this.#context
     // Waits for the end of the next turn, so that other sockets are polled first.
     clock.endOfTurn(() => clock.endOfTurn(() => changes.run(() => this.runSlice())))
@@ -37,6 +37,6 @@ export class ValidationPacer {
     this.#spentMs = 0
     this.#reader.unsuspend()
     this.#afterSlice()
-    if (this.#spentMs < SLICE_MS) this.#intake.unsuspend()
+    if (this.#spentMs < SLICE_MS) this.#inbound.unsuspend()
   }
 }

@@ -15,22 +15,22 @@ import { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { BrokerEvents } from '#broker'
-import type { ClusterStanding } from '#contract/client/cluster/cluster-standing'
-import type { SessionWatch, StateFollower } from '#contract/client/cluster/state-watch'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
+import type { SessionWatch, StateListener } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT, type Will } from '#contract/record/session'
 import { Duty, type ShardStore, type ShareRegistry } from '#messaging'
 import type { WillPublisher } from './will.ts'
 
 /** An offline session, with any unpublished will message. */
-interface Away {
+interface OfflineSession {
   readonly session: Session
   /** The disconnect time on the monotonic clock, so that wall clock changes do not affect timers. */
   readonly sinceMs: number
 }
 
 /** A scheduled action. It refers to its session by name, because it may stay in the heap long after the client has reconnected. */
-interface Due {
+interface Deadline {
   /** On the monotonic clock. */
   readonly atMs: number
   readonly order: number
@@ -42,7 +42,7 @@ interface Due {
 }
 
 /** A disconnect that is still to be recorded. */
-interface Leaving {
+interface Disconnect {
   readonly session: Session
   readonly keepWill: boolean
   /** The disconnect time on the wall clock; `sinceMs` is on the monotonic clock. */
@@ -54,38 +54,38 @@ interface Leaving {
 const TIMER_MS_MAX = 60_000
 const RETRY_MS = 1_000
 /** Stale deadlines tolerated before the heap is swept. */
-const DUES_MIN = 1_000
+const STALE_DEADLINES_MIN = 1_000
 const DONE = Object.freeze({ kind: 'done' })
 const PAGE = 1_000
 /** Maximum actions running concurrently. */
 const SETTLING_MAX = 1_000
 /** The head start of the broker that closed or opened a session, before another node runs what is due. */
-const CLOSER_MS = 10_000
+const HEAD_START_MS = 10_000
 
 /** The cluster's view of sessions on other brokers. */
 export interface SharedPresence {
   readonly watch: SessionWatch
-  readonly standing: Pick<ClusterStanding, 'isFenced' | 'follow'>
+  readonly liveness: Pick<ClusterLiveness, 'isFenced' | 'watch'>
   /** Called for every changed session. A local connection with a lower epoch has been taken over, possibly without notice. */
   readonly onChange: (session: Session) => void
 }
 
-export class AwaySessions implements StateFollower<SessionKey, Session> {
+export class OfflineSessions implements StateListener<SessionKey, Session> {
   readonly #meta: MetaClient
   readonly #store: Pick<ShardStore, 'forget'>
   readonly #wills: WillPublisher
   readonly #shares: Pick<ShareRegistry, 'ending' | 'ended'>
-  readonly #events: Pick<BrokerEvents, 'tell'>
+  readonly #events: Pick<BrokerEvents, 'emit'>
   readonly #clock: Clock
   readonly #logger: Logger
   /** Undefined on a standalone node. */
   readonly #cluster: SharedPresence | undefined
-  readonly #duty: Duty<Due> | undefined
-  readonly #due = new Heap<Due>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order))
+  readonly #duty: Duty<Deadline> | undefined
+  readonly #deadlines = new Heap<Deadline>((a, b) => a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order))
   /** A deadline is stale if its session is missing here or has another epoch. */
-  readonly #away = new Map<string, Away>()
+  readonly #offline = new Map<string, OfflineSession>()
   /** Connected sessions in the cluster whose previous will message is still unpublished. */
-  readonly #owing = new Map<string, Away>()
+  readonly #owing = new Map<string, OfflineSession>()
   /** Will messages being published, by session and epoch, so that concurrent callers share one attempt. */
   readonly #publishing = new Map<string, Promise<void>>()
   #order = 0
@@ -93,7 +93,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   /** Time-slices the work, since thousands of deadlines may expire together. */
   readonly #share: LoopShare
   /** While true, the timer is not armed. */
-  #isGoingThrough = false
+  #isRunningDue = false
   #stopped = false
   readonly #settling = new Set<Promise<void>>()
 
@@ -102,7 +102,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     store: Pick<ShardStore, 'forget'>,
     wills: WillPublisher,
     shares: Pick<ShareRegistry, 'ending' | 'ended'>,
-    events: Pick<BrokerEvents, 'tell'>,
+    events: Pick<BrokerEvents, 'emit'>,
     clock: Clock,
     logger: Logger,
     cluster?: SharedPresence,
@@ -117,23 +117,23 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     this.#logger = logger
     this.#cluster = cluster
     if (cluster === undefined) return
-    const takeUp = (dues: readonly Due[]): void => {
-      for (const due of dues) if (this.#isLive(due)) this.#due.push(due)
+    const resume = (deadlines: readonly Deadline[]): void => {
+      for (const deadline of deadlines) if (this.#isLive(deadline)) this.#deadlines.push(deadline)
       this.#arm()
     }
-    this.#duty = new Duty(cluster.watch, clock, { isLive: (due) => this.#isLive(due), takeUp })
+    this.#duty = new Duty(cluster.watch, clock, { isLive: (deadline) => this.#isLive(deadline), resume })
   }
 
   get size(): number {
-    return this.#away.size
+    return this.#offline.size
   }
 
   /** Loads the stored sessions. Those that an earlier incarnation left open count as disconnected now. */
   async start(identity: BrokerIdentity): Promise<void> {
     if (this.#cluster !== undefined) {
-      const { watch, standing } = this.#cluster
-      standing.follow({ fenced: () => watch.retell(), cutOff: () => undefined })
-      return watch.follow(this)
+      const { watch, liveness } = this.#cluster
+      liveness.watch({ fenced: () => watch.replay(), cutOff: () => undefined })
+      return watch.watch(this)
     }
     let after: SessionKey | undefined
     for (;;) {
@@ -156,34 +156,34 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     if (key.tenant === SHARE_TENANT) return
     if (session !== undefined) this.#cluster?.onChange(session)
     const name = nameOf(key)
-    const known = this.#away.get(name)
+    const known = this.#offline.get(name)
     const isKnown = known !== undefined && known.session.epoch === session?.epoch
     const nowMs = this.#clock.monotonic()
     const isOwing = this.#owing.get(name)?.session.epoch === session?.epoch
     this.#owing.delete(name)
-    if (session === undefined) this.#away.delete(name)
+    if (session === undefined) this.#offline.delete(name)
     else if (session.owner !== undefined) {
-      if (this.#cluster?.standing.isFenced(session.owner) !== true) {
-        this.#away.delete(name)
+      if (this.#cluster?.liveness.isFenced(session.owner) !== true) {
+        this.#offline.delete(name)
         if (session.owed === undefined) return
         this.#owing.set(name, { session, sinceMs: nowMs })
-        if (!isOwing) this.#push(nowMs + CLOSER_MS, 'owed', name, session.epoch)
+        if (!isOwing) this.#schedule(nowMs + HEAD_START_MS, 'owed', name, session.epoch)
       } else if (!isKnown) {
-        this.#away.set(name, { session, sinceMs: nowMs })
-        this.#push(nowMs, 'orphan', name, session.epoch)
+        this.#offline.set(name, { session, sinceMs: nowMs })
+        this.#schedule(nowMs, 'orphan', name, session.epoch)
       }
-    } else if (isKnown && known.session.owner === undefined) this.#away.set(name, { session, sinceMs: known.sinceMs })
+    } else if (isKnown && known.session.owner === undefined) this.#offline.set(name, { session, sinceMs: known.sinceMs })
     else {
       // A change that has just happened is timed locally, so clock skew between nodes does not matter.
       const sinceMs = nowMs - (isNews ? 0 : Math.max(0, this.#clock.realtime() - session.disconnectedAtMs))
-      this.#away.set(name, { session, sinceMs })
-      this.#pushAll(session, (afterMs) => sinceMs + (afterMs === 0 ? CLOSER_MS : afterMs))
+      this.#offline.set(name, { session, sinceMs })
+      this.#scheduleAll(session, (afterMs) => sinceMs + (afterMs === 0 ? HEAD_START_MS : afterMs))
     }
   }
 
   complete(group: number, exists: (key: SessionKey) => boolean): void {
     const watch = this.#cluster?.watch
-    for (const sessions of [this.#away, this.#owing])
+    for (const sessions of [this.#offline, this.#owing])
       for (const [name, { session }] of sessions) if (watch?.groupOf(session) === group && !exists(session)) sessions.delete(name)
   }
 
@@ -192,7 +192,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
    * DISCONNECT. Returns false if another broker has taken the session over.
    */
   async leave(session: Session, keepWill: boolean): Promise<boolean> {
-    const leaving: Leaving = { session, keepWill, nowMs: this.#clock.realtime(), sinceMs: this.#clock.monotonic() }
+    const leaving: Disconnect = { session, keepWill, nowMs: this.#clock.realtime(), sinceMs: this.#clock.monotonic() }
     try {
       return await this.#close(leaving)
     } catch (error) {
@@ -214,13 +214,13 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   /** Retries until it succeeds, because no other node closes a live broker's sessions. */
-  #closeLater(leaving: Leaving): void {
+  #closeLater(leaving: Disconnect): void {
     this.#clock.after(RETRY_MS, () => {
       if (!this.#stopped) this.#close(leaving).catch(() => this.#closeLater(leaving))
     })
   }
 
-  async #close({ session, keepWill, nowMs, sinceMs }: Leaving): Promise<boolean> {
+  async #close({ session, keepWill, nowMs, sinceMs }: Disconnect): Promise<boolean> {
     const { tenant, clientId, epoch, expirySeconds } = session
     const written = await this.#meta.closeSession({ tenant, clientId, epoch, nowMs, expirySeconds, keepWill })
     if (written.kind === 'fenced') return false
@@ -239,17 +239,17 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
    *
    * Returns the time by which the meta service judges expiry: the disconnect time plus the monotonic time since.
    */
-  async settleBefore(key: SessionKey, cleanStart: boolean): Promise<number> {
-    const away = this.#away.get(nameOf(key))
+  async prepareOpen(key: SessionKey, cleanStart: boolean): Promise<number> {
+    const offline = this.#offline.get(nameOf(key))
     // In a cluster, a session not known to be offline was closed just now at the earliest, so it has not expired.
-    if (away === undefined) return this.#cluster === undefined ? this.#clock.realtime() : 0
-    const { session, sinceMs } = away
-    const awayMs = this.#clock.monotonic() - sinceMs
+    if (offline === undefined) return this.#cluster === undefined ? this.#clock.realtime() : 0
+    const { session, sinceMs } = offline
+    const offlineMs = this.#clock.monotonic() - sinceMs
     const { owed, will } = session
-    if (owed !== undefined && (await this.#isUnpublished(key, owed))) await this.settleOwed(session)
-    const isDue = will !== undefined && (cleanStart || willAfterMs(session) <= awayMs)
+    if (owed !== undefined && (await this.#isUnpublished(key, owed))) await this.publishOwedWill(session)
+    const isDue = will !== undefined && (cleanStart || willAfterMs(session) <= offlineMs)
     if (isDue && (await this.#isUnpublished(key, session))) await this.#publishWill(session, will)
-    return session.disconnectedAtMs + Math.floor(awayMs)
+    return session.disconnectedAtMs + Math.floor(offlineMs)
   }
 
   /**
@@ -264,27 +264,27 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   /** Publishes the previous connection's will message, if it is pending. After a rejection it is retried, even if the session ends. */
-  async settleOwed(session: Session): Promise<void> {
+  async publishOwedWill(session: Session): Promise<void> {
     const { owed } = session
     if (owed !== undefined) await this.#publishWill({ ...session, uid: owed.uid, epoch: owed.epoch }, owed.will)
   }
 
   /** The user that an offline session is bound to, if any. */
   userOf(key: SessionKey): Session['user'] {
-    return this.#away.get(nameOf(key))?.session.user
+    return this.#offline.get(nameOf(key))?.session.user
   }
 
   /** Cancels the timers of a session whose client has reconnected. */
-  returned(key: SessionKey): void {
-    this.#away.delete(nameOf(key))
+  reconnected(key: SessionKey): void {
+    this.#offline.delete(nameOf(key))
   }
 
   /** Expires an offline session now. Returns false if there is none. */
   async expire(key: SessionKey): Promise<boolean> {
-    const away = this.#away.get(nameOf(key))
-    if (away === undefined) return false
-    const { session } = away
-    await this.settleOwed(session)
+    const offline = this.#offline.get(nameOf(key))
+    if (offline === undefined) return false
+    const { session } = offline
+    await this.publishOwedWill(session)
     if (session.will !== undefined) await this.#publishWill(session, session.will)
     await this.#end(session)
     return true
@@ -293,20 +293,20 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   async #adopt(session: Session, identity: BrokerIdentity): Promise<void> {
     if (session.tenant === SHARE_TENANT) return
     // A wall clock that was set back must not lengthen the wait.
-    const awayMs = Math.max(0, this.#clock.realtime() - session.disconnectedAtMs)
-    if (session.owner === undefined) return this.#wait({ session, sinceMs: this.#clock.monotonic() - awayMs })
+    const offlineMs = Math.max(0, this.#clock.realtime() - session.disconnectedAtMs)
+    if (session.owner === undefined) return this.#wait({ session, sinceMs: this.#clock.monotonic() - offlineMs })
     // Another node's session can only come from a restored cluster backup.
     if (session.owner.node !== identity.node || session.owner.bootEpoch < identity.bootEpoch) await this.leave(session, true)
   }
 
-  async #wait(away: Away): Promise<void> {
-    const { session, sinceMs } = away
-    this.#away.set(nameOf(session), away)
+  async #wait(offline: OfflineSession): Promise<void> {
+    const { session, sinceMs } = offline
+    this.#offline.set(nameOf(session), offline)
     const nowMs = this.#clock.monotonic()
-    this.#pushAll(session, (afterMs) => (sinceMs + afterMs > nowMs ? sinceMs + afterMs : undefined))
-    if (sinceMs + endsAfterMs(session) <= nowMs) await this.#settle('expiry', away)
-    else if (sinceMs + willAfterMs(session) <= nowMs) await this.#settle('will', away)
-    else if (session.owed !== undefined) await this.#settle('owed', away)
+    this.#scheduleAll(session, (afterMs) => (sinceMs + afterMs > nowMs ? sinceMs + afterMs : undefined))
+    if (sinceMs + endsAfterMs(session) <= nowMs) await this.#settle('expiry', offline)
+    else if (sinceMs + willAfterMs(session) <= nowMs) await this.#settle('will', offline)
+    else if (session.owed !== undefined) await this.#settle('owed', offline)
   }
 
   /**
@@ -314,7 +314,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
    * the will message, if it considered this broker dead.
    */
   async #settleClosed(session: Session, sinceMs: number): Promise<void> {
-    const known = this.#away.get(nameOf(session))
+    const known = this.#offline.get(nameOf(session))
     if (known !== undefined && known.session.epoch !== session.epoch) return
     const { will, owed } = known?.session ?? { will: undefined }
     if (endsAfterMs(session) <= 0) await this.#settle('expiry', { session: { ...session, will, owed }, sinceMs })
@@ -322,27 +322,27 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   }
 
   /** Schedules a session's deadlines. `when` maps a delay after the disconnect to a time, or to undefined to skip it. */
-  #pushAll(session: Session, when: (afterMs: number) => number | undefined): void {
+  #scheduleAll(session: Session, when: (afterMs: number) => number | undefined): void {
     const name = nameOf(session)
     const owedAfterMs = session.owed === undefined ? Number.POSITIVE_INFINITY : 0
-    const dues = [['owed', owedAfterMs] as const, ['will', willAfterMs(session)] as const, ['expiry', endsAfterMs(session)] as const]
-    for (const [kind, afterMs] of dues) {
+    const deadlines = [['owed', owedAfterMs] as const, ['will', willAfterMs(session)] as const, ['expiry', endsAfterMs(session)] as const]
+    for (const [kind, afterMs] of deadlines) {
       const atMs = afterMs === Number.POSITIVE_INFINITY ? undefined : when(afterMs)
-      if (atMs !== undefined) this.#push(atMs, kind, name, session.epoch)
+      if (atMs !== undefined) this.#schedule(atMs, kind, name, session.epoch)
     }
   }
 
-  #push(atMs: number, kind: Due['kind'], name: string, epoch: number): void {
-    if (this.#due.size > DUES_MIN + 4 * this.#away.size) this.#sweep()
-    const due: Due = { atMs, order: this.#order++, kind, name, epoch }
-    this.#due.push(due)
-    if (this.#due.peek() === due) this.#arm()
+  #schedule(atMs: number, kind: Deadline['kind'], name: string, epoch: number): void {
+    if (this.#deadlines.size > STALE_DEADLINES_MIN + 4 * this.#offline.size) this.#sweep()
+    const deadline: Deadline = { atMs, order: this.#order++, kind, name, epoch }
+    this.#deadlines.push(deadline)
+    if (this.#deadlines.peek() === deadline) this.#arm()
   }
 
   #arm(): void {
     this.#timer?.cancel()
-    const first = this.#due.peek()
-    if (first === undefined || this.#stopped || this.#isGoingThrough || this.#settling.size >= SETTLING_MAX) return
+    const first = this.#deadlines.peek()
+    if (first === undefined || this.#stopped || this.#isRunningDue || this.#settling.size >= SETTLING_MAX) return
     const waitMs = Math.min(Math.max(first.atMs - this.#clock.monotonic(), 0), TIMER_MS_MAX)
     this.#timer = this.#clock.after(waitMs, this.#fire)
   }
@@ -350,60 +350,60 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
   readonly #fire = (): void => void this.#settleAllDue()
 
   async #settleAllDue(): Promise<void> {
-    this.#isGoingThrough = true
+    this.#isRunningDue = true
     while (this.#settling.size < SETTLING_MAX) {
       const turn = this.#share.enter()
       if (turn !== undefined) await turn
-      const first = this.#due.peek()
+      const first = this.#deadlines.peek()
       if (first === undefined || first.atMs > this.#clock.monotonic() || this.#stopped) break
-      this.#due.pop()
+      this.#deadlines.pop()
       const settling = this.#settleReady(first).finally(() => {
         this.#settling.delete(settling)
         if (this.#settling.size === SETTLING_MAX - 1) this.#arm()
       })
       this.#settling.add(settling)
     }
-    this.#isGoingThrough = false
+    this.#isRunningDue = false
     this.#arm()
   }
 
-  async #settleReady(due: Due): Promise<void> {
-    const { kind } = due
-    const found = this.#concernedBy(due)
+  async #settleReady(deadline: Deadline): Promise<void> {
+    const { kind } = deadline
+    const found = this.#sessionOf(deadline)
     if (found === undefined) return
-    if (this.#cluster !== undefined && !(await this.#duty?.isHere(this.#cluster.watch.groupOf(found.session), due))) return
+    if (this.#cluster !== undefined && !(await this.#duty?.shouldRun(this.#cluster.watch.groupOf(found.session), deadline))) return
     // It may have changed meanwhile.
-    const away = this.#concernedBy(due)
-    if (away !== undefined) await this.#settle(kind, away)
+    const offline = this.#sessionOf(deadline)
+    if (offline !== undefined) await this.#settle(kind, offline)
   }
 
-  #isLive(due: Due): boolean {
-    return this.#concernedBy(due) !== undefined
+  #isLive(deadline: Deadline): boolean {
+    return this.#sessionOf(deadline) !== undefined
   }
 
   /** Undefined if the deadline is stale. */
-  #concernedBy({ kind, name, epoch }: Due): Away | undefined {
-    const found = this.#away.get(name) ?? (kind === 'owed' ? this.#owing.get(name) : undefined)
+  #sessionOf({ kind, name, epoch }: Deadline): OfflineSession | undefined {
+    const found = this.#offline.get(name) ?? (kind === 'owed' ? this.#owing.get(name) : undefined)
     return found?.session.epoch === epoch ? found : undefined
   }
 
   /** Removes stale deadlines. */
   #sweep(): void {
-    const live: Due[] = []
-    for (let due = this.#due.pop(); due !== undefined; due = this.#due.pop()) {
-      if (this.#isLive(due)) live.push(due)
+    const live: Deadline[] = []
+    for (let deadline = this.#deadlines.pop(); deadline !== undefined; deadline = this.#deadlines.pop()) {
+      if (this.#isLive(deadline)) live.push(deadline)
     }
-    for (const due of live) this.#due.push(due)
+    for (const deadline of live) this.#deadlines.push(deadline)
   }
 
-  async #settle(kind: Due['kind'], away: Away): Promise<void> {
-    const { session } = away
+  async #settle(kind: Deadline['kind'], offline: OfflineSession): Promise<void> {
+    const { session } = offline
     try {
       if (kind === 'orphan') {
         await this.leave(session, true)
         return
       }
-      await this.settleOwed(session)
+      await this.publishOwedWill(session)
       if (kind === 'owed') return
       if (session.will !== undefined) await this.#publishWill(session, session.will)
       if (kind === 'expiry') await this.#end(session)
@@ -412,7 +412,7 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
         client: session.clientId,
         error: messageOf(error),
       })
-      this.#push(this.#clock.monotonic() + RETRY_MS, kind, nameOf(session), session.epoch)
+      this.#schedule(this.#clock.monotonic() + RETRY_MS, kind, nameOf(session), session.epoch)
     }
   }
 
@@ -425,11 +425,11 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
     const published = this.#wills
       .publishHeld(session, will)
       .then(() => {
-        const away = this.#away.get(name)
-        if (away === undefined) return
-        const isOwed = away.session.owed?.epoch === session.epoch
-        if (isOwed || away.session.epoch === session.epoch)
-          this.#away.set(name, { ...away, session: { ...away.session, [isOwed ? 'owed' : 'will']: undefined } })
+        const offline = this.#offline.get(name)
+        if (offline === undefined) return
+        const isOwed = offline.session.owed?.epoch === session.epoch
+        if (isOwed || offline.session.epoch === session.epoch)
+          this.#offline.set(name, { ...offline, session: { ...offline.session, [isOwed ? 'owed' : 'will']: undefined } })
       })
       .finally(() => this.#publishing.delete(turn))
     this.#publishing.set(turn, published)
@@ -438,13 +438,13 @@ export class AwaySessions implements StateFollower<SessionKey, Session> {
 
   async #end(session: Session): Promise<void> {
     // With an expiry of 0, the meta service ended the session when it was closed or its will message was taken.
-    const lives = session.expirySeconds > 0
+    const isPersistent = session.expirySeconds > 0
     await this.#shares.ending(session.clientId)
-    const ended = lives ? await this.#meta.endSession(session, session.uid, session.epoch) : DONE
+    const ended = isPersistent ? await this.#meta.endSession(session, session.uid, session.epoch) : DONE
     const name = nameOf(session)
-    if (this.#away.get(name)?.session.epoch === session.epoch) this.#away.delete(name)
+    if (this.#offline.get(name)?.session.epoch === session.epoch) this.#offline.delete(name)
     if (ended.kind === 'fenced') return
-    if (lives) this.#events.tell('sessionExpired', session.clientId, {})
+    if (isPersistent) this.#events.emit('sessionExpired', session.clientId, {})
     this.#shares.ended([session.uid])
     await this.#store.forget([session.uid])
   }

@@ -2,7 +2,7 @@
 // The sessions connected to this node, by client id. Serializes concurrent connections with the same id.
 
 import type { DeliverySample } from '#broker'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { SessionUser } from '#contract/record/session'
 
 /** What the registry needs of a session. */
@@ -10,11 +10,11 @@ export interface RegisteredSession {
   /** Ends the connection in favour of a new one of the same client; resolves when the session is closed in meta. */
   takenOver(): Promise<void>
   /** Yields the session to another node, after briefly waiting for the client's messages to be stored. */
-  giveUp(): Promise<void>
+  yieldToPeer(): Promise<void>
   /** A higher epoch means a takeover. */
   readonly epoch: number
   /** Reports the log positions that the session still needs. Returns false if it is closed, so that the stored session applies. */
-  tellClaims(sink: ClaimSink): boolean
+  reportRetentionHolds(sink: RetentionHoldSink): boolean
   /** The user that the session is bound to, if any. */
   readonly user?: SessionUser | undefined
   /** The delivery latency sample. */
@@ -94,7 +94,7 @@ export class SessionRegistry {
     const slot = this.#slots.get(clientId)
     if (slot === undefined) return
     if (slot.isOpening) slot.displacedBy = Math.max(slot.displacedBy, epoch)
-    if (slot.session !== undefined && slot.session.epoch < epoch) await slot.session.giveUp()
+    if (slot.session !== undefined && slot.session.epoch < epoch) await slot.session.yieldToPeer()
   }
 
   /** Whether the session that is being opened here with this epoch has been opened again since, as far as this node knows. */

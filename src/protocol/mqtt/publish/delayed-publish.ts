@@ -5,11 +5,11 @@ import { DELAYED_LOG } from '#messaging'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
 import type { Destination } from '../session/destination.ts'
 import { drainInbound } from '../session/publish-answers.ts'
-import { tellRefused } from '../session/refused-message.ts'
+import { logRefusedMessage } from '../session/refused-message.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /** Stores a delayed message. `tag` is its slot in the inbound window; negative for QoS 0. */
-export function takeLater(session: SessionCore, publish: PublishView, { shard, delaySeconds }: Destination, tag: number): LogId {
+export function publishDelayed(session: SessionCore, publish: PublishView, { shard, delaySeconds }: Destination, tag: number): LogId {
   const { principal, account } = session.access
   const { qos, retain, headers, messageExpirySeconds, packetId, bytes, payloadStart, payloadEnd } = publish
   const message = {
@@ -27,7 +27,7 @@ export function takeLater(session: SessionCore, publish: PublishView, { shard, d
     author: { userName: principal.userName, source: account?.source ?? 'users', address: principal.address },
   }
   const limit = session.context.delayed.limitReached(delaySeconds)
-  if (limit !== undefined) tellRefused(session, `a delayed message is refused: it is beyond ${limit}`, shard.topic)
+  if (limit !== undefined) logRefusedMessage(session, `a delayed message is refused: it is beyond ${limit}`, shard.topic)
   session.context.delayed.accept(message, tag < 0 ? undefined : session, tag)
   return DELAYED_LOG
 }

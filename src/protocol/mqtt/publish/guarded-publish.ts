@@ -21,25 +21,25 @@ export function guardPublish(
   const { principal } = session.access
   const { clock } = session.context
   const startMs = clock.monotonic()
-  const problem = guard.judge(shard.topic, publish.retain, publish.bytes, publish.payloadStart, publish.payloadEnd, principal)
+  const problem = guard.validate(shard.topic, publish.retain, publish.bytes, publish.payloadStart, publish.payloadEnd, principal)
   session.link.chargeValidation(clock.monotonic() - startMs)
   if (problem === undefined) return undefined
   switch (guard.onInvalid) {
     case 'disconnect':
       return REASON.payloadFormatInvalid
     case 'dead-letter':
-      keep(session, publish, shard.topic, guard, problem, principal)
+      publishDeadLetter(session, publish, shard.topic, guard, problem, principal)
       return REASON.success
     case 'reject':
       // In 3.x an acknowledgement is the only way to keep the client from sending the message again for ever.
-      return refusePublish(session, publish, session.link.explains ? REASON.payloadFormatInvalid : REASON.success)
+      return refusePublish(session, publish, session.link.hasReasonCodes ? REASON.payloadFormatInvalid : REASON.success)
     default:
       return refusePublish(session, publish, REASON.success)
   }
 }
 
 /** The client is answered when the dead letter is stored. */
-function keep(
+function publishDeadLetter(
   session: SessionCore,
   publish: PublishView,
   topic: string,

@@ -6,9 +6,9 @@ import { ATTRIBUTE } from '#contract/record/record-batch'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
 import { type Destination, destinationOf } from '../session/destination.ts'
 import { drainInbound } from '../session/publish-answers.ts'
-import { tellRefused } from '../session/refused-message.ts'
+import { logRefusedMessage } from '../session/refused-message.ts'
 import type { SessionCore } from '../session/session-core.ts'
-import { refusePublish, takeLater } from './delayed-publish.ts'
+import { publishDelayed, refusePublish } from './delayed-publish.ts'
 import { denyPublish } from './denied-publish.ts'
 import { guardPublish } from './guarded-publish.ts'
 import { tracePublish } from './traced-publish.ts'
@@ -25,11 +25,11 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   // A QoS 2 duplicate skips the checks, because the original was already accepted.
   if (qos < 2 || session.releases.get(publish.packetId) === undefined) {
     if (destination.refusal !== REASON.success) {
-      tellRefused(session, 'a message is refused: its topic name is invalid', destination.name)
+      logRefusedMessage(session, 'a message is refused: its topic name is invalid', destination.name)
       return refusePublish(session, publish, destination.refusal)
     }
-    const laterName = destination.delaySeconds > 0 ? destination.name : undefined
-    if (!session.access.mayPublish(destination.shard.topic, qos, publish.retain, laterName))
+    const delayedName = destination.delaySeconds > 0 ? destination.name : undefined
+    if (!session.access.mayPublish(destination.shard.topic, qos, publish.retain, delayedName))
       return denyPublish(session, publish, destination.shard.topic)
     if (destination.guard !== undefined) {
       const answer = guardPublish(session, publish, destination, destination.guard)
@@ -38,36 +38,36 @@ export function handlePublish(session: SessionCore, publish: PublishView): numbe
   }
   const retain = publish.retain && mayRetain(session, publish, destination)
   if (publish.retain && !retain) {
-    tellRefused(
+    logRefusedMessage(
       session,
       'a message is not retained: a limit on retained messages (mqtt.retained_max_…) is reached',
       destination.shard.topic,
     )
     // Without a way to report the error (MQTT 3.x or QoS 0), the message is delivered but not retained.
-    if (qos > 0 && session.link.explains) return refusePublish(session, publish, REASON.quotaExceeded)
+    if (qos > 0 && session.link.hasReasonCodes) return refusePublish(session, publish, REASON.quotaExceeded)
   }
   context.metrics.messagesReceived.add(qos, publish.payloadEnd - publish.payloadStart)
   if (qos === 0) {
-    take(session, publish, destination, -1, retain)
+    append(session, publish, destination, -1, retain)
     return REASON.success
   }
   if (
-    session.link.countsInbound &&
+    session.link.hasReceiveMaximum &&
     session.inbound.pubacks + session.releases.counted >= config.receiveMaximum &&
     session.releases.get(publish.packetId) === undefined
   )
     return REASON.receiveMaximumExceeded
-  if (qos === 1) take(session, publish, destination, session.inbound.push(publish.packetId, PACKET.puback), retain)
-  else takeOnce(session, publish, destination, retain)
+  if (qos === 1) append(session, publish, destination, session.inbound.push(publish.packetId, PACKET.puback), retain)
+  else appendQos2(session, publish, destination, retain)
   return REASON.success
 }
 
 /** Using a disabled feature closes the connection [MQTT-3.2.2-11, 3.2.2-14]. */
 function refuseFeature(session: SessionCore, { qos }: PublishView): number {
-  const isLevel = qos > session.context.config.maxQos
-  const setting = isLevel ? 'its QoS is above mqtt.max_qos' : 'mqtt.retain_available is off'
-  tellRefused(session, `a client is disconnected for a message: ${setting}`)
-  return isLevel ? REASON.qosNotSupported : REASON.retainNotSupported
+  const isQos = qos > session.context.config.maxQos
+  const setting = isQos ? 'its QoS is above mqtt.max_qos' : 'mqtt.retain_available is off'
+  logRefusedMessage(session, `a client is disconnected for a message: ${setting}`)
+  return isQos ? REASON.qosNotSupported : REASON.retainNotSupported
 }
 
 /** Checks the retained quota. Delayed messages are checked when published, and duplicates were checked before. */
@@ -81,21 +81,21 @@ function mayRetain(
 }
 
 /** An unreleased packet id marks a duplicate, which is acknowledged but not published again [MQTT-4.3.3-10]. */
-function takeOnce(session: SessionCore, publish: PublishView, destination: Destination, retain: boolean): void {
+function appendQos2(session: SessionCore, publish: PublishView, destination: Destination, retain: boolean): void {
   const { packetId } = publish
   const release = session.releases.get(packetId)
   const tag = session.inbound.push(packetId, PACKET.pubrec)
   if (release === undefined) {
-    const log = take(session, publish, destination, tag, retain)
+    const log = append(session, publish, destination, tag, retain)
     session.releases.begin(packetId, log, publish.dup)
   } else if (release.stored) {
     session.inbound.settle(tag, REASON.success)
     drainInbound(session)
-  } else release.repeated.push(tag)
+  } else release.duplicateTags.push(tag)
 }
 
-function take(session: SessionCore, publish: PublishView, destination: Destination, tag: number, retain: boolean): LogId {
-  if (destination.delaySeconds > 0) return takeLater(session, publish, destination, tag)
+function append(session: SessionCore, publish: PublishView, destination: Destination, tag: number, retain: boolean): LogId {
+  if (destination.delaySeconds > 0) return publishDelayed(session, publish, destination, tag)
   const { qos, messageExpirySeconds, packetId } = publish
   const { spans } = session.context
   const owner = tag < 0 ? undefined : session

@@ -11,7 +11,7 @@ export class FeedQueue<Feed extends { resume(): void }> {
   /** A persistent iterator over `#waiting`. A new one would have to skip all deleted slots. */
   readonly #next = this.#waiting.values()
   readonly #reading = new Set<Feed>()
-  #hasRoom = false
+  #hasCapacity = false
 
   get isEmpty(): boolean {
     return this.#waiting.size + this.#reading.size === 0
@@ -24,7 +24,7 @@ export class FeedQueue<Feed extends { resume(): void }> {
 
   /** Reports that the client may have capacity again. */
   resume(): void {
-    this.#hasRoom = true
+    this.#hasCapacity = true
     this.proceed()
   }
 
@@ -32,7 +32,7 @@ export class FeedQueue<Feed extends { resume(): void }> {
   paused(feed: Feed): void {
     this.#reading.delete(feed)
     this.#waiting.add(feed)
-    this.#hasRoom = false
+    this.#hasCapacity = false
   }
 
   /** The feed is done or closed. Call `proceed` for another one to take its place. */
@@ -43,7 +43,7 @@ export class FeedQueue<Feed extends { resume(): void }> {
 
   /** Starts waiting feeds up to the limit, if the client has capacity. */
   proceed(): void {
-    while (this.#hasRoom && this.#waiting.size > 0 && this.#reading.size < READING_MAX) {
+    while (this.#hasCapacity && this.#waiting.size > 0 && this.#reading.size < READING_MAX) {
       const feed = this.#next.next().value as Feed
       this.#waiting.delete(feed)
       this.#reading.add(feed)

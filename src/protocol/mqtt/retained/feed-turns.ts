@@ -5,7 +5,7 @@
 /** While the messages of one page are sent, the next one is read. */
 const PAGES_MAX = 2
 
-export class FeedTurns {
+export class FeedScheduler {
   #reading = 0
   /** Waiting reads in FIFO order per client. Clients are served round-robin. */
   readonly #waiting = new Map<object, (() => void)[]>()

@@ -11,8 +11,8 @@ import type { LogPosition } from '#contract/client/engine-client'
 import type { MetaClient, RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import { positionIn } from '#contract/record/positions'
 import type { Subscription } from '#contract/record/session'
-import { beginIn, type LogSet, type ShardStore } from '#messaging'
-import type { FeedTurns } from './feed-turns.ts'
+import { type LogSet, type ShardStore, startPositionIn } from '#messaging'
+import type { FeedScheduler } from './feed-turns.ts'
 import type { TouchedTopics } from './touched-topics.ts'
 
 export interface RetainedOutlet {
@@ -21,7 +21,7 @@ export interface RetainedOutlet {
   /** QoS 0 messages are stored for offline sessions. */
   readonly storesQos0: boolean
   /** About how many messages the client can accept now. */
-  readonly appetite: number
+  readonly credit: number
   /** The feed was refused a message, and waits to be resumed. */
   feedPaused(feed: RetainedFeed): void
   feedDone(feed: RetainedFeed): void
@@ -36,7 +36,7 @@ export interface RetainedSource {
   readonly store: Pick<ShardStore, 'retainedUpTo'>
   readonly meta: Pick<MetaClient, 'retainedReader'>
   readonly clock: Clock
-  readonly turns: FeedTurns
+  readonly turns: FeedScheduler
   readonly durableLogs: LogSet
 }
 
@@ -143,7 +143,7 @@ export class RetainedFeed {
   /** Returns false when the feed is finished or paused. */
   async #sendPage(read: RetainedReader): Promise<boolean> {
     if (this.#closed) return false
-    const count = Math.min(PAGE_MAX, Math.max(1, this.#outlet.appetite))
+    const count = Math.min(PAGE_MAX, Math.max(1, this.#outlet.credit))
     const { values, isLast } = await read(this.#after === '' ? undefined : this.#after, count, this.#source.clock.realtime())
     if (this.#closed) return false
     for (const value of values) {
@@ -166,13 +166,13 @@ export class RetainedFeed {
     // A log that was not there when the subscription became live has only what came after.
     const isLater = since === undefined ? this.#source.durableLogs.has(value.log) : value.position >= since
     const isTouched = this.#touched?.isTouchedAfter(value.topic, this.#touchedBefore) === true
-    return isLater || isTouched || (this.continued && this.#isOwed(value))
+    return isLater || isTouched || (this.continued && this.#isInBacklog(value))
   }
 
   /** Whether the value was published after the subscription started, and so is delivered from the session's backlog. */
-  #isOwed({ log, position, qos }: RetainedValue): boolean {
+  #isInBacklog({ log, position, qos }: RetainedValue): boolean {
     const { subscription } = this
     const isKept = Math.min(subscription.qos, qos) > 0 || this.#outlet.storesQos0
-    return isKept && this.#source.durableLogs.has(log) && position >= beginIn(subscription.since, log)
+    return isKept && this.#source.durableLogs.has(log) && position >= startPositionIn(subscription.since, log)
   }
 }

@@ -4,7 +4,7 @@
 import type { LoopShare } from '#base/pace/loop-share'
 
 /** Maximum filters in a batch of several packets, which is handled in one event-loop turn. */
-const JOINT_FILTERS_MAX = 128
+const BATCH_FILTERS_MAX = 128
 /** Above this, the connection is paused. */
 const WAITING_FILTERS_MAX = 1_000
 /** A hard limit for transports that cannot pause. */
@@ -21,7 +21,7 @@ export interface Change<Session, Packet> {
   readonly handle: (session: Session, packets: readonly Packet[]) => Promise<void>
   readonly packet: Packet
   readonly filterCount: number
-  readonly mayJoin: boolean
+  readonly isBatchable: boolean
 }
 
 interface Step<Session> {
@@ -47,18 +47,18 @@ export class ChangeQueue<Session extends ChangedSession> {
   }
 
   /** Returns false if the queue is full. */
-  add<Packet>({ handle, packet, filterCount, mayJoin }: Change<Session, Packet>): boolean {
+  add<Packet>({ handle, packet, filterCount, isBatchable }: Change<Session, Packet>): boolean {
     if (this.#waitingPackets >= WAITING_PACKETS_MAX) return false
     this.#waitingPackets++
     this.#waitingFilters += filterCount
     const open = this.#open
-    if (mayJoin && open?.handle === handle && open.filterCount + filterCount <= JOINT_FILTERS_MAX) {
+    if (isBatchable && open?.handle === handle && open.filterCount + filterCount <= BATCH_FILTERS_MAX) {
       open.packets.push(packet)
       open.filterCount += filterCount
       return true
     }
     const step: Step<Session> = { handle, packets: [packet], filterCount }
-    this.#open = mayJoin ? step : undefined
+    this.#open = isBatchable ? step : undefined
     this.#stepCount++
     this.#last = this.#last.then(() => this.#run(step))
     return true
@@ -68,7 +68,7 @@ export class ChangeQueue<Session extends ChangedSession> {
     return this.#stepCount === 0
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#waitingFilters <= WAITING_FILTERS_MAX
   }
 

@@ -4,7 +4,7 @@
 import type { LazyMap } from '#base/collection/lazy-map'
 import type { PayloadGuard, Shard } from '#messaging'
 import { type PublishView, REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import { isDelayedName, parseDelayedName } from '../topic/delayed-name.ts'
 import type { RewriteRules } from '../topic/rewrite.ts'
 import type { ClientNames } from '../topic/template.ts'
@@ -25,41 +25,41 @@ export interface Destination {
 }
 
 /** A connection's resolved destinations. */
-export interface Intake {
+export interface DestinationCache {
   last: Destination | undefined
   /** Topic aliases that the client has set [MQTT-3.3.2-7]. */
   readonly aliases: LazyMap<number, Destination>
 }
 
 interface Sender {
-  readonly context: BrokerContext
-  readonly intake: Intake
+  readonly context: MqttContext
+  readonly destinations: DestinationCache
   readonly access: { readonly principal: ClientNames }
 }
 
 /** The alias, if any, must be in range (MQTT 5 section 3.3.2.3.4). Returns undefined for an alias that was never set. */
 export function destinationOf(sender: Sender, publish: PublishView): Destination | undefined {
-  const { intake, context } = sender
+  const { destinations, context } = sender
   const { rules } = context.rewriter
   const alias = publish.topicAlias
   if (publish.topicStart === publish.topicEnd) {
-    const known = intake.aliases.get(alias)
+    const known = destinations.aliases.get(alias)
     if (known === undefined || known.rules === rules) return known
     const renewed = findDestination(context, known.name, sender.access.principal)
-    intake.aliases.set(alias, renewed)
+    destinations.aliases.set(alias, renewed)
     return renewed
   }
   const { topic } = publish
-  let destination = intake.last
+  let destination = destinations.last
   if (destination === undefined || destination.name !== topic || destination.rules !== rules) {
     destination = findDestination(context, topic, sender.access.principal)
-    intake.last = destination
+    destinations.last = destination
   }
-  if (alias !== 0) intake.aliases.set(alias, destination)
+  if (alias !== 0) destinations.aliases.set(alias, destination)
   return destination
 }
 
-function findDestination({ rewriter, router }: BrokerContext, name: string, names: ClientNames): Destination {
+function findDestination({ rewriter, router }: MqttContext, name: string, names: ClientNames): Destination {
   const { rules } = rewriter
   const delayed = isDelayedName(name) ? parseDelayedName(name) : { delaySeconds: 0, topic: name }
   const topic = delayed && rewriter.topic(delayed.topic, names)
@@ -71,6 +71,6 @@ function findDestination({ rewriter, router }: BrokerContext, name: string, name
 }
 
 /** The effective topic of a will message; undefined if it is invalid. '$delayed/' is refused, since a will message has its own delay. */
-export function willTopicOf({ rewriter }: BrokerContext, topic: string, names: ClientNames): string | undefined {
+export function willTopicOf({ rewriter }: MqttContext, topic: string, names: ClientNames): string | undefined {
   return isDelayedName(topic) ? undefined : rewriter.topic(topic, names)
 }

@@ -5,13 +5,13 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 
 export interface Link {
   /** The client was sent a Receive Maximum and must obey it. */
-  readonly countsInbound: boolean
+  readonly hasReceiveMaximum: boolean
   /** The client speaks MQTT 5. */
-  readonly explains: boolean
+  readonly hasReasonCodes: boolean
   /** The output queue has space for QoS 0 messages, which are dropped otherwise. */
   readonly writable: boolean
   /** The output queue has space for stored messages, which wait in the log otherwise. */
-  readonly roomy: boolean
+  readonly isBelowHighWater: boolean
   /**
    * Queues the current record of `cursor`. `offset`, unless -1, is sent as a user property. Returns false if the message exceeds the
    * client's maximum size; it is then dropped and counted.
@@ -47,7 +47,7 @@ export interface Link {
   /** Queues PUBACK, PUBREC, PUBREL or PUBCOMP. MQTT 3.x cannot express a failure, so then the connection is closed and false returned. */
   sendAck(type: number, packetId: number, reasonCode: number): boolean
   /** Stops reading, because the connection is about to close. */
-  hush(): void
+  pauseReading(): void
   /** Disconnects with Session Taken Over. */
   takenOver(): void
   /** Disconnects with a reason code. */

@@ -4,14 +4,14 @@ import type { Access } from '#broker'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
 import { PACKET, REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { InboundReleases } from '../window/inbound-releases.ts'
 import type { InboundWindow } from '../window/inbound-window.ts'
 import type { Link } from './link.ts'
-import { tellRefused } from './refused-message.ts'
+import { logRefusedMessage } from './refused-message.ts'
 
-interface Publishing {
-  readonly context: Pick<BrokerContext, 'store' | 'delayed' | 'refusals'>
+interface PublishingSession {
+  readonly context: Pick<MqttContext, 'store' | 'delayed' | 'refusals'>
   readonly access: Access
   readonly link: Link
   readonly uid: number
@@ -21,29 +21,29 @@ interface Publishing {
   failed(error: unknown): void
 }
 
-export function answerPublish(session: Publishing, tag: number, outcome: AppendOutcome): void {
+export function acknowledgePublish(session: PublishingSession, tag: number, outcome: AppendOutcome): void {
   const { inbound, releases, link } = session
   if (outcome.kind === 'unknown' || (outcome.kind === 'rejected' && releases.mayBeStored(inbound.packetIdOf(tag), outcome.reason))) {
     link.fail(new Error('a message may or may not have been stored'))
     return
   }
-  if (outcome.kind === 'rejected') tellRefused(session, `a message is refused: it could not be stored (${outcome.reason})`)
+  if (outcome.kind === 'rejected') logRefusedMessage(session, `a message is refused: it could not be stored (${outcome.reason})`)
   // An MQTT 3.x client is disconnected after the earlier acknowledgements, and then resends the message. Later messages must not be
   // stored before it.
-  if (outcome.kind === 'rejected' && !link.explains) link.hush()
+  if (outcome.kind === 'rejected' && !link.hasReasonCodes) link.pauseReading()
   inbound.settle(tag, outcome.kind === 'appended' ? REASON.success : REASON.quotaExceeded)
   drainInbound(session)
 }
 
 /** Sends all acknowledgements that are ready, in publish order. */
-export function drainInbound(session: Publishing): void {
+export function drainInbound(session: PublishingSession): void {
   const { inbound, releases, link } = session
   while (inbound.ready) {
     const { packetId, type, reasonCode } = inbound
     inbound.shift()
     if (type === PACKET.pubrec) {
       const release = releases.get(packetId)
-      for (const tag of release?.repeated.splice(0) ?? []) inbound.settle(tag, reasonCode)
+      for (const tag of release?.duplicateTags.splice(0) ?? []) inbound.settle(tag, reasonCode)
       if (reasonCode !== REASON.success) releases.end(packetId)
       else if (release !== undefined) {
         release.stored = true
@@ -58,7 +58,7 @@ export function drainInbound(session: Publishing): void {
  * Completes a PUBREL. PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a
  * duplicate.
  */
-export async function settleRelease(session: Publishing, packetId: number, log: LogId): Promise<void> {
+export async function settleRelease(session: PublishingSession, packetId: number, log: LogId): Promise<void> {
   const { context, uid } = session
   try {
     if (log === DELAYED_LOG) await context.delayed.release(uid, packetId)

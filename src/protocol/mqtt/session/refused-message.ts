@@ -8,7 +8,7 @@ interface Author {
 }
 
 /** `what` must be a fixed text, which the log uses for rate limiting. */
-export function tellRefused({ context, access }: Author, what: string, topic?: string): void {
+export function logRefusedMessage({ context, access }: Author, what: string, topic?: string): void {
   const { clientId, userName, address } = access.principal
   context.refusals.refused({ clientId, address }, what, { user: userName, topic })
 }

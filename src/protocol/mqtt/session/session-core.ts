@@ -5,27 +5,27 @@
 import { LazyMap } from '#base/collection/lazy-map'
 import { sleep } from '#base/pace/sleep'
 import { type Access, DeliverySample } from '#broker'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import { exactly, type Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Cursor, Session, Subscription } from '#contract/record/session'
 import {
-  type Claim,
-  type ConcernedLogs,
   Consumer,
+  type ConsumerSink,
   type CursorSource,
-  type Laggards,
+  type DeliveryGrant,
+  type LagTracker,
+  type MatchingLogs,
   type OfflineLimits,
   type OfflineReason,
-  type Outlet,
   type PublishOwner,
   type Subscriber,
   type Target,
   type UnsavedCursors,
 } from '#messaging'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 import type { RetainedFeed, RetainedOutlet } from '../retained/retained-feed.ts'
 import { HeldPackets } from '../window/held-packets.ts'
@@ -33,11 +33,11 @@ import { InboundReleases } from '../window/inbound-releases.ts'
 import { InboundWindow } from '../window/inbound-window.ts'
 import { OutboundWindow } from '../window/outbound-window.ts'
 import { ChangeQueue } from './change-queue.ts'
-import type { Intake } from './destination.ts'
-import { tellExpired, tellMissed, tellQueueFull, tellRemoved } from './dropped-messages.ts'
+import type { DestinationCache } from './destination.ts'
+import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
 import type { Link } from './link.ts'
-import { answerPublish } from './publish-answers.ts'
-import { tellConnected } from './session-claims.ts'
+import { acknowledgePublish } from './publish-answers.ts'
+import { reportConnectedHolds } from './session-claims.ts'
 import { SessionCursors } from './session-cursors.ts'
 import { SessionFeeds } from './session-feeds.ts'
 import { SessionReplays } from './session-replays.ts'
@@ -55,13 +55,13 @@ const SETTLE_MS = 400
 /** Log bytes to read per free slot in the window. */
 const READ_BYTES_EACH = 512
 
-export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishOwner, CursorSource, RegisteredSession {
-  readonly context: BrokerContext
+export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, PublishOwner, CursorSource, RegisteredSession {
+  readonly context: MqttContext
   readonly link: Link
   readonly access: Access
   readonly uid: number
   readonly epoch: number
-  readonly intake: Intake = { last: undefined, aliases: new LazyMap() }
+  readonly destinations: DestinationCache = { last: undefined, aliases: new LazyMap() }
   readonly inbound = new InboundWindow()
   readonly releases = new InboundReleases()
   readonly outbound: OutboundWindow
@@ -83,7 +83,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   /** True from `goLive` until close. Outside that time the session may be in the subscription table, but receives nothing. */
   #isLive = false
 
-  constructor(context: BrokerContext, link: Link, record: Session, access: Access, windowLimit: number) {
+  constructor(context: MqttContext, link: Link, record: Session, access: Access, windowLimit: number) {
     this.context = context
     this.link = link
     this.access = access
@@ -148,8 +148,8 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     else if (!this.consumer.liveQos0(claim.qos, log, batch, cursor.position)) return
     else {
       if (this.storesQos0) this.cursors.mark(log)
-      if (this.#takesQos0()) this.#sendQos0(claim, batch, cursor)
-      else tellQueueFull(this, batch.topics[cursor.topic] as string)
+      if (this.#acceptsQos0()) this.#sendQos0(claim, batch, cursor)
+      else reportQueueFull(this, batch.topics[cursor.topic] as string)
     }
   }
 
@@ -165,11 +165,11 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     if (this.#isExpired(batch, cursor)) return true
     const qos = Math.min(claim.qos, cursor.qos)
     if (qos === 0) {
-      if (!this.#takesQos0()) return false
+      if (!this.#acceptsQos0()) return false
       this.#sendQos0(claim, batch, cursor)
       return true
     }
-    if (this.outbound.full || !this.link.roomy || this.#resends?.pending === true) return false
+    if (this.outbound.full || !this.link.isBelowHighWater || this.#resends?.pending === true) return false
     const packetId = this.outbound.push(log, cursor.position, qos as 1 | 2, group)
     if (!this.#send(claim, batch, cursor, qos, packetId, false)) this.finish(packetId)
     else if (claim.offsets !== true) this.sample.sent(packetId, qos, batch, cursor)
@@ -179,7 +179,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   /** Reports and returns whether the message has expired [MQTT-3.3.2-5]. */
   #isExpired(batch: RecordBatch, { expiryMs, topic }: RecordCursor): boolean {
     if (expiryMs === 0 || expiryMs > this.context.clock.realtime()) return false
-    tellExpired(this, batch.topics[topic] as string)
+    reportExpired(this, batch.topics[topic] as string)
     return true
   }
 
@@ -187,7 +187,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const { publisher, qos: stored } = value
     if (subscription.noLocal && publisher === this.uid) return true
     const qos = Math.min(subscription.qos, stored)
-    if (!this.link.roomy || (qos > 0 && (this.outbound.full || this.#resends?.pending === true))) return false
+    if (!this.link.isBelowHighWater || (qos > 0 && (this.outbound.full || this.#resends?.pending === true))) return false
     const packetId = qos === 0 ? 0 : this.outbound.push(value.log, value.position, qos as 1 | 2, 0, true)
     const identifiers = subscription.identifier === 0 ? NO_IDENTIFIERS : [subscription.identifier]
     if (!this.#sendRetained(value, qos, packetId, identifiers) && qos > 0) this.outbound.finish(packetId)
@@ -205,16 +205,16 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return bytes !== undefined
   }
 
-  #takesQos0(): boolean {
+  #acceptsQos0(): boolean {
     return this.link.writable && this.held.sizeBytes < HELD_BYTES_MAX
   }
 
-  #sendQos0(claim: Claim, batch: RecordBatch, cursor: RecordCursor): void {
-    if (this.#send(claim, batch, cursor, 0, 0, false) && claim.offsets !== true) this.sample.handed(batch, cursor)
+  #sendQos0(claim: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor): void {
+    if (this.#send(claim, batch, cursor, 0, 0, false) && claim.offsets !== true) this.sample.sentQos0(batch, cursor)
   }
 
   /** Sends a record; false when it is too large for the client, which counts as done. */
-  #send(claim: Claim, batch: RecordBatch, cursor: RecordCursor, qos: number, packetId: number, duplicate: boolean): boolean {
+  #send(claim: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, qos: number, packetId: number, duplicate: boolean): boolean {
     const retain = claim.retainAsPublished && cursor.retain
     const offset = claim.offsets === true ? cursor.position : NO_OFFSET
     if (this.context.spans !== undefined) traceDelivery(this.context.spans, this.clientId, qos, batch, cursor)
@@ -233,7 +233,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
    * it to preserve order [MQTT-4.6.0-1].
    */
   #mustWait(qos: number): boolean {
-    return (qos === 2 || this.held.waiting) && this.#commits()
+    return (qos === 2 || this.held.waiting) && this.#hasStoredState()
   }
 
   #hold(bytes: Buffer, qos: number, packetId: number): void {
@@ -243,13 +243,13 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   /** Whether the session, or one of its shared subscriptions, has stored state. */
-  #commits(): boolean {
+  #hasStoredState(): boolean {
     return this.persistent || this.shared.anyRecorded
   }
 
   /** Sends a packet once the current state is committed, or at once if nothing is stored. */
   sendCommitted(bytes: Buffer): void {
-    if (this.#commits()) this.held.add(bytes)
+    if (this.#hasStoredState()) this.held.add(bytes)
     else this.link.sendBytes(bytes)
   }
 
@@ -278,7 +278,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   /** Resolves when all of the client's packets are acknowledged. */
-  async answered(): Promise<void> {
+  async acknowledged(): Promise<void> {
     await this.changes.settled()
     await this.inbound.emptied()
   }
@@ -293,28 +293,28 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.subscriptions.filters(this.storesQos0)
   }
 
-  get laggards(): Laggards {
-    return this.context.laggards
+  get lagTracker(): LagTracker {
+    return this.context.lagTracker
   }
 
   get storesQos0(): boolean {
     return this.context.config.storeQos0
   }
 
-  claim(topic: string, log: LogId, position: Position): Target | undefined {
+  targetFor(topic: string, log: LogId, position: Position): Target | undefined {
     return this.subscriptions.claim(topic, log, position)
   }
 
-  waitsFrom(log: LogId, subscriber: Subscriber = this): Position | undefined {
-    return this.context.fanOut.placeIn(log, subscriber)
+  queuedFrom(log: LogId, subscriber: Subscriber = this): Position | undefined {
+    return this.context.fanOut.positionIn(log, subscriber)
   }
 
-  appetiteBytes(): number {
-    const room = this.appetite
-    return Math.min(Math.max(room * READ_BYTES_EACH, READ_BYTES_MIN), READ_BYTES_MAX)
+  creditBytes(): number {
+    const capacity = this.credit
+    return Math.min(Math.max(capacity * READ_BYTES_EACH, READ_BYTES_MIN), READ_BYTES_MAX)
   }
 
-  get appetite(): number {
+  get credit(): number {
     return this.outbound.limit - this.outbound.counted
   }
 
@@ -330,15 +330,15 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const { metrics, events } = this.context
     const counter = reason === 'offline_age' ? metrics.droppedOfflineAge : metrics.droppedOfflineCount
     counter.add(count)
-    events.tell('messageDropped', this.clientId, { reason, count })
+    events.emit('messageDropped', this.clientId, { reason, count })
   }
 
   removed(count: number): void {
-    tellRemoved(this, exactly(count))
+    reportRemoved(this, exactly(count))
   }
 
   missed(log: LogId, from: Position, to: Position, lost: Loss): void {
-    tellMissed(this, { log, from, to }, lost)
+    reportMissed(this, { log, from, to }, lost)
   }
 
   advanced(log: LogId): void {
@@ -370,7 +370,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   }
 
   /** Restores the stored cursors. `resume` resends in-flight messages before any others. */
-  restore(cursors: readonly Cursor[], concerned: ConcernedLogs): void {
+  restore(cursors: readonly Cursor[], concerned: MatchingLogs): void {
     this.#resends = new SessionResends(this)
     this.#resends.restore(cursors)
     this.cursors.restore(cursors, this.subscriptions.values(), concerned)
@@ -379,7 +379,7 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
   // ---- messages from the client
 
   published(tag: number, outcome: AppendOutcome): void {
-    if (this.#closing === undefined) answerPublish(this, tag, outcome)
+    if (this.#closing === undefined) acknowledgePublish(this, tag, outcome)
   }
 
   // ---- persistence and the end
@@ -404,8 +404,8 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     this.cursors.saved(mark)
   }
 
-  tellClaims(sink: ClaimSink): boolean {
-    if (!this.closed) tellConnected(this, sink)
+  reportRetentionHolds(sink: RetentionHoldSink): boolean {
+    if (!this.closed) reportConnectedHolds(this, sink)
     return !this.closed
   }
 
@@ -415,8 +415,8 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     return this.close(true)
   }
 
-  async giveUp(): Promise<void> {
-    this.link.hush()
+  async yieldToPeer(): Promise<void> {
+    this.link.pauseReading()
     const { clock } = this.context
     await Promise.race([this.inbound.emptied(), sleep(clock, SETTLE_MS)])
     await this.takenOver()
@@ -435,14 +435,14 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
 
   async #close(keepWill: boolean): Promise<void> {
     const { context } = this
-    if (!keepWill) context.away.dropWill(this.#record)
+    if (!keepWill) context.offlineSessions.dropWill(this.#record)
     const turn = context.changes.enter()
     if (turn !== undefined) await turn
     // Subscriptions requested just before the disconnect must be in the resumed session.
     if (this.persistent && !this.changes.isEmpty) await this.changes.settled()
     this.#isClosed = true
     this.#isLive = false
-    const owed = this.feeds.close()
+    const feedsSaved = this.feeds.close()
     this.cursors.close()
     this.consumer.close()
     context.fanOut.leave(this)
@@ -452,11 +452,11 @@ export class SessionCore implements Subscriber, Outlet, RetainedOutlet, PublishO
     const ended = this.endSubscriptions()
     try {
       try {
-        if (this.#commits()) await context.saver.saveNow(this)
+        if (this.#hasStoredState()) await context.saver.saveNow(this)
       } finally {
         // Stale cursors only cause redelivery, as after a crash. A session left open would never publish its will or expire.
-        await owed
-        await context.away.leave(this.#record, keepWill)
+        await feedsSaved
+        await context.offlineSessions.leave(this.#record, keepWill)
       }
     } catch (error) {
       context.logger.log('error', 'a session could not be closed yet', {

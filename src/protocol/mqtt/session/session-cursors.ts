@@ -3,25 +3,25 @@
 // logs is saved as a whole. A log without a saved cursor starts where the subscriptions did.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Cursor, InFlight, Subscription } from '#contract/record/session'
-import { beginIn, type ConcernedLogs, type Consumer, MovedLogs, type UnsavedCursors } from '#messaging'
-import type { BrokerContext } from '../context.ts'
+import { type Consumer, DirtyLogs, type MatchingLogs, startPositionIn, type UnsavedCursors } from '#messaging'
+import type { MqttContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 import type { SessionReplays } from './session-replays.ts'
 import type { SharedSubscriptions } from './shared-subscriptions.ts'
 
 /** The session, as far as its cursors need it. */
 interface CursorOwner {
-  readonly context: Pick<BrokerContext, 'store' | 'durableLogs'>
+  readonly context: Pick<MqttContext, 'store' | 'durableLogs'>
   readonly persistent: boolean
-  readonly consumer: Pick<Consumer, 'positions' | 'position' | 'seen' | 'restore' | 'follow' | 'follows'>
+  readonly consumer: Pick<Consumer, 'positions' | 'position' | 'seen' | 'restore' | 'track' | 'isTracking'>
   readonly outbound: Pick<OutboundWindow, 'entries'>
   readonly shared: Pick<SharedSubscriptions, 'stored'>
-  readonly replays: Pick<SessionReplays, 'placesIn'>
+  readonly replays: Pick<SessionReplays, 'positionsIn'>
 }
 
 export class SessionCursors {
   readonly #owner: CursorOwner
-  readonly #moved = new MovedLogs()
+  readonly #moved = new DirtyLogs()
   #isClosed = false
 
   constructor(owner: CursorOwner) {
@@ -44,10 +44,9 @@ export class SessionCursors {
   close(): void {
     const { context, consumer, outbound } = this.#owner
     this.#isClosed = true
-    if (consumer.positions().length > 0)
-      for (const { id, replicas } of context.store.logs()) if (replicas !== undefined) consumer.follow(id)
-    for (const log of this.#moved.logs()) consumer.follow(log)
-    for (const { log } of outbound.entries()) consumer.follow(log)
+    if (consumer.positions().length > 0) for (const { id, replicas } of context.store.logs()) if (replicas !== undefined) consumer.track(id)
+    for (const log of this.#moved.logs()) consumer.track(log)
+    for (const { log } of outbound.entries()) consumer.track(log)
     for (const { log } of consumer.positions()) if (context.store.describe(log)?.model === 'shared') this.#moved.mark(log)
   }
 
@@ -66,10 +65,10 @@ export class SessionCursors {
     const cursors: Cursor[] = []
     for (const log of logs) {
       if (!durableLogs.has(log) && !isGone(store, log)) continue
-      if (this.#isClosed && !consumer.follows(log)) continue
-      const places = replays.placesIn(log)
+      if (this.#isClosed && !consumer.isTracking(log)) continue
+      const positions = replays.positionsIn(log)
       const cursor = { log, next: consumer.position(log), seen: consumer.seen(log), inFlight: inFlight.get(log) ?? [] }
-      cursors.push(places.length === 0 ? cursor : { ...cursor, replays: places })
+      cursors.push(positions.length === 0 ? cursor : { ...cursor, replays: positions })
     }
     return { cursors, mark: this.#moved.count }
   }
@@ -78,28 +77,28 @@ export class SessionCursors {
    * Restores stored cursors, in the turn in which the subscriptions go live. A log created while the session was offline is read from
    * its start. A single-topic log with no backlog needs no cursor. A deleted log is read once more, so that the loss is reported.
    */
-  restore(cursors: readonly Cursor[], subscriptions: Iterable<Subscription>, concerned: ConcernedLogs): void {
+  restore(cursors: readonly Cursor[], subscriptions: Iterable<Subscription>, concerned: MatchingLogs): void {
     const { context, consumer } = this.#owner
     const { store, durableLogs } = context
     const saved = new Map(cursors.map((cursor) => [cursor.log, cursor]))
-    for (const [log, begin] of beginnings(subscriptions, concerned)) {
+    for (const [log, begin] of startPositions(subscriptions, concerned)) {
       if (!durableLogs.has(log)) continue
       const cursor = saved.get(log)
       const next = Math.max(cursor?.next ?? begin, begin)
       // In-flight messages must precede new ones. The cursor may also be ahead of this node's replica, and those records must not be
       // delivered again.
-      const isElsewhere = next !== store.extent(log).end || (cursor?.inFlight.length ?? 0) > 0
-      if (isElsewhere || store.describe(log)?.model === 'shared') consumer.restore(log, next, Math.max(cursor?.seen ?? next, next))
+      const needsCursor = next !== store.extent(log).end || (cursor?.inFlight.length ?? 0) > 0
+      if (needsCursor || store.describe(log)?.model === 'shared') consumer.restore(log, next, Math.max(cursor?.seen ?? next, next))
     }
     for (const { log, next, seen } of cursors)
       if (isGone(store, log) && next < store.extent(log).end) consumer.restore(log, next, Math.max(seen, next))
   }
 }
 
-const isGone = (store: Pick<BrokerContext['store'], 'describe'>, log: LogId): boolean => store.describe(log) === undefined
+const isGone = (store: Pick<MqttContext['store'], 'describe'>, log: LogId): boolean => store.describe(log) === undefined
 
 /** The earliest start position of the matching subscriptions in each log. */
-function beginnings(subscriptions: Iterable<Subscription>, concerned: ConcernedLogs): ReadonlyMap<LogId, Position> {
+function startPositions(subscriptions: Iterable<Subscription>, concerned: MatchingLogs): ReadonlyMap<LogId, Position> {
   const begins = new Map<LogId, Position>()
   let last: { readonly logs: readonly LogId[]; readonly since: Subscription['since'] } | undefined
   for (const { filter, since } of subscriptions) {
@@ -107,7 +106,7 @@ function beginnings(subscriptions: Iterable<Subscription>, concerned: ConcernedL
     if (logs === last?.logs && since === last.since) continue
     last = { logs, since }
     for (const log of logs) {
-      const begin = beginIn(since, log)
+      const begin = startPositionIn(since, log)
       const earliest = begins.get(log)
       if (earliest === undefined || begin < earliest) begins.set(log, begin)
     }

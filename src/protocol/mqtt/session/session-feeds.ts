@@ -3,7 +3,7 @@
 import { LazyMap } from '#base/collection/lazy-map'
 import { slicesOf } from '#base/collection/slices'
 import type { Subscription } from '#contract/record/session'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import { FeedQueue } from '../retained/feed-queue.ts'
 import type { RetainedFeed } from '../retained/retained-feed.ts'
 import { TouchedTopics } from '../retained/touched-topics.ts'
@@ -18,7 +18,7 @@ interface FeedOwner {
 }
 
 export class SessionFeeds {
-  readonly #context: Pick<BrokerContext, 'meta' | 'durableLogs'>
+  readonly #context: Pick<MqttContext, 'meta' | 'durableLogs'>
   readonly #owner: FeedOwner
   /** By filter. */
   readonly #feeds = new LazyMap<string, RetainedFeed>()
@@ -27,7 +27,7 @@ export class SessionFeeds {
   /** Undefined while there is no feed. */
   #touched: TouchedTopics | undefined
 
-  constructor(context: Pick<BrokerContext, 'meta' | 'durableLogs'>, owner: FeedOwner) {
+  constructor(context: Pick<MqttContext, 'meta' | 'durableLogs'>, owner: FeedOwner) {
     this.#context = context
     this.#owner = owner
   }

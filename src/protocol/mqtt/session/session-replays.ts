@@ -3,22 +3,22 @@
 // session's cursors.
 import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId, LogPosition, Position } from '#contract/client/engine-client'
-import type { Cursor, ReplayPlace, Subscription } from '#contract/record/session'
-import { beginIn, type Claim, Replay, type ReplaySession } from '#messaging'
-import type { BrokerContext } from '../context.ts'
+import type { Cursor, ReplayPosition, Subscription } from '#contract/record/session'
+import { type DeliveryGrant, Replay, type ReplaySession, startPositionIn } from '#messaging'
+import type { MqttContext } from '../context.ts'
 
 /** The session, as far as its replays need it. */
 interface ReplayOwner extends ReplaySession {
-  readonly context: Pick<BrokerContext, 'store' | 'reads' | 'durableLogs' | 'table' | 'fanOut' | 'changes'>
+  readonly context: Pick<MqttContext, 'store' | 'reads' | 'durableLogs' | 'table' | 'fanOut' | 'changes'>
 }
 
-const NO_PLACES: ReadonlyMap<LogId, Position> = new Map()
+const NO_POSITIONS: ReadonlyMap<LogId, Position> = new Map()
 
 export class SessionReplays {
   readonly #session: ReplayOwner
   readonly #byFilter = new LazyMap<string, Replay>()
   /** `resume` was called since the current pass started. */
-  #hasRoom = false
+  #hasCapacity = false
   #isResuming = false
 
   constructor(session: ReplayOwner) {
@@ -47,7 +47,7 @@ export class SessionReplays {
    */
   start(subscription: Subscription, logs: readonly LogId[]): void {
     this.stop(subscription.filter)
-    this.#add(subscription, logs, NO_PLACES)
+    this.#add(subscription, logs, NO_POSITIONS)
     // Overwrite the stored positions of an earlier replay.
     for (const log of logs) this.#session.advanced(log)
   }
@@ -66,7 +66,7 @@ export class SessionReplays {
   restore(subscription: Subscription, cursors: readonly Cursor[], logs: readonly LogId[]): void {
     const reached = new Map<LogId, Position>()
     for (const { log, replays = [] } of cursors)
-      for (const place of replays) if (place.filter === subscription.filter) reached.set(log, place.next)
+      for (const stored of replays) if (stored.filter === subscription.filter) reached.set(log, stored.next)
     this.#add(subscription, logs, reached)
   }
 
@@ -86,14 +86,14 @@ export class SessionReplays {
   /** Resumes all replays, in time slices since each starts reading at once. */
   resume(): void {
     if (this.#byFilter.size === 0) return
-    this.#hasRoom = true
+    this.#hasCapacity = true
     if (!this.#isResuming) void this.#resumeAll()
   }
 
   async #resumeAll(): Promise<void> {
     this.#isResuming = true
-    while (this.#hasRoom) {
-      this.#hasRoom = false
+    while (this.#hasCapacity) {
+      this.#hasCapacity = false
       await this.#session.context.changes.each(this.#byFilter.values(), (replay) => replay.resume())
     }
     this.#isResuming = false
@@ -111,22 +111,22 @@ export class SessionReplays {
   }
 
   /** The claim of the first replay that matches. */
-  claim(topic: string, log: LogId): Claim | undefined {
+  claim(topic: string, log: LogId): DeliveryGrant | undefined {
     for (const replay of this.#byFilter.values()) {
-      const claim = replay.claim(topic, log)
+      const claim = replay.targetFor(topic, log)
       if (claim !== undefined) return claim
     }
     return undefined
   }
 
   /** The position of each replay in a durable log. */
-  placesIn(log: LogId): readonly ReplayPlace[] {
-    const places: ReplayPlace[] = []
+  positionsIn(log: LogId): readonly ReplayPosition[] {
+    const positions: ReplayPosition[] = []
     for (const [filter, replay] of this.#byFilter) {
-      const next = replay.placeIn(log)
-      if (next !== undefined) places.push({ filter, next })
+      const next = replay.positionIn(log)
+      if (next !== undefined) positions.push({ filter, next })
     }
-    return places
+    return positions
   }
 
   /** In each log, a replay starts at its stored position, or else where its subscription starts. */
@@ -134,7 +134,7 @@ export class SessionReplays {
     const { context } = this.#session
     const starts = logs
       .filter((log) => context.durableLogs.has(log))
-      .map((log): LogPosition => ({ log, position: reached.get(log) ?? beginIn(subscription.since, log) }))
+      .map((log): LogPosition => ({ log, position: reached.get(log) ?? startPositionIn(subscription.since, log) }))
     const replay = new Replay(context.reads, context.durableLogs, this.#session, subscription, starts)
     this.#byFilter.set(subscription.filter, replay)
     context.table.add(replay, subscription)

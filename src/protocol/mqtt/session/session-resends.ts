@@ -7,7 +7,7 @@ import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Cursor } from '#contract/record/session'
 import type { CursorSource, Target } from '#messaging'
 import { PACKET, REASON } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 import { Resender, type ResendOutlet, type Unsent } from '../window/resender.ts'
 import type { Link } from './link.ts'
@@ -17,14 +17,14 @@ import type { SharedSubscriptions } from './shared-subscriptions.ts'
 
 /** The session that the messages belong to. */
 interface ResendOwner extends CursorSource {
-  readonly context: Pick<BrokerContext, 'reads' | 'saver'>
+  readonly context: Pick<MqttContext, 'reads' | 'saver'>
   readonly link: Link
   readonly access: Access
   readonly outbound: OutboundWindow
   readonly cursors: SessionCursors
   readonly shared: SharedSubscriptions
   readonly replays: SessionReplays
-  claim(topic: string, log: LogId, position: Position): Target | undefined
+  targetFor(topic: string, log: LogId, position: Position): Target | undefined
   finish(packetId: number): void
   resume(): void
   failed(error: unknown): void
@@ -53,14 +53,14 @@ export class SessionResends implements ResendOutlet {
     const unsent: Unsent[] = []
     for (const { log, inFlight } of cursors) for (const entry of inFlight) unsent.push({ ...entry, log })
     unsent.sort((a, b) => a.order - b.order)
-    const owed = unsent.filter((entry) => {
+    const pending = unsent.filter((entry) => {
       const group = shared.restore(entry)
       if (group !== undefined) outbound.restore(entry, entry.log, group)
       // Another member has the message now, so drop it from the stored cursor.
       else ours.mark(entry.log)
       return group !== undefined
     })
-    this.#resender.load(owed)
+    this.#resender.load(pending)
   }
 
   /** Resends as many messages as the window allows. */
@@ -72,7 +72,7 @@ export class SessionResends implements ResendOutlet {
     this.#resender.close()
   }
 
-  room(unsent: number): number {
+  capacity(unsent: number): number {
     const { outbound } = this.#session
     return outbound.limit - (outbound.counted - unsent)
   }
@@ -97,8 +97,8 @@ export class SessionResends implements ResendOutlet {
       return link.sendRecord(batch, cursor, qos, packetId, true, retainAsPublished && cursor.retain, identifiers)
     }
     const replay = session.replays.claim(topic, log)
-    const claim = session.claim(topic, log, position) ?? replay
-    const current = claim ?? session.claim(topic, log, Number.POSITIVE_INFINITY)
+    const claim = session.targetFor(topic, log, position) ?? replay
+    const current = claim ?? session.targetFor(topic, log, Number.POSITIVE_INFINITY)
     if (current === undefined && !access.maySubscribe(topic, qos)) return false
     const retain = retained ?? (claim?.retainAsPublished === true && cursor.retain)
     const identifiers = current?.identifiers ?? NO_IDENTIFIERS

@@ -6,7 +6,7 @@ import { LazyMap } from '#base/collection/lazy-map'
 import { matches } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Subscription } from '#contract/record/session'
-import { beginIn, mergeClaims, type Subscriber, type Target } from '#messaging'
+import { mergeSubscriptions, type Subscriber, startPositionIn, type Target } from '#messaging'
 
 /** The subscriptions that match a topic. */
 interface Matching {
@@ -34,20 +34,20 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
   }
 
   override set(filter: string, subscription: Subscription): void {
-    this.#forget()
+    this.#invalidate()
     if (!this.has(filter)) this.#shapes?.add(filter)
     super.set(filter, subscription)
     if (this.size > UNINDEXED_MAX) this.#shapes ??= new FilterShapes(this.keys())
   }
 
   override delete(filter: string): boolean {
-    this.#forget()
+    this.#invalidate()
     if (this.has(filter)) this.#shapes?.remove(filter)
     return super.delete(filter)
   }
 
   override clear(): void {
-    this.#forget()
+    this.#invalidate()
     this.#shapes = undefined
     super.clear()
   }
@@ -65,12 +65,13 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
   /** The merged options of the matching subscriptions that had started at `position`, if any. */
   claim(topic: string, log: LogId, position: Position): Target | undefined {
     const { subscriptions, target } = this.#matching.get(topic) ?? this.#match(topic)
-    for (const { since } of subscriptions) if (beginIn(since, log) > position) return this.#claimOfBegun(subscriptions, log, position)
+    for (const { since } of subscriptions)
+      if (startPositionIn(since, log) > position) return this.#claimOfBegun(subscriptions, log, position)
     return target
   }
 
   #claimOfBegun(subscriptions: readonly Subscription[], log: LogId, position: Position): Target | undefined {
-    return this.#merged(subscriptions.filter(({ since }) => beginIn(since, log) <= position))
+    return this.#merged(subscriptions.filter(({ since }) => startPositionIn(since, log) <= position))
   }
 
   #match(topic: string): Matching {
@@ -84,10 +85,10 @@ export class SessionSubscriptions extends LazyMap<string, Subscription> {
   }
 
   #merged(subscriptions: readonly Subscription[]): Target | undefined {
-    return subscriptions.length === 0 ? undefined : mergeClaims(this.#subscriber, subscriptions)
+    return subscriptions.length === 0 ? undefined : mergeSubscriptions(this.#subscriber, subscriptions)
   }
 
-  #forget(): void {
+  #invalidate(): void {
     this.#matching.clear()
     this.#listed = undefined
   }

@@ -11,18 +11,18 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Cursor, InFlight, Subscription } from '#contract/record/session'
 import {
-  type Claim,
-  type DeskWatch,
+  type DeliveryGrant,
+  type DispatcherWatch,
   type HeldRecord,
   type JoinedGroup,
-  mergeClaims,
+  mergeSubscriptions,
   parseShared,
+  type SessionMember,
   type SharedFilter,
-  type SharingMember,
   type Subscriber,
   type Target,
 } from '#messaging'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { HeldPackets } from '../window/held-packets.ts'
 import type { OutboundWindow } from '../window/outbound-window.ts'
 
@@ -34,14 +34,14 @@ export interface SharedGrant {
 }
 
 /** A stored membership that is being resumed. */
-export interface SharedSeat {
+export interface StoredMembership {
   readonly grant: SharedGrant
   readonly subscription: Subscription
 }
 
 /** What shared subscriptions need of their session. */
 export interface SharingSession extends Subscriber {
-  readonly context: BrokerContext
+  readonly context: MqttContext
   readonly clientId: string
   readonly epoch: number
   readonly persistent: boolean
@@ -50,12 +50,12 @@ export interface SharingSession extends Subscriber {
   readonly cursors: { mark(log: LogId): void }
   readonly sample: { forget(packetId: number): void }
   readonly held: Pick<HeldPackets, 'withdraw' | 'keep'>
-  appetiteBytes(): number
+  creditBytes(): number
   /** Sends a record dispatched by `group`. Returns false if the client has no capacity. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
 }
 
-interface Seat {
+interface Membership {
   readonly group: JoinedGroup
   readonly subscription: Subscription
   readonly target: Target
@@ -63,10 +63,10 @@ interface Seat {
 
 const NO_GROUPS: readonly JoinedGroup[] = Object.freeze([])
 
-export class SharedSubscriptions implements SharingMember {
+export class SharedSubscriptions implements SessionMember {
   readonly #session: SharingSession
   // Nothing is allocated for a session that shares nothing.
-  #seats: Map<string, Seat> | undefined
+  #memberships: Map<string, Membership> | undefined
   /** Every group that this connection has joined or has messages from. */
   #groups: Set<JoinedGroup> | undefined
   /** CONNACK and all resends have been sent. */
@@ -76,7 +76,7 @@ export class SharedSubscriptions implements SharingMember {
   /** A message was withdrawn since the last `beginWrite`. */
   #hasWithdrawn = false
   /** Watches the dispatchers of groups that had QoS 2 messages in flight when the connection closed. */
-  #watches: readonly DeskWatch[] | undefined
+  #watches: readonly DispatcherWatch[] | undefined
   /** Grants that are neither activated nor abandoned. */
   readonly #grants = new LazySet<SharedGrant>()
 
@@ -85,19 +85,19 @@ export class SharedSubscriptions implements SharingMember {
   }
 
   get size(): number {
-    return this.#seats?.size ?? 0
+    return this.#memberships?.size ?? 0
   }
 
   has(name: string): boolean {
-    return this.#seats?.has(name) ?? false
+    return this.#memberships?.has(name) ?? false
   }
 
   subscription(name: string): Subscription | undefined {
-    return this.#seats?.get(name)?.subscription
+    return this.#memberships?.get(name)?.subscription
   }
 
   subscriptions(): readonly Subscription[] {
-    return [...(this.#seats?.values() ?? [])].map(({ subscription }) => subscription)
+    return [...(this.#memberships?.values() ?? [])].map(({ subscription }) => subscription)
   }
 
   /** Whether any of the groups is stored in the meta service. */
@@ -130,7 +130,7 @@ export class SharedSubscriptions implements SharingMember {
   /** Undefined when there are too many groups. */
   async claim(shared: SharedFilter): Promise<SharedGrant | undefined> {
     const { context, persistent } = this.#session
-    const group = await context.shares.claim(shared, persistent)
+    const group = await context.shares.pin(shared, persistent)
     if (group === undefined) return undefined
     const grant = { group, persistent }
     this.#grants.add(grant)
@@ -142,13 +142,13 @@ export class SharedSubscriptions implements SharingMember {
 
   /** Joins the group, or updates the subscription's options. */
   activate(grant: SharedGrant, subscription: Subscription): void {
-    this.#take(grant.group, subscription)
+    this.#addMembership(grant.group, subscription)
     this.abandon(grant)
   }
 
   /** Releases a grant. */
   abandon(grant: SharedGrant): void {
-    if (this.#grants.delete(grant)) this.#session.context.shares.settle(grant.group, grant.persistent, this.#session)
+    if (this.#grants.delete(grant)) this.#session.context.shares.unpin(grant.group, grant.persistent, this.#session)
   }
 
   /**
@@ -156,29 +156,29 @@ export class SharedSubscriptions implements SharingMember {
    * no other. Resolves when the group has stored that.
    */
   async leaving(name: string): Promise<void> {
-    const seat = this.#seats?.get(name)
-    if (seat === undefined) return
-    const { group, subscription } = seat
-    group.seatAway(this.uid, subscription.qos)
-    group.giveUp(this.holds(group.number).filter(({ qos }) => qos === 2))
+    const membership = this.#memberships?.get(name)
+    if (membership === undefined) return
+    const { group, subscription } = membership
+    group.markOffline(this.uid, subscription.qos)
+    group.abandon(this.holds(group.number).filter(({ qos }) => qos === 2))
     await this.#session.context.saver.saveNow(group)
   }
 
   /** False when there is no such subscription. */
   remove(name: string): boolean {
-    const seat = this.#seats?.get(name)
-    if (seat === undefined) return false
-    this.#seats?.delete(name)
-    this.#session.context.shares.leave(seat.group, this.uid)
+    const membership = this.#memberships?.get(name)
+    if (membership === undefined) return false
+    this.#memberships?.delete(name)
+    this.#session.context.shares.leave(membership.group, this.uid)
     return true
   }
 
-  #take(group: JoinedGroup, subscription: Subscription): void {
-    const target = mergeClaims(this.#session, [subscription])
-    this.#seats ??= new Map()
-    this.#seats.set(subscription.filter, { group, subscription, target })
+  #addMembership(group: JoinedGroup, subscription: Subscription): void {
+    const target = mergeSubscriptions(this.#session, [subscription])
+    this.#memberships ??= new Map()
+    this.#memberships.set(subscription.filter, { group, subscription, target })
     this.#join(group)
-    group.seat(this, target)
+    group.addMember(this, target)
   }
 
   #join(group: JoinedGroup): void {
@@ -212,8 +212,8 @@ export class SharedSubscriptions implements SharingMember {
     return this.#hasLeft ? [] : this.#session.outbound.entries().filter((entry) => entry.group === group)
   }
 
-  get appetiteBytes(): number {
-    return this.#session.appetiteBytes()
+  get creditBytes(): number {
+    return this.#session.creditBytes()
   }
 
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
@@ -254,12 +254,13 @@ export class SharedSubscriptions implements SharingMember {
   /** Resumes dispatching when the client has capacity. */
   resume(): void {
     this.#started = true
-    if (this.#seats !== undefined) for (const { group } of this.#seats.values()) group.resume()
+    if (this.#memberships !== undefined) for (const { group } of this.#memberships.values()) group.resume()
   }
 
   /** The subscription options for a group's message. Undefined after an unsubscribe. */
-  claimOf(share: number): Claim | undefined {
-    if (this.#seats !== undefined) for (const { group, target } of this.#seats.values()) if (group.recordUid === share) return target
+  claimOf(share: number): DeliveryGrant | undefined {
+    if (this.#memberships !== undefined)
+      for (const { group, target } of this.#memberships.values()) if (group.recordUid === share) return target
     return undefined
   }
 
@@ -275,16 +276,16 @@ export class SharedSubscriptions implements SharingMember {
   // ---- from one connection to the next
 
   /** Claims the groups of stored subscriptions. */
-  async reclaim(subscriptions: readonly Subscription[]): Promise<readonly SharedSeat[]> {
-    const seats: SharedSeat[] = []
+  async reclaim(subscriptions: readonly Subscription[]): Promise<readonly StoredMembership[]> {
+    const memberships: StoredMembership[] = []
     for (const subscription of subscriptions) {
       const shared = parseShared(subscription.filter)
       const grant = shared && (await this.claim(shared))
       if (grant === undefined) throw new Error(`the shared group of '${subscription.filter}' cannot be opened`)
       await this.#session.context.shares.recall?.(grant.group, this)
-      seats.push({ grant, subscription })
+      memberships.push({ grant, subscription })
     }
-    return seats
+    return memberships
   }
 
   /** The number of an in-flight message's group, or 0 if there is none. Undefined if the message went to another member. */
@@ -306,18 +307,18 @@ export class SharedSubscriptions implements SharingMember {
     const group = context.shares.group(outbound.group(packetId))
     outbound.finish(packetId)
     cursors.mark(log)
-    group?.giveUp([{ log, position, qos }])
+    group?.abandon([{ log, position, qos }])
     return true
   }
 
   /** Resumes the stored memberships. Call after `restore`, which has decided who owns each in-flight message. */
-  takeUp(seats: readonly SharedSeat[]): void {
+  rejoin(memberships: readonly StoredMembership[]): void {
     const { shares } = this.#session.context
-    for (const { grant, subscription } of seats) this.activate(grant, subscription)
+    for (const { grant, subscription } of memberships) this.activate(grant, subscription)
     for (const group of shares.returned(this.uid)) {
       group.takeHeld(this.uid)
       // The subscription was not resumed.
-      if (!seats.some(({ grant }) => grant.group === group)) shares.leave(group, this.uid)
+      if (!memberships.some(({ grant }) => grant.group === group)) shares.leave(group, this.uid)
     }
   }
 
@@ -333,9 +334,10 @@ export class SharedSubscriptions implements SharingMember {
     const left = new Set<JoinedGroup>()
     for (const group of this.#groups) {
       const records = this.holds(group.number)
-      const watch = persistent && records.some(({ qos }) => qos === 2) ? group.watchDesk?.({ uid: this.uid, epoch: this.epoch }) : undefined
+      const watch =
+        persistent && records.some(({ qos }) => qos === 2) ? group.watchDispatcher?.({ uid: this.uid, epoch: this.epoch }) : undefined
       if (watch !== undefined) this.#watches = [...(this.#watches ?? []), watch]
-      if (!persistent) group.giveUp(records)
+      if (!persistent) group.abandon(records)
       else if (context.config.sharedRedeliveryAfter > 0) group.hold(this.uid, records)
       else {
         for (const { packetId, log, group: number, qos } of outbound.entries()) {
@@ -343,7 +345,7 @@ export class SharedSubscriptions implements SharingMember {
           outbound.finish(packetId)
           this.#session.cursors.mark(log)
         }
-        group.giveUp(records.filter(({ qos }) => qos === 1))
+        group.abandon(records.filter(({ qos }) => qos === 1))
         group.hold(
           this.uid,
           records.filter(({ qos }) => qos === 2),
@@ -352,10 +354,10 @@ export class SharedSubscriptions implements SharingMember {
       if (group.held(this.uid).length > 0) left.add(group)
     }
     this.#hasLeft = true
-    for (const { group, subscription } of this.#seats?.values() ?? []) {
+    for (const { group, subscription } of this.#memberships?.values() ?? []) {
       if (!persistent) shares.leave(group, this.uid)
       else {
-        group.seatAway(this.uid, subscription.qos)
+        group.markOffline(this.uid, subscription.qos)
         left.add(group)
       }
     }

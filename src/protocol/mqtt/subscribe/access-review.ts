@@ -5,30 +5,34 @@ import { REASON } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /** Disconnects the session unless the current users and ACL rules allow it. */
-export function reviewSession(session: SessionCore): void {
+export function reauthorizeSession(session: SessionCore): void {
   const { security } = session.context
-  const standing = security.review(session.access)
+  const status = security.review(session.access)
   // The old password may have been compromised.
-  if (standing === 'changed')
-    end(session, REASON.administrativeAction, 'a client is disconnected: the password of its user was changed, or the source that knows it')
-  else if (standing === 'expired') end(session, REASON.maximumConnectTime, 'a client is disconnected: its token has expired')
-  else if (standing === 'banned') end(session, REASON.administrativeAction, 'a client is disconnected: an operator has banned it')
-  else if (standing === 'removed') end(session, REASON.notAuthorized, 'a client is disconnected: its user may not connect any more')
+  if (status === 'changed')
+    disconnect(
+      session,
+      REASON.administrativeAction,
+      'a client is disconnected: the password of its user was changed, or the source that knows it',
+    )
+  else if (status === 'expired') disconnect(session, REASON.maximumConnectTime, 'a client is disconnected: its token has expired')
+  else if (status === 'banned') disconnect(session, REASON.administrativeAction, 'a client is disconnected: an operator has banned it')
+  else if (status === 'removed') disconnect(session, REASON.notAuthorized, 'a client is disconnected: its user may not connect any more')
   else {
-    const lost = lostFilter(session)
+    const lost = deniedFilter(session)
     if (lost !== undefined)
-      end(session, REASON.notAuthorized, 'a client is disconnected: the rules do not allow one of its subscriptions', lost)
+      disconnect(session, REASON.notAuthorized, 'a client is disconnected: the rules do not allow one of its subscriptions', lost)
   }
 }
 
 /** The first subscription that is not allowed any more. */
-function lostFilter({ access, subscriptions, shared, replays }: SessionCore): string | undefined {
+function deniedFilter({ access, subscriptions, shared, replays }: SessionCore): string | undefined {
   for (const all of [subscriptions.values(), shared.subscriptions(), replays.subscriptions()])
     for (const { filter, qos, exclusive } of all) if (!access.maySubscribe(filter, qos, exclusive)) return filter
   return undefined
 }
 
-function end({ context, access, link }: SessionCore, reasonCode: number, what: string, filter?: string): void {
+function disconnect({ context, access, link }: SessionCore, reasonCode: number, what: string, filter?: string): void {
   const { clientId, userName, address } = access.principal
   context.security.metrics.denied.session.add(1)
   context.refusals.refused({ clientId, address }, what, { user: userName, filter })
@@ -36,7 +40,7 @@ function end({ context, access, link }: SessionCore, reasonCode: number, what: s
 }
 
 /** Logs a subscription that the ACL denied. */
-export function tellDenied({ context, access }: SessionCore, filter: string): void {
+export function logDeniedSubscription({ context, access }: SessionCore, filter: string): void {
   const { clientId, userName, address } = access.principal
   context.refusals.refused({ clientId, address }, 'a subscription is refused: the rules do not allow the filter', {
     user: userName,

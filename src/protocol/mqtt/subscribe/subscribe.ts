@@ -7,25 +7,25 @@ import { slicesOf } from '#base/collection/slices'
 import { isSystemFilter } from '#broker'
 import type { LogId } from '#contract/client/engine-client'
 import type { Subscription } from '#contract/record/session'
-import { beginIn, ConcernedLogs, isShared, parseShared, type ReplayStart, replayStarts } from '#messaging'
+import { isShared, MatchingLogs, parseShared, type ReplayStart, replayStarts, startPositionIn } from '#messaging'
 import { REASON, type SubscribePacket, type SubscriptionRequest } from '../codec/index.ts'
 import { RetainedFeed } from '../retained/retained-feed.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import type { SharedGrant } from '../session/shared-subscriptions.ts'
 import { COMMIT_FILTERS_MAX, storedForm } from '../session/stored-subscription.ts'
 import { hasPrefix } from '../topic/filter-name.ts'
-import { reviewSession, tellDenied } from './access-review.ts'
+import { logDeniedSubscription, reauthorizeSession } from './access-review.ts'
 import { claimExclusive } from './exclusive-claim.ts'
 import { type ReplayRequest, readReplay } from './replay-request.ts'
-import { tellSubscribed } from './subscription-events.ts'
+import { emitSubscribed } from './subscription-events.ts'
 import { isNodeFull, requestsOf } from './subscription-limits.ts'
-import type { NamedRequest } from './subscription-name.ts'
+import type { ResolvedRequest } from './subscription-name.ts'
 import { removeSubscription } from './unsubscribe.ts'
 
 /** Filters registered before yielding to the event loop. */
 const TURN_FILTERS = 256
 
-interface Answers {
+interface Replies {
   sendSuback(packetId: number, reasonCodes: readonly number[], reasonString?: string): void
 }
 
@@ -35,57 +35,57 @@ interface Granted {
   /** Set for a shared subscription, whose group registers the interest instead of the session. */
   readonly shared?: SharedGrant
   /** An existing replay keeps its position. */
-  readonly goesOn?: boolean
+  readonly continuesReplay?: boolean
 }
 
 /** Subscriptions that are registered and committed, but not yet live. */
 export interface Prepared {
   readonly granted: readonly Granted[]
-  readonly concerned: ConcernedLogs
+  readonly concerned: MatchingLogs
   /** One for each request, in their order. */
   readonly reasonCodes: readonly number[]
   /** The version of the ACL rules that were checked. */
   readonly rulesVersion: number
 }
 
-interface Asked {
+interface QueuedPacket {
   readonly packet: SubscribePacket
-  readonly answers: Answers
+  readonly replies: Replies
   readonly replay: ReplayRequest
   /** Resolves when the retained messages that came before the packet are stored; undefined when all are. */
   readonly retained: Promise<void> | undefined
 }
 
 /** Subscriptions that are live but not yet acknowledged. */
-interface Begun {
+interface Activated {
   readonly reasonCodes: readonly number[]
   readonly feeds: readonly RetainedFeed[]
 }
 
 /** Queues a SUBSCRIBE. Returns false if the queue is full. */
-export function takeSubscribe(session: SessionCore, packet: SubscribePacket, answers: Answers): boolean {
+export function queueSubscribe(session: SessionCore, packet: SubscribePacket, replies: Replies): boolean {
   const replay = readReplay(packet)
   const retained = session.context.publisher.retainedWrites.settled()
   // Replay, shared and exclusive filters are handled serially, and would delay the SUBACKs of earlier packets in a batch.
-  const mayJoin = replay.kind === 'read' && replay.start === undefined && !packet.filters.some(({ filter }) => hasPrefix(filter))
+  const isBatchable = replay.kind === 'read' && replay.start === undefined && !packet.filters.some(({ filter }) => hasPrefix(filter))
   return session.changes.add({
     handle: subscribe,
-    packet: { packet, answers, replay, retained },
+    packet: { packet, replies, replay, retained },
     filterCount: packet.filters.length,
-    mayJoin,
+    isBatchable,
   })
 }
 
-async function subscribe(session: SessionCore, asked: readonly Asked[]): Promise<void> {
-  const first = must(asked[0], 'a change has a packet')
+async function subscribe(session: SessionCore, queued: readonly QueuedPacket[]): Promise<void> {
+  const first = must(queued[0], 'a change has a packet')
   if (first.replay.kind === 'malformed') {
     const refused = first.packet.filters.map(() => REASON.implementationSpecificError)
-    first.answers.sendSuback(first.packet.packetId, refused, first.replay.reason)
+    first.replies.sendSuback(first.packet.packetId, refused, first.replay.reason)
     return
   }
-  for (const { retained } of asked) if (retained !== undefined) await retained
-  const packets = asked.map(({ packet }) => packet)
-  const slices: Begun[] = []
+  for (const { retained } of queued) if (retained !== undefined) await retained
+  const packets = queued.map(({ packet }) => packet)
+  const slices: Activated[] = []
   for (const requests of slicesOf(requestsOf(session, packets), COMMIT_FILTERS_MAX)) {
     if (slices.length > 0) await session.context.changes.enter()
     const begun = await begin(session, requests, first.replay.start)
@@ -93,14 +93,18 @@ async function subscribe(session: SessionCore, asked: readonly Asked[]): Promise
     slices.push(begun)
   }
   const reasonCodes = slices.flatMap((slice) => slice.reasonCodes)
-  for (const { packet, answers } of asked) answers.sendSuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
+  for (const { packet, replies } of queued) replies.sendSuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
   session.replays.resume()
   for (const { feeds } of slices) session.feeds.queue(feeds)
   session.feeds.resume()
 }
 
 /** Makes subscriptions live and commits them. Undefined when the session was closed meanwhile. */
-async function begin(session: SessionCore, requests: readonly NamedRequest[], replay: ReplayStart | undefined): Promise<Begun | undefined> {
+async function begin(
+  session: SessionCore,
+  requests: readonly ResolvedRequest[],
+  replay: ReplayStart | undefined,
+): Promise<Activated | undefined> {
   const prepared = await prepareSubscriptions(session, requests, replay)
   const { granted, reasonCodes } = prepared
   if (session.closed) {
@@ -109,25 +113,25 @@ async function begin(session: SessionCore, requests: readonly NamedRequest[], re
   }
   const feeds = activateSubscriptions(session, prepared)
   // Messages delivered at QoS 0 during an upgrade must not be in the backlog of the resumed session.
-  const begunLater = granted.flatMap(({ subscription }) => begunLaterThan(session, subscription) ?? [])
-  if (begunLater.length > 0) await commit(session, begunLater)
+  const startedLater = granted.flatMap(({ subscription }) => startedLaterThan(session, subscription) ?? [])
+  if (startedLater.length > 0) await commit(session, startedLater)
   // Overwrite the stored positions of an earlier replay of the same filter.
   const replays = granted.some(({ subscription }) => subscription.replay === true)
   if (session.persistent && replays) await session.context.saver.saveNow(session)
   if (session.closed) return undefined
-  tellSubscribed(session, granted)
+  emitSubscribed(session, granted)
   return { reasonCodes, feeds }
 }
 
 /** Registers and commits the allowed subscriptions. They receive nothing until they are activated. */
 export async function prepareSubscriptions(
   session: SessionCore,
-  requests: readonly NamedRequest[],
+  requests: readonly ResolvedRequest[],
   replay?: ReplayStart,
 ): Promise<Prepared> {
   const { context } = session
   const rulesVersion = context.security.version
-  const concerned = new ConcernedLogs(context.store)
+  const concerned = new MatchingLogs(context.store)
   const reasonCodes: number[] = []
   const grants: Promise<Granted | undefined>[] = []
   const names = new Set<string>()
@@ -176,23 +180,25 @@ async function commit({ context, record, epoch, persistent, link }: SessionCore,
 }
 
 /** The live subscription, if it started later in some log than its committed form. */
-function begunLaterThan({ subscriptions }: SessionCore, { filter, since }: Subscription): Subscription | undefined {
+function startedLaterThan({ subscriptions }: SessionCore, { filter, since }: Subscription): Subscription | undefined {
   const live = subscriptions.get(filter)
-  return live?.since !== since && live?.since.some(({ log, position }) => position > beginIn(since, log)) === true ? live : undefined
+  return live?.since !== since && live?.since.some(({ log, position }) => position > startPositionIn(since, log)) === true
+    ? live
+    : undefined
 }
 
 /** Makes the subscriptions live. Returns their retained feeds, to be queued after SUBACK. */
 export function activateSubscriptions(session: SessionCore, { granted, concerned, rulesVersion }: Prepared): readonly RetainedFeed[] {
   // Messages committed earlier go only to the earlier subscriptions.
-  session.context.fanOut.settle(session)
+  session.context.fanOut.drain(session)
   const feeds = granted.flatMap((grant) => activate(session, grant, concerned) ?? [])
   session.feeds.add(feeds)
   // An ACL change in the meantime has not been applied to these subscriptions.
-  if (session.context.security.version !== rulesVersion) reviewSession(session)
+  if (session.context.security.version !== rulesVersion) reauthorizeSession(session)
   return feeds
 }
 
-function refuse(session: SessionCore, { request, refusal, exclusive }: NamedRequest, count: number): number {
+function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedRequest, count: number): number {
   const { context, access } = session
   if (refusal !== REASON.success) return refusal
   if (isShared(request.filter)) {
@@ -201,7 +207,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: NamedRequ
   }
   if (!access.maySubscribe(request.filter, Math.min(request.qos, context.config.maxQos), exclusive)) {
     context.security.metrics.denied.subscribe.add(1)
-    tellDenied(session, request.filter)
+    logDeniedSubscription(session, request.filter)
     return REASON.notAuthorized
   }
   if (count >= context.config.subscriptionsMax) return REASON.quotaExceeded
@@ -211,8 +217,8 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: NamedRequ
 /** Undefined when there are too many shared groups. */
 async function register(
   session: SessionCore,
-  concerned: ConcernedLogs,
-  { request, exclusive, identifier }: NamedRequest,
+  concerned: MatchingLogs,
+  { request, exclusive, identifier }: ResolvedRequest,
   replay: ReplayStart | undefined,
 ): Promise<Granted | undefined> {
   const { filter, noLocal, retainAsPublished } = request
@@ -232,7 +238,11 @@ async function register(
     const since = begins ?? replaying?.since ?? began
     const subscription = { filter, qos, noLocal, retainAsPublished, identifier, since, replay: true }
     const isExclusive = exclusive || replaying?.exclusive === true
-    return { request, subscription: isExclusive ? { ...subscription, exclusive: true } : subscription, goesOn: begins === undefined }
+    return {
+      request,
+      subscription: isExclusive ? { ...subscription, exclusive: true } : subscription,
+      continuesReplay: begins === undefined,
+    }
   }
   // A replaced subscription keeps its backlog [MQTT-3.8.4-3]. At QoS 0 it has none.
   const replaced = session.subscriptions.get(filter)
@@ -244,8 +254,8 @@ async function register(
 }
 
 /** Makes the subscription live and returns its retained feed. Shared subscriptions get none [MQTT-3.3.1-9]. */
-function activate(session: SessionCore, granted: Granted, concerned: ConcernedLogs): RetainedFeed | undefined {
-  const { request, subscription, shared, goesOn } = granted
+function activate(session: SessionCore, granted: Granted, concerned: MatchingLogs): RetainedFeed | undefined {
+  const { request, subscription, shared, continuesReplay } = granted
   const { context } = session
   if (shared !== undefined) {
     session.shared.activate(shared, subscription)
@@ -253,7 +263,7 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
   }
   const { filter } = subscription
   if (subscription.replay === true) {
-    if (goesOn === true) session.replays.update(subscription)
+    if (continuesReplay === true) session.replays.update(subscription)
     else {
       removeSubscription(session, filter)
       session.replays.start(subscription, concerned.of(filter))
@@ -270,8 +280,8 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
   const live = replaced?.qos === 0 ? { ...subscription, since: concerned.endsOf(filter) } : subscription
   session.subscriptions.set(filter, live)
   context.table.add(session, live)
-  if (isNew) passOver(session, live, logs)
-  for (const log of logs) if (context.durableLogs.has(log) && context.store.describe(log)?.model === 'shared') session.consumer.follow(log)
+  if (isNew) skipCommitGap(session, live, logs)
+  for (const log of logs) if (context.durableLogs.has(log) && context.store.describe(log)?.model === 'shared') session.consumer.track(log)
   if (!context.config.retainAvailable || request.retainHandling === 2 || (request.retainHandling === 1 && !isNew)) return undefined
   return feedFor(session, live, concerned)
 }
@@ -280,24 +290,24 @@ function activate(session: SessionCore, granted: Granted, concerned: ConcernedLo
  * Messages published while the subscription was being committed are skipped, although they follow its stored start. The cursors must
  * be saved past them before anything later is sent, or a resumed session would deliver them out of order.
  */
-function passOver(
+function skipCommitGap(
   { context, persistent, storesQos0, cursors, held }: SessionCore,
   { qos, since }: Subscription,
   logs: readonly LogId[],
 ): void {
   if (!persistent || (qos === 0 && !storesQos0)) return
   for (const log of logs) {
-    if (!context.durableLogs.has(log) || context.store.extent(log).end <= beginIn(since, log)) continue
+    if (!context.durableLogs.has(log) || context.store.extent(log).end <= startPositionIn(since, log)) continue
     cursors.mark(log)
     held.requireCommit()
   }
 }
 
 /** Call it in the turn in which the subscription becomes live. */
-export function feedFor(session: SessionCore, subscription: Subscription, concerned: ConcernedLogs): RetainedFeed {
-  const { store, durableLogs, meta, clock, systemTopics, feedTurns } = session.context
+export function feedFor(session: SessionCore, subscription: Subscription, concerned: MatchingLogs): RetainedFeed {
+  const { store, durableLogs, meta, clock, systemTopics, feedScheduler } = session.context
   const live = concerned.endsOf(subscription.filter, durableLogs)
   // $SYS values are not stored as retained messages, but are delivered like them.
   const source = isSystemFilter(subscription.filter) ? systemTopics : meta
-  return new RetainedFeed({ store, meta: source, clock, turns: feedTurns, durableLogs }, session, subscription, live)
+  return new RetainedFeed({ store, meta: source, clock, turns: feedScheduler, durableLogs }, session, subscription, live)
 }

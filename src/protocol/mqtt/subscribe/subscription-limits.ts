@@ -3,7 +3,7 @@
 import { countLevels } from '#base/topic-filter'
 import { REASON, type SubscribePacket } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
-import { type NamedRequest, nameRequest } from './subscription-name.ts'
+import { type ResolvedRequest, resolveRequest } from './subscription-name.ts'
 
 /** Every level is a node in the subscription tries, so a few thousand very deep filters would fill the heap. */
 const LEVEL_BYTES = 512
@@ -12,7 +12,7 @@ const ORDINARY_LEVELS = 16
 const EXTRA_LEVELS_MAX = 65_536
 
 /** The packets' requests, in order. Those beyond a packet's filter or level limit are refused without further checks. */
-export function* requestsOf(session: SessionCore, packets: readonly SubscribePacket[]): Generator<NamedRequest> {
+export function* requestsOf(session: SessionCore, packets: readonly SubscribePacket[]): Generator<ResolvedRequest> {
   const { config, metrics, refusals } = session.context
   for (const { filters, identifier } of packets) {
     let extraLevels = 0
@@ -23,7 +23,7 @@ export function* requestsOf(session: SessionCore, packets: readonly SubscribePac
         excess = excessOf(at >= config.subscribeFiltersMax, extraLevels)
       }
       yield excess === undefined
-        ? nameRequest(session, request, identifier)
+        ? resolveRequest(session, request, identifier)
         : { request, exclusive: false, identifier, refusal: REASON.quotaExceeded }
     }
     if (excess === undefined) continue

@@ -5,7 +5,7 @@ import { REASON, type SubscriptionRequest } from '../codec/index.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { hasPrefix, parseFilterName } from '../topic/filter-name.ts'
 
-export interface NamedRequest {
+export interface ResolvedRequest {
   readonly request: SubscriptionRequest
   /** No other session may have the filter exclusively. */
   readonly exclusive: boolean
@@ -16,7 +16,7 @@ export interface NamedRequest {
 }
 
 /** Returns undefined if the result is not a valid filter. */
-export function nameFilter(
+export function resolveFilter(
   { context, access }: SessionCore,
   name: string,
 ): { readonly filter: string; readonly exclusive: boolean } | undefined {
@@ -27,8 +27,8 @@ export function nameFilter(
   return { filter: exclusive ? rewritten : prefix + rewritten, exclusive }
 }
 
-export function nameRequest(session: SessionCore, request: SubscriptionRequest, identifier: number): NamedRequest {
-  const named = nameFilter(session, request.filter)
+export function resolveRequest(session: SessionCore, request: SubscriptionRequest, identifier: number): ResolvedRequest {
+  const named = resolveFilter(session, request.filter)
   if (named === undefined || (named.exclusive && !session.context.config.exclusiveAvailable)) {
     return { request, exclusive: false, identifier, refusal: REASON.topicFilterInvalid }
   }

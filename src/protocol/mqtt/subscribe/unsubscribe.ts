@@ -4,35 +4,35 @@
 import { slicesOf } from '#base/collection/slices'
 import type { Session, Subscription } from '#contract/record/session'
 import { REASON, type UnsubscribePacket } from '../codec/index.ts'
-import type { BrokerContext } from '../context.ts'
+import type { MqttContext } from '../context.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { COMMIT_FILTERS_MAX } from '../session/stored-subscription.ts'
 import { hasPrefix } from '../topic/filter-name.ts'
-import { tellUnsubscribed } from './subscription-events.ts'
-import { nameFilter } from './subscription-name.ts'
+import { emitUnsubscribed } from './subscription-events.ts'
+import { resolveFilter } from './subscription-name.ts'
 
-interface Answers {
+interface Replies {
   sendUnsuback(packetId: number, reasonCodes: readonly number[]): void
 }
 
-interface Asked {
+interface QueuedPacket {
   readonly packet: UnsubscribePacket
-  readonly answers: Answers
+  readonly replies: Replies
 }
 
 /** Queues an UNSUBSCRIBE. Returns false if the queue is full. */
-export function takeUnsubscribe(session: SessionCore, packet: UnsubscribePacket, answers: Answers): boolean {
+export function queueUnsubscribe(session: SessionCore, packet: UnsubscribePacket, replies: Replies): boolean {
   const { filters } = packet
   return session.changes.add({
     handle: unsubscribe,
-    packet: { packet, answers },
+    packet: { packet, replies },
     filterCount: filters.length,
-    mayJoin: !filters.some(hasPrefix),
+    isBatchable: !filters.some(hasPrefix),
   })
 }
 
-async function unsubscribe(session: SessionCore, asked: readonly Asked[]): Promise<void> {
-  const names = asked.flatMap(({ packet }) => packet.filters)
+async function unsubscribe(session: SessionCore, queued: readonly QueuedPacket[]): Promise<void> {
+  const names = queued.flatMap(({ packet }) => packet.filters)
   const reasonCodes: number[] = []
   for (const slice of slicesOf(names, COMMIT_FILTERS_MAX)) {
     if (reasonCodes.length > 0) await session.context.changes.enter()
@@ -40,14 +40,14 @@ async function unsubscribe(session: SessionCore, asked: readonly Asked[]): Promi
     if (codes === undefined) return
     reasonCodes.push(...codes)
   }
-  for (const { packet, answers } of asked) answers.sendUnsuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
+  for (const { packet, replies } of queued) replies.sendUnsuback(packet.packetId, reasonCodes.splice(0, packet.filters.length))
   session.feeds.resume()
 }
 
 /** Ends subscriptions, and returns a reason code for each name. Undefined when the session was closed meanwhile. */
 async function end(session: SessionCore, names: readonly string[]): Promise<readonly number[] | undefined> {
   const { context } = session
-  const filters = names.map((name) => nameFilter(session, name)?.filter)
+  const filters = names.map((name) => resolveFilter(session, name)?.filter)
   const ending = filters.flatMap((filter) =>
     filter === undefined
       ? []
@@ -61,14 +61,14 @@ async function end(session: SessionCore, names: readonly string[]): Promise<read
     if (written.kind === 'fenced') session.link.takenOver()
   }
   await releaseExclusive(context, session.record, ending)
-  context.fanOut.settle(session)
+  context.fanOut.drain(session)
   if (session.closed) return undefined
   const reasonCodes = filters.map((filter) => {
     if (filter !== undefined && session.shared.remove(filter)) return REASON.success
     if (filter === undefined) return REASON.noSubscriptionExisted
     return session.replays.stop(filter) || removeSubscription(session, filter) ? REASON.success : REASON.noSubscriptionExisted
   })
-  tellUnsubscribed(session, filters, reasonCodes)
+  emitUnsubscribed(session, filters, reasonCodes)
   return reasonCodes
 }
 
@@ -83,7 +83,7 @@ export function removeSubscription(session: SessionCore, filter: string): boolea
 }
 
 /** Releases the exclusive filters among the ended subscriptions. */
-export async function releaseExclusive({ meta }: BrokerContext, owner: Session, ended: readonly Subscription[]): Promise<void> {
+export async function releaseExclusive({ meta }: MqttContext, owner: Session, ended: readonly Subscription[]): Promise<void> {
   const filters = ended.filter(({ exclusive }) => exclusive === true).map(({ filter }) => filter)
   if (filters.length > 0) await meta.exclusive.release(filters, owner)
 }

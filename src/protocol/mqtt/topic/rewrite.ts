@@ -47,7 +47,7 @@ export class TopicRewriter {
   }
 
   /** Invalidates cached destinations after a change of topic settings. */
-  renew(): void {
+  invalidate(): void {
     this.#rules = { ...this.#rules }
   }
 

@@ -3,7 +3,7 @@
 import type { Clock } from '#base/port/clock'
 
 /** After a commit this slow, the node may have been considered dead and its groups reassigned. */
-const HELD_UP_MS = 1_000
+const STALL_MS = 1_000
 const NO_IDS: readonly number[] = []
 
 /** The session whose packets are held. */
@@ -68,14 +68,14 @@ export class HeldPackets {
   }
 
   /** Removes the matching messages and returns their packet ids. */
-  withdraw(isConcerned: (packetId: number) => boolean): readonly number[] {
+  withdraw(matches: (packetId: number) => boolean): readonly number[] {
     const withdrawn: number[] = []
     for (const [at, packetId] of this.#leavingIds.entries()) {
-      if (packetId === 0 || this.#leaving[at] === undefined || !isConcerned(packetId)) continue
+      if (packetId === 0 || this.#leaving[at] === undefined || !matches(packetId)) continue
       this.#leaving[at] = undefined
       withdrawn.push(packetId)
     }
-    const isKept = this.#packetIds.map((packetId) => packetId === 0 || !isConcerned(packetId))
+    const isKept = this.#packetIds.map((packetId) => packetId === 0 || !matches(packetId))
     withdrawn.push(...this.#packetIds.filter((_, at) => !isKept[at]))
     this.#held = this.#held.filter((_, at) => isKept[at])
     this.#packetIds = this.#packetIds.filter((_, at) => isKept[at])
@@ -83,8 +83,8 @@ export class HeldPackets {
   }
 
   /** Makes the matching messages non-withdrawable. */
-  keep(isConcerned: (packetId: number) => boolean): void {
-    const unlessKept = (packetId: number): number => (packetId !== 0 && isConcerned(packetId) ? 0 : packetId)
+  keep(matches: (packetId: number) => boolean): void {
+    const unlessKept = (packetId: number): number => (packetId !== 0 && matches(packetId) ? 0 : packetId)
     this.#leavingIds = this.#leavingIds.map(unlessKept)
     this.#packetIds = this.#packetIds.map(unlessKept)
   }
@@ -106,9 +106,9 @@ export class HeldPackets {
         this.#sizeBytes = 0
         if (this.#needsCommit) {
           this.#needsCommit = false
-          const beganMs = this.#clock.monotonic()
+          const startedMs = this.#clock.monotonic()
           await this.#session.commit()
-          if (this.#clock.monotonic() - beganMs >= HELD_UP_MS) await this.#session.shared.confirm()
+          if (this.#clock.monotonic() - startedMs >= STALL_MS) await this.#session.shared.confirm()
         }
         if (this.#dropped) return
         for (const bytes of this.#leaving) if (bytes !== undefined) this.#session.link.sendBytes(bytes)

@@ -8,12 +8,12 @@ export interface InboundRelease {
   /** Published on this connection: counts against the Receive Maximum until PUBCOMP (section 4.9). */
   readonly counted: boolean
   /** The DUP flag was set, so an earlier connection's copy may still be stored. */
-  readonly isRepetition: boolean
+  readonly isDuplicate: boolean
   stored: boolean
   /** PUBREL came before the message was stored: it is settled after it. */
   releasing: boolean
   /** Inbound window tags of duplicates that arrived before the original was stored. Each gets a PUBREC. */
-  readonly repeated: number[]
+  readonly duplicateTags: number[]
 }
 
 export class InboundReleases {
@@ -34,18 +34,18 @@ export class InboundReleases {
    * new message would be dropped as a duplicate.
    */
   mayBeStored(packetId: number, refusal: string): boolean {
-    return refusal !== 'too-large' && refusal !== 'limit' && this.#releases.get(packetId)?.isRepetition === true
+    return refusal !== 'too-large' && refusal !== 'limit' && this.#releases.get(packetId)?.isDuplicate === true
   }
 
   /** A message of this connection. */
-  begin(packetId: number, log: LogId, isRepetition: boolean): void {
+  begin(packetId: number, log: LogId, isDuplicate: boolean): void {
     this.#counted++
-    this.#releases.set(packetId, { log, counted: true, isRepetition, stored: false, releasing: false, repeated: [] })
+    this.#releases.set(packetId, { log, counted: true, isDuplicate, stored: false, releasing: false, duplicateTags: [] })
   }
 
   /** A message of an earlier connection, which its log remembers. */
   restore(packetId: number, log: LogId): void {
-    this.#releases.set(packetId, { log, counted: false, isRepetition: false, stored: true, releasing: false, repeated: [] })
+    this.#releases.set(packetId, { log, counted: false, isDuplicate: false, stored: true, releasing: false, duplicateTags: [] })
   }
 
   end(packetId: number): void {

@@ -152,7 +152,7 @@ export class OutboundWindow {
   }
 
   #put(packetId: number, state: number, log: LogId, position: Position, group: number): void {
-    if (this.#tail - this.#head > this.#mask) this.#makeRoom()
+    if (this.#tail - this.#head > this.#mask) this.#grow()
     this.#consecutive = this.#head === this.#tail || (this.#consecutive && packetId === nextPacketId(this.#lastPacketId))
     const slot = this.#tail & this.#mask
     this.#packetIds[slot] = packetId
@@ -177,7 +177,7 @@ export class OutboundWindow {
   }
 
   /** Doubles the ring, or compacts it if half is holes, so one unacknowledged message cannot make it grow without bound. */
-  #makeRoom(): void {
+  #grow(): void {
     const span = this.#tail - this.#head
     const size = this.#size * 2 <= span ? this.#mask + 1 : (this.#mask + 1) * 2
     const old = {

@@ -4,7 +4,7 @@
 import type { LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { InFlight } from '#contract/record/session'
-import type { PatientReads } from '#messaging'
+import type { RetryingReads } from '#messaging'
 
 /** A message that was in flight when the earlier connection ended. */
 export type Unsent = InFlight & { readonly log: LogId }
@@ -12,7 +12,7 @@ export type Unsent = InFlight & { readonly log: LogId }
 /** What a resender needs of its session. */
 export interface ResendOutlet {
   /** Free window slots, given that `unsent` in-flight messages are not resent yet. PUBREL needs no slot. */
-  room(unsent: number): number
+  capacity(unsent: number): number
   resendRelease(packetId: number): void
   /** False when the client cannot take it. */
   resendRecord(entry: Unsent, batch: RecordBatch, cursor: RecordCursor): boolean
@@ -26,13 +26,13 @@ export interface ResendOutlet {
 const GROUP_MAX = 64
 
 export class Resender {
-  readonly #store: Pick<PatientReads, 'fetch'>
+  readonly #store: Pick<RetryingReads, 'fetch'>
   readonly #outlet: ResendOutlet
   #unsent: readonly Unsent[] = []
   #running = false
   #closed = false
 
-  constructor(store: Pick<PatientReads, 'fetch'>, outlet: ResendOutlet) {
+  constructor(store: Pick<RetryingReads, 'fetch'>, outlet: ResendOutlet) {
     this.#store = store
     this.#outlet = outlet
   }
@@ -73,10 +73,10 @@ export class Resender {
   }
 
   #nextGroup(): readonly Unsent[] {
-    let room = this.#outlet.room(this.#unsent.filter(({ released }) => !released).length)
+    let capacity = this.#outlet.capacity(this.#unsent.filter(({ released }) => !released).length)
     const group: Unsent[] = []
     for (const entry of this.#unsent) {
-      if (group.length === GROUP_MAX || (!entry.released && room-- <= 0)) break
+      if (group.length === GROUP_MAX || (!entry.released && capacity-- <= 0)) break
       group.push(entry)
     }
     return group

@@ -39,7 +39,7 @@ export class Leadership {
   }
 
   get isTransferring(): boolean {
-    return this.#transfer.isUnderWay
+    return this.#transfer.isInProgress
   }
 
   get hasCommittedInTerm(): boolean {
@@ -58,7 +58,7 @@ export class Leadership {
 
   end(): void {
     this.#options.replication.end()
-    this.reads.lose()
+    this.reads.failUnconfirmed()
     this.#transfer.end()
   }
 
@@ -103,7 +103,7 @@ export class Leadership {
   read(): ReadNumber {
     if (!this.hasCommittedInTerm) return this.reads.hold()
     const { log, membership } = this.#options
-    return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.ask(log.commit)
+    return membership.isOnlyVoter ? this.reads.confirm(log.commit) : this.reads.enqueue(log.commit)
   }
 
   /** Why a membership change cannot be proposed now; undefined if it can. */
@@ -118,7 +118,7 @@ export class Leadership {
     const { log, election, membership, replication } = this.#options
     const entry = log.append(election.term, 'conf', encodeConfChange(change))
     membership.appended(entry)
-    replication.touch()
+    replication.markDirty()
     return entry.index
   }
 
@@ -171,18 +171,18 @@ export class Leadership {
   /** Heartbeats also trigger retransmission, so only an idle group sends them less often. */
   get #heartbeatTicks(): number {
     const { log, timing } = this.#options
-    const isResting = log.commit === log.lastIndex && log.lastIndex === this.#lastIndexAtHeartbeat && !this.reads.isAsking
-    return (isResting && !this.isTransferring ? timing.restingHeartbeatTicks?.() : undefined) ?? timing.heartbeatTicks
+    const isIdle = log.commit === log.lastIndex && log.lastIndex === this.#lastIndexAtHeartbeat && !this.reads.hasUnconfirmed
+    return (isIdle && !this.isTransferring ? timing.idleHeartbeatTicks?.() : undefined) ?? timing.heartbeatTicks
   }
 
   #committed(): void {
     if (!this.hasCommittedInTerm) return
-    this.reads.askHeld(this.#options.log.commit)
+    this.reads.enqueueHeld(this.#options.log.commit)
     if (this.#options.membership.isOnlyVoter) this.#confirmReads()
   }
 
   #confirmReads(): void {
-    if (!this.reads.isAsking) return
+    if (!this.reads.hasUnconfirmed) return
     const { membership, replication } = this.#options
     // A sole voter is its own quorum and needs no heartbeat round.
     const own = membership.isOnlyVoter ? Number.MAX_SAFE_INTEGER : this.reads.round

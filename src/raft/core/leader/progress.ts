@@ -29,21 +29,21 @@ export class Progress {
   /** A probe is in flight. It is repeated after the next heartbeat response. */
   #paused = false
   /** An append must be sent even without new entries, because earlier ones may be lost. */
-  #owed = true
+  #mustSend = true
   #inflight: Inflight[] = []
   #inflightBytes = 0
   /** First index of the log store read in progress for this replica. */
   #loadingFrom: LogIndex | undefined
   /** The last commit index sent to the replica. */
-  #toldCommit: LogIndex = INDEX_NONE
+  #sentCommit: LogIndex = INDEX_NONE
   /** The request sequence number when `match` last advanced. Any later request must find the log at least that long. */
   #matchedAt = 0
   /** The highest committed index that the replica acknowledged in an earlier term. Its log can never be shorter. */
   readonly #floor: LogIndex
-  #forgetful = false
+  #lostLog = false
   #conflicting = false
   /** The replica has responded since the last quorum check. */
-  heard = true
+  recentlyActive = true
   /** The last heartbeat round that the replica acknowledged. */
   readRound = 0
 
@@ -58,7 +58,7 @@ export class Progress {
   }
 
   /** The index that counts towards the commit quorum: `match`, unless the replica is excluded. */
-  get counted(): LogIndex {
+  get quorumMatch(): LogIndex {
     return this.isExcluded ? INDEX_NONE : this.#match
   }
 
@@ -76,8 +76,8 @@ export class Progress {
   }
 
   /** The replica lost acknowledged entries. It counts towards no quorum and is sent only `logLost` notices. */
-  get isForgetful(): boolean {
-    return this.#forgetful
+  get hasLostLog(): boolean {
+    return this.#lostLog
   }
 
   /** The replica has committed entries that this leader lacks. It is sent nothing for the rest of the term, so that it keeps them. */
@@ -87,7 +87,7 @@ export class Progress {
 
   /** The replica counts towards no quorum. */
   get isExcluded(): boolean {
-    return this.#forgetful || this.#conflicting
+    return this.#lostLog || this.#conflicting
   }
 
   get loadingFrom(): LogIndex | undefined {
@@ -104,19 +104,19 @@ export class Progress {
   }
 
   /** Whether an append is due even without entries. */
-  owesNews(commit: LogIndex): boolean {
-    return this.#owed || this.#state === 'probe' || Math.min(commit, this.#next - 1) > this.#toldCommit
+  needsEmptyAppend(commit: LogIndex): boolean {
+    return this.#mustSend || this.#state === 'probe' || Math.min(commit, this.#next - 1) > this.#sentCommit
   }
 
   /** Records a sent append of `count` entries and `bytes` bytes. */
   sent(count: number, bytes: number, commit: LogIndex): void {
-    this.#owed = false
+    this.#mustSend = false
     if (this.#state === 'probe') {
       this.#paused = true
       return
     }
     this.#next += count
-    this.#toldCommit = Math.min(commit, this.#next - 1)
+    this.#sentCommit = Math.min(commit, this.#next - 1)
     if (count === 0) return
     this.#inflight.push({ lastIndex: this.#next - 1, bytes })
     this.#inflightBytes += bytes
@@ -125,13 +125,13 @@ export class Progress {
   /** Handles a heartbeat response: the replica is reachable, but earlier appends may have been lost. */
   resume(lastIndex: LogIndex): void {
     this.#paused = false
-    if (this.#match < lastIndex) this.#owed = true
+    if (this.#match < lastIndex) this.#mustSend = true
   }
 
   /** Returns false for a stale or duplicate acknowledgement. `sequence` is the leader's current request sequence number. */
   acknowledge(index: LogIndex, sequence = 0): boolean {
-    const isNews = index > this.#match
-    if (isNews) {
+    const hasAdvanced = index > this.#match
+    if (hasAdvanced) {
       this.#match = index
       this.#matchedAt = sequence
       this.#next = Math.max(this.#next, index + 1)
@@ -142,7 +142,7 @@ export class Progress {
       this.#inflightBytes -= (this.#inflight[freed++] as Inflight).bytes
     }
     if (freed > 0) this.#inflight.splice(0, freed)
-    return isNews
+    return hasAdvanced
   }
 
   /** Starts pipelining after `match`. */
@@ -180,12 +180,12 @@ export class Progress {
   }
 
   /** Whether the rejection of request `sequence`, with hint `probeIndex`, proves that the replica lost acknowledged entries. */
-  isAmnesia(probeIndex: LogIndex, sequence: number): boolean {
+  provesLogLoss(probeIndex: LogIndex, sequence: number): boolean {
     return (sequence > this.#matchedAt && probeIndex < this.#match) || probeIndex < this.#floor
   }
 
-  forget(): void {
-    this.#forgetful = true
+  markLogLost(): void {
+    this.#lostLog = true
   }
 
   markConflicting(): void {
@@ -204,11 +204,11 @@ export class Progress {
     this.#state = state
     this.#next = next
     this.#paused = false
-    this.#owed = state === 'probe'
+    this.#mustSend = state === 'probe'
     this.#inflight = []
     this.#inflightBytes = 0
     this.#loadingFrom = undefined
-    this.#toldCommit = INDEX_NONE
+    this.#sentCommit = INDEX_NONE
     assert(this.#match < this.#next, 'match is below next')
   }
 }

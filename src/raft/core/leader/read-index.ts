@@ -18,7 +18,7 @@ interface IndexedRead {
   readonly index: LogIndex
 }
 
-interface AskedRead extends IndexedRead {
+interface UnconfirmedRead extends IndexedRead {
   /** The first heartbeat round sent after the read arrived. */
   readonly round: number
 }
@@ -28,7 +28,7 @@ export class ReadQueue {
   /** Reads that arrived before the term's first commit, when the leader's commit index may still be stale. */
   #held: ReadNumber[] = []
   /** Reads that wait for a heartbeat round. In arrival order, so neither rounds nor indexes decrease. */
-  #asked: AskedRead[] = []
+  #unconfirmed: UnconfirmedRead[] = []
   /** Reads confirmed by a quorum, in arrival order. */
   #confirmed: IndexedRead[] = []
   #lost: ReadNumber[] = []
@@ -37,7 +37,7 @@ export class ReadQueue {
 
   /** Number of pending reads. */
   get count(): number {
-    return this.#held.length + this.#asked.length + this.#confirmed.length
+    return this.#held.length + this.#unconfirmed.length + this.#confirmed.length
   }
 
   get round(): number {
@@ -45,13 +45,13 @@ export class ReadQueue {
   }
 
   /** Whether reads wait for heartbeat responses. */
-  get isAsking(): boolean {
-    return this.#asked.length > 0
+  get hasUnconfirmed(): boolean {
+    return this.#unconfirmed.length > 0
   }
 
   /** Whether reads have come since the last round was sent. */
   get needsRound(): boolean {
-    const last = this.#asked.at(-1)
+    const last = this.#unconfirmed.at(-1)
     return last !== undefined && last.round > this.#round
   }
 
@@ -64,9 +64,9 @@ export class ReadQueue {
    * Queues a read for the next round. Each read records its own commit index: reusing an earlier read's index could return stale
    * state.
    */
-  ask(commit: LogIndex): ReadNumber {
+  enqueue(commit: LogIndex): ReadNumber {
     assert(this.#held.length === 0, 'reads held before the first commit of a term are asked with it')
-    this.#asked.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 })
+    this.#unconfirmed.push({ read: ++this.#lastRead, index: commit, round: this.#round + 1 })
     return this.#lastRead
   }
 
@@ -78,8 +78,8 @@ export class ReadQueue {
   }
 
   /** Queues the held reads once an entry of the leader's term is committed. */
-  askHeld(commit: LogIndex): void {
-    for (const read of this.#held) this.#asked.push({ read, index: commit, round: this.#round + 1 })
+  enqueueHeld(commit: LogIndex): void {
+    for (const read of this.#held) this.#unconfirmed.push({ read, index: commit, round: this.#round + 1 })
     this.#held = []
   }
 
@@ -90,15 +90,15 @@ export class ReadQueue {
   /** Confirms the reads up to a round that a quorum has acknowledged. */
   confirmTo(round: number): void {
     let count = 0
-    while (count < this.#asked.length && (this.#asked[count] as AskedRead).round <= round) count++
-    if (count > 0) this.#confirmed.push(...this.#asked.splice(0, count))
+    while (count < this.#unconfirmed.length && (this.#unconfirmed[count] as UnconfirmedRead).round <= round) count++
+    if (count > 0) this.#confirmed.push(...this.#unconfirmed.splice(0, count))
   }
 
   /** Fails the unconfirmed reads when leadership ends. Confirmed reads stay valid. */
-  lose(): void {
-    for (const { read } of this.#asked) this.#lost.push(read)
+  failUnconfirmed(): void {
+    for (const { read } of this.#unconfirmed) this.#lost.push(read)
     this.#lost.push(...this.#held)
-    this.#asked = []
+    this.#unconfirmed = []
     this.#held = []
   }
 

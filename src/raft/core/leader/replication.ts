@@ -29,7 +29,7 @@ export interface ReplicationOptions {
 const SKIPPED_MIN = 64
 
 const NO_ENTRIES: readonly Entry[] = Object.freeze([])
-const NOBODY: readonly NodeId[] = Object.freeze([])
+const NO_NODES: readonly NodeId[] = Object.freeze([])
 
 export class Replication {
   readonly #options: ReplicationOptions
@@ -40,8 +40,8 @@ export class Replication {
   #sequence = 0
   /** Something has changed since `flush`. */
   #isDirty = false
-  #forgetful: NodeId[] = []
-  #absent: readonly NodeId[] = NOBODY
+  #lostLogPeers: NodeId[] = []
+  #laggingPeers: readonly NodeId[] = NO_NODES
   /** The commit index at the previous quorum check. */
   #commitBefore: LogIndex = INDEX_NONE
 
@@ -54,12 +54,12 @@ export class Replication {
   }
 
   /** Members that, at the last quorum check, were inactive or lacked entries committed one check earlier. */
-  get absent(): readonly NodeId[] {
-    return this.#absent
+  get laggingPeers(): readonly NodeId[] {
+    return this.#laggingPeers
   }
 
   /** The first entry that some other member has not acknowledged; Infinity when there is no such member, or this replica does not lead. */
-  get firstLacked(): LogIndex {
+  get firstUnacknowledged(): LogIndex {
     let first = Number.POSITIVE_INFINITY
     for (const [node, { match }] of this.#progress) if (node !== this.#options.node) first = Math.min(first, match + 1)
     return first
@@ -83,7 +83,7 @@ export class Replication {
     for (const [other, { match }] of this.#progress)
       if (other !== node) this.#marks.remember(other, Math.min(match, log.commit), this.#term)
     this.#progress.clear()
-    this.#absent = NOBODY
+    this.#laggingPeers = NO_NODES
     this.#isDirty = false
   }
 
@@ -102,7 +102,7 @@ export class Replication {
   }
 
   /** Notes that there are new entries or a new commit index to send. */
-  touch(): void {
+  markDirty(): void {
     this.#isDirty = true
   }
 
@@ -111,10 +111,10 @@ export class Replication {
     assert(index <= this.#options.log.lastIndex, 'nobody acknowledges entries that the leader does not have')
     const progress = this.#progress.get(from)
     if (progress === undefined || progress.isExcluded) return false
-    progress.heard = true
-    const isNews = progress.acknowledge(index, this.#sequence)
+    progress.recentlyActive = true
+    const hasAdvanced = progress.acknowledge(index, this.#sequence)
     if (from !== this.#options.node) this.#followUp(progress)
-    return isNews && index > this.#options.log.commit && this.commit()
+    return hasAdvanced && index > this.#options.log.commit && this.commit()
   }
 
   /** `to` has committed entries beyond the end of this log. It is excluded, and shown the last entry here so that it can detect the conflict too. */
@@ -129,11 +129,11 @@ export class Replication {
   reject(from: NodeId, { index, hintIndex, hintTerm, sequence }: AppendResponse): void {
     const progress = this.#progress.get(from)
     if (progress === undefined || progress.isExcluded) return
-    progress.heard = true
-    if (progress.isAmnesia(hintIndex, sequence)) {
-      progress.forget()
-      this.#forgetful.push(from)
-      this.#tellLogLost(from, progress.acknowledged)
+    progress.recentlyActive = true
+    if (progress.provesLogLoss(hintIndex, sequence)) {
+      progress.markLogLost()
+      this.#lostLogPeers.push(from)
+      this.#sendLogLost(from, progress.acknowledged)
       return
     }
     // Local entries with a term above the hint's cannot match, so the next probe skips them all.
@@ -143,7 +143,7 @@ export class Replication {
   /** Commits the entries that a quorum has. Returns whether the commit index advanced. */
   commit(): boolean {
     const { log, membership } = this.#options
-    const committed = committedIndex(membership.voters, (voter) => this.#progress.get(voter)?.counted)
+    const committed = committedIndex(membership.voters, (voter) => this.#progress.get(voter)?.quorumMatch)
     // Entries of older terms are committed only indirectly, by a later entry of this term (Raft paper, figure 8).
     if (log.term(committed) !== this.#term || !log.commitTo(committed)) return false
     this.#isDirty = true
@@ -154,7 +154,7 @@ export class Replication {
   resume(from: NodeId, round: number): void {
     const progress = this.#progress.get(from)
     if (progress === undefined) return
-    progress.heard = true
+    progress.recentlyActive = true
     progress.resume(this.#options.log.lastIndex)
     if (!progress.isExcluded) progress.readRound = Math.max(progress.readRound, round)
     if (progress.match < this.#options.log.lastIndex || progress.state === 'probe') this.#isDirty = true
@@ -169,23 +169,24 @@ export class Replication {
   /** Whether a quorum has responded since the last call. */
   checkQuorum(): boolean {
     const { membership, node } = this.#options
-    const isHeard = (voter: NodeId): boolean => {
+    const isActive = (voter: NodeId): boolean => {
       const progress = this.#progress.get(voter)
-      return voter === node || (progress?.heard === true && !progress.isExcluded)
+      return voter === node || (progress?.recentlyActive === true && !progress.isExcluded)
     }
-    const result = voteResult(membership.voters, isHeard)
-    this.#look()
+    const result = voteResult(membership.voters, isActive)
+    this.#updateLaggingPeers()
     return result === 'won'
   }
 
-  #look(): void {
+  #updateLaggingPeers(): void {
     const { node, log } = this.#options
-    let absent = NOBODY
+    let laggingPeers = NO_NODES
     for (const [member, progress] of this.#progress) {
-      if (member !== node && (!progress.heard || progress.counted < this.#commitBefore)) absent = [...absent, member]
-      progress.heard = false
+      if (member !== node && (!progress.recentlyActive || progress.quorumMatch < this.#commitBefore))
+        laggingPeers = [...laggingPeers, member]
+      progress.recentlyActive = false
     }
-    this.#absent = absent
+    this.#laggingPeers = laggingPeers
     this.#commitBefore = log.commit
   }
 
@@ -221,19 +222,19 @@ export class Replication {
   }
 
   /** Returns the replicas newly found to have lost acknowledged entries. */
-  takeForgetful(): readonly NodeId[] {
-    const forgetful = this.#forgetful
-    this.#forgetful = []
-    return forgetful
+  takeLostLogPeers(): readonly NodeId[] {
+    const peers = this.#lostLogPeers
+    this.#lostLogPeers = []
+    return peers
   }
 
   /**
    * Whether a candidate's log is shorter than it once acknowledged to this replica; if so, notifies the candidate. `term` is the
    * candidate's term at the time of its request.
    */
-  accuses(from: NodeId, lastIndex: LogIndex, term: Term): boolean {
+  detectLogLoss(from: NodeId, lastIndex: LogIndex, term: Term): boolean {
     if (!this.#marks.isLost(from, lastIndex, term)) return false
-    this.#tellLogLost(from, this.#marks.indexOf(from))
+    this.#sendLogLost(from, this.#marks.indexOf(from))
     return true
   }
 
@@ -242,11 +243,11 @@ export class Replication {
     const { node, log, outbox } = this.#options
     for (const [to, progress] of this.#progress) {
       if (to === node || progress.isConflicting) continue
-      if (progress.isForgetful) {
-        this.#tellLogLost(to, progress.acknowledged)
+      if (progress.hasLostLog) {
+        this.#sendLogLost(to, progress.acknowledged)
         continue
       }
-      const commit = Math.min(progress.counted, log.commit)
+      const commit = Math.min(progress.quorumMatch, log.commit)
       const commitTerm = log.term(commit) ?? TERM_NONE
       outbox.send({ kind: 'heartbeatRequest', from: node, to, term: this.#term, commit, commitTerm, readRound: round })
     }
@@ -255,27 +256,27 @@ export class Replication {
   /** Sends missing entries to all followers, as far as their windows allow. */
   flush(): void {
     this.#isDirty = false
-    for (const [to, progress] of this.#progress) if (to !== this.#options.node) this.#sendWhatIsDue(to, progress)
+    for (const [to, progress] of this.#progress) if (to !== this.#options.node) this.#sendPending(to, progress)
   }
 
-  #sendWhatIsDue(to: NodeId, progress: Progress): void {
+  #sendPending(to: NodeId, progress: Progress): void {
     const { log, limits, outbox } = this.#options
     const last = this.#lastDue(to)
     while (!progress.isPaused) {
       const { next } = progress
-      if (next <= log.start.index || this.#isStranger(to, next) || this.#isFarBehind(to, next)) {
+      if (next <= log.start.index || this.#needsInitialConf(to, next) || this.#isFarBehind(to, next)) {
         this.#startSnapshot(to, progress)
         return
       }
-      const hasNews = next <= last && !progress.isFull(limits)
+      const hasEntries = next <= last && !progress.isFull(limits)
       // A probe loads nothing from the store, because the follower may turn out not to need those entries.
-      if (hasNews && next < log.heldFrom && progress.state === 'replicate') {
+      if (hasEntries && next < log.firstInMemory && progress.state === 'replicate') {
         progress.startLoad()
-        outbox.load({ to, from: next, end: Math.min(log.heldFrom, last + 1) })
+        outbox.load({ to, from: next, end: Math.min(log.firstInMemory, last + 1) })
         return
       }
-      const entries = hasNews && next >= log.heldFrom ? log.heldEntries(next, limits.messageBytesMax, last) : NO_ENTRIES
-      if (entries.length === 0 && !progress.owesNews(log.commit)) return
+      const entries = hasEntries && next >= log.firstInMemory ? log.entriesInMemory(next, limits.messageBytesMax, last) : NO_ENTRIES
+      if (entries.length === 0 && !progress.needsEmptyAppend(log.commit)) return
       this.#send(to, progress, entries)
       if (entries.length === 0) return
     }
@@ -291,7 +292,7 @@ export class Replication {
   }
 
   /** Whether an empty replica needs a snapshot to learn the initial members. A group started by a single node has them in no entry. */
-  #isStranger(to: NodeId, next: LogIndex): boolean {
+  #needsInitialConf(to: NodeId, next: LogIndex): boolean {
     if (next > INDEX_NONE + 1) return false
     const first = membersOf(this.#options.log.start.conf)
     return first.length > 0 && !first.includes(to)
@@ -300,7 +301,7 @@ export class Replication {
   /** Whether the replica may skip old entries that would have to be read from the store. */
   #isFarBehind(to: NodeId, next: LogIndex): boolean {
     const { log, skipsAhead } = this.#options
-    return next < log.heldFrom && log.commit - next > SKIPPED_MIN && skipsAhead(to)
+    return next < log.firstInMemory && log.commit - next > SKIPPED_MIN && skipsAhead(to)
   }
 
   #send(to: NodeId, progress: Progress, entries: readonly Entry[]): void {
@@ -328,13 +329,13 @@ export class Replication {
     })
   }
 
-  #tellLogLost(to: NodeId, index: LogIndex): void {
+  #sendLogLost(to: NodeId, index: LogIndex): void {
     this.#options.outbox.send({ kind: 'logLost', from: this.#options.node, to, term: this.#term, index })
   }
 
   /** Snapshots are expensive, so only an active replica gets one. */
   #startSnapshot(to: NodeId, progress: Progress): void {
-    if (!progress.heard) return
+    if (!progress.recentlyActive) return
     progress.awaitSnapshot()
     this.#options.outbox.snapshot(to)
   }
@@ -344,6 +345,6 @@ export class Replication {
     const { log } = this.#options
     const isReached = progress.match >= log.start.index
     if (progress.state === 'probe' || (progress.state === 'snapshot' && isReached)) progress.replicate()
-    if (progress.next <= log.lastIndex || progress.owesNews(log.commit)) this.#isDirty = true
+    if (progress.next <= log.lastIndex || progress.needsEmptyAppend(log.commit)) this.#isDirty = true
   }
 }

@@ -12,7 +12,7 @@ export class Transfer {
     return this.#to
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#to !== NODE_NONE
   }
 
@@ -27,6 +27,6 @@ export class Transfer {
 
   /** Aborts the transfer after `ticksMax`. */
   tick(ticksMax: number): void {
-    if (this.isUnderWay && ++this.#elapsedTicks >= ticksMax) this.end()
+    if (this.isInProgress && ++this.#elapsedTicks >= ticksMax) this.end()
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Leader election: when a replica campaigns, and how it handles votes and pre-votes.
-import type { Answer } from '../answer.ts'
+import type { Respond } from '../answer.ts'
 import type { RaftLog } from '../log.ts'
 import type { Membership } from '../membership.ts'
 import {
@@ -23,7 +23,7 @@ export interface CandidacyOptions {
   readonly guard: VoteGuard
   readonly membership: Membership
   readonly outbox: Outbox
-  readonly answer: Answer
+  readonly respond: Respond
   readonly rejoinIndex: LogIndex
 }
 
@@ -42,7 +42,7 @@ export class Candidacy {
     // A sole voter need not wait for the timeout: no other node can lead.
     if (membership.isOnlyVoter) {
       if (election.role !== 'candidate') this.campaign(false)
-    } else if (election.isTimedOut && this.#mayStand) this.#preCampaign()
+    } else if (election.isTimedOut && this.#mayCampaign) this.#preCampaign()
   }
 
   /**
@@ -51,7 +51,7 @@ export class Candidacy {
    */
   campaign(transfer: boolean): void {
     const { node, log, election, membership, outbox } = this.#options
-    if (!this.#mayStand || election.role === 'candidate' || election.role === 'leader') return
+    if (!this.#mayCampaign || election.role === 'candidate' || election.role === 'leader') return
     if (!transfer && !this.#guardAllows(log)) return
     election.campaign()
     const { term } = election
@@ -62,13 +62,13 @@ export class Candidacy {
   }
 
   onPreVoteRequest({ from, term, lastIndex, lastTerm }: PreVoteRequest): void {
-    const { node, log, election, guard, answer } = this.#options
+    const { node, log, election, guard, respond } = this.#options
     guard.observe(from, { lastIndex, lastTerm })
     const mayVote = term > election.term || (term === election.term && election.canVoteFor(from))
-    const granted = mayVote && !this.isRejoining && log.isCoveredBy(lastIndex, lastTerm) && this.#guardAllows({ lastIndex, lastTerm })
+    const granted = mayVote && !this.isRejoining && log.isUpToDate(lastIndex, lastTerm) && this.#guardAllows({ lastIndex, lastTerm })
     // A grant echoes the future term. A refusal carries the current one, so that a stale candidate learns it.
     const { commit, commitTerm } = log
-    answer({ kind: 'preVoteResponse', from: node, to: from, term: granted ? term : election.term, granted, commit, commitTerm })
+    respond({ kind: 'preVoteResponse', from: node, to: from, term: granted ? term : election.term, granted, commit, commitTerm })
   }
 
   onPreVoteResponse({ from, term, granted, commit, commitTerm }: PreVoteResponse): void {
@@ -84,12 +84,12 @@ export class Candidacy {
 
   /** A learner votes too: it may have been promoted without knowing it yet. */
   onVoteRequest({ from, term, lastIndex, lastTerm, transfer }: VoteRequest): void {
-    const { node, log, election, answer } = this.#options
+    const { node, log, election, respond } = this.#options
     // The target of a transfer has the whole log of the leader.
     const isAllowed = !this.isRejoining && (transfer || this.#guardAllows({ lastIndex, lastTerm }))
-    const granted = isAllowed && election.canVoteFor(from) && log.isCoveredBy(lastIndex, lastTerm)
+    const granted = isAllowed && election.canVoteFor(from) && log.isUpToDate(lastIndex, lastTerm)
     if (granted) election.grant(from)
-    answer({ kind: 'voteResponse', from: node, to: from, term, granted })
+    respond({ kind: 'voteResponse', from: node, to: from, term, granted })
   }
 
   /** Returns whether the election is won. */
@@ -102,7 +102,7 @@ export class Candidacy {
   }
 
   /** Only a voter with no pending snapshot and no committed but unapplied membership change may campaign. */
-  get #mayStand(): boolean {
+  get #mayCampaign(): boolean {
     const { log, membership } = this.#options
     return membership.isVoter && !this.isRejoining && log.installing === undefined && !membership.hasUnapplied(log.commit)
   }

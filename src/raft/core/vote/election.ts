@@ -8,11 +8,11 @@ import { type VoteResult, type VoterSets, voteResult } from '../quorum.ts'
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /** Picks a randomized election timeout in ticks. Called again after each role change. */
-export type DrawTimeout = () => number
+export type RandomTimeout = () => number
 
 export class Election {
   readonly #node: NodeId
-  readonly #drawTimeout: DrawTimeout
+  readonly #randomTimeout: RandomTimeout
   readonly #backoffMax: () => number
   #role: Role = 'follower'
   #term: Term
@@ -23,16 +23,16 @@ export class Election {
   /** Picked lazily, so a replica that never waits consumes no randomness. */
   #timeoutTicks: number | undefined
   /** The timeout is the short one that follows the loss of a leader. */
-  #isHurried = false
+  #isShortened = false
   #elapsedTicks = 0
   #termsWithoutLeader = 0
 
-  constructor(node: NodeId, term: Term, vote: NodeId, drawTimeout: DrawTimeout, backoffMax = (): number => 1) {
+  constructor(node: NodeId, term: Term, vote: NodeId, randomTimeout: RandomTimeout, backoffMax = (): number => 1) {
     assert(Number.isSafeInteger(term) && term >= 0, 'a term is a safe, non-negative integer')
     this.#node = node
     this.#term = term
     this.#vote = vote
-    this.#drawTimeout = drawTimeout
+    this.#randomTimeout = randomTimeout
     this.#backoffMax = backoffMax
   }
 
@@ -59,7 +59,7 @@ export class Election {
 
   /** Whether the election timeout has expired. */
   get isTimedOut(): boolean {
-    this.#timeoutTicks ??= this.#drawTimeout()
+    this.#timeoutTicks ??= this.#randomTimeout()
     const backoff = this.#termsWithoutLeader < 2 ? 1 : Math.min(2 ** (this.#termsWithoutLeader - 1), this.#backoffMax())
     return this.#elapsedTicks >= this.#timeoutTicks * backoff
   }
@@ -75,7 +75,7 @@ export class Election {
   /** Becomes a follower in a later term, with no vote cast. An existing follower's timer keeps running. */
   follow(term: Term): void {
     assert(term > this.#term, 'a replica joins only later terms')
-    this.#open(term, NODE_NONE)
+    this.#enterTerm(term, NODE_NONE)
     if (this.#role !== 'follower') this.#become('follower')
   }
 
@@ -84,7 +84,7 @@ export class Election {
     assert(this.#role === 'follower', 'only a follower has a leader to lose')
     this.#leader = NODE_NONE
     this.#timeoutTicks = this.#elapsedTicks + ticks
-    this.#isHurried = true
+    this.#isShortened = true
   }
 
   /** Becomes a follower within the same term. */
@@ -99,7 +99,7 @@ export class Election {
     if (this.#role !== 'follower') this.#become('follower')
     this.#leader = leader
     this.#termsWithoutLeader = 0
-    this.#waitAnew()
+    this.#restartTimer()
   }
 
   /** Starts a pre-vote. Term and vote are unchanged. */
@@ -113,7 +113,7 @@ export class Election {
   /** Increments the term and votes for itself. The vote is tallied by `count` once it is durable. */
   campaign(): void {
     assert(this.#role !== 'leader', 'a leader does not campaign against itself')
-    this.#open(this.#term + 1, this.#node)
+    this.#enterTerm(this.#term + 1, this.#node)
     this.#become('candidate')
   }
 
@@ -126,7 +126,7 @@ export class Election {
   grant(candidate: NodeId): void {
     assert(this.canVoteFor(candidate), 'a vote is given once in a term')
     this.#vote = candidate
-    this.#waitAnew()
+    this.#restartTimer()
   }
 
   /** Tallies a vote. Only a voter's first response counts. */
@@ -144,13 +144,13 @@ export class Election {
   }
 
   /** Restarts the timer, restoring the full timeout if it was shortened. */
-  #waitAnew(): void {
+  #restartTimer(): void {
     this.#elapsedTicks = 0
-    if (this.#isHurried) this.#timeoutTicks = undefined
-    this.#isHurried = false
+    if (this.#isShortened) this.#timeoutTicks = undefined
+    this.#isShortened = false
   }
 
-  #open(term: Term, vote: NodeId): void {
+  #enterTerm(term: Term, vote: NodeId): void {
     assert(Number.isSafeInteger(term), 'a term is a safe integer')
     this.#term = term
     this.#vote = vote
@@ -163,6 +163,6 @@ export class Election {
     this.#votes.clear()
     this.#elapsedTicks = 0
     this.#timeoutTicks = undefined
-    this.#isHurried = false
+    this.#isShortened = false
   }
 }

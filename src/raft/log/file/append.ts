@@ -31,7 +31,7 @@ export interface EncodedFrame {
 }
 
 /** The header fields that are known only just before the frame is written. */
-export interface FramePlace {
+export interface FramePlacement {
   readonly position: LogPosition
   readonly durable: LogPosition
   readonly previous: number
@@ -60,11 +60,11 @@ export function encodeFrame(
 }
 
 /** Completes the header. Returns its crc, which the next frame carries. */
-export function sealFrame(frame: EncodedFrame, place: FramePlace): number {
+export function sealFrame(frame: EncodedFrame, placement: FramePlacement): number {
   const { head } = frame
-  writeUint64(head, place.position, FRAME_AT.position)
-  writeUint64(head, place.durable, FRAME_AT.durable)
-  head.writeUInt32BE(place.previous, FRAME_AT.previous)
+  writeUint64(head, placement.position, FRAME_AT.position)
+  writeUint64(head, placement.durable, FRAME_AT.durable)
+  head.writeUInt32BE(placement.previous, FRAME_AT.previous)
   const crc = crc32c(head, 0, 0, FRAME_AT.crc)
   head.writeUInt32BE(crc, FRAME_AT.crc)
   return crc

@@ -4,7 +4,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
-export const damaged = (path: string, offset: number, text: string): PlatformError =>
+export const corruptLogError = (path: string, offset: number, text: string): PlatformError =>
   new PlatformError(
     ERROR_CODES.dataDamaged,
     `log file ${path} is corrupt at byte ${offset}: ${text}. Nothing was changed. Restore the file from a copy made after the node last ran, ` +

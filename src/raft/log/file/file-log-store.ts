@@ -5,7 +5,7 @@
 import { assert, must } from '#base/assert'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Slots } from '#base/pace/slots'
+import type { Semaphore } from '#base/pace/slots'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Entry, GroupId, LogIndex, Term } from '../../core/message.ts'
@@ -14,14 +14,14 @@ import type {
   EntryPiece,
   GroupWrite,
   HeldLog,
-  LogDamage,
+  LogCorruption,
   LogPressure,
   LogScrub,
   LogStore,
   LogUsage,
-  Pace,
   RecoveredGroup,
   StoredGroup,
+  Throttle,
   TornTail,
 } from '../../log-store.ts'
 import { type EncodedFrame, encodeFrame, sealFrame } from './append.ts'
@@ -32,7 +32,7 @@ import { encodeSegmentHeader, FRAME, type LogPosition, segmentName } from './fra
 import { type GroupLog, GroupTable, type RecoveredLog } from './group-table.ts'
 import { IndexFiles } from './index/index-files.ts'
 import { IndexPages } from './index/index-pages.ts'
-import { isWhole, type Piece, readEntries } from './read.ts'
+import { isIntact, type Piece, readEntries } from './read.ts'
 import { readPieces } from './read-pieces.ts'
 import { Segment, segmentAt } from './segment.ts'
 import { copySegments } from './segment-copy.ts'
@@ -53,13 +53,13 @@ export interface FileLogOptions {
    * Concurrency limits shared by many stores, which bound their open files. Reads have their own limit, because a repairing read waits
    * for a write.
    */
-  readonly slots?: { readonly changes: Slots; readonly reads: Slots }
+  readonly slots?: { readonly changes: Semaphore; readonly reads: Semaphore }
 }
 
 const SEGMENT_BYTES_DEFAULT = 64 * 1024 * 1024
 const IDLE_MS_DEFAULT = 100
 /** Bytes read at once while searching for corrupt entries. */
-const MEND_BYTES = 1024 * 1024
+const REPAIR_READ_BYTES = 1024 * 1024
 
 export class FileLogStore implements LogStore {
   readonly #disk: Disk
@@ -82,7 +82,7 @@ export class FileLogStore implements LogStore {
   /** Everything before this position is durable. */
   #durable: LogPosition = 0
   /** The clean-shutdown marker exists and must be removed before the first write. */
-  #cleanEndStands = false
+  #hasCleanEnd = false
   /** The disk itself shows that the whole log is durable. */
   #marked = true
   #state: 'new' | 'open' | 'closed' = 'new'
@@ -114,7 +114,7 @@ export class FileLogStore implements LogStore {
   async open(): Promise<readonly RecoveredGroup[]> {
     assert(this.#state === 'new', 'a log store is opened once')
     this.#state = 'open'
-    return this.#alone(async () => {
+    return this.#exclusive(async () => {
       const names = await this.#disk.list(this.#directory)
       // A non-empty directory was synced before its files were created.
       if (names.length === 0) await this.#disk.makeDirectory(this.#directory)
@@ -129,7 +129,7 @@ export class FileLogStore implements LogStore {
       })
       this.#segments = recovered.segments
       this.#chain = recovered.chain
-      this.#cleanEndStands = clean !== undefined
+      this.#hasCleanEnd = clean !== undefined
       this.#marked = recovered.marked
       this.#tornTail = recovered.tornTail
       if (this.#segments.length === 0) await this.#createSegment(0)
@@ -140,7 +140,7 @@ export class FileLogStore implements LogStore {
   }
 
   write(batch: readonly GroupWrite[], { sync }: { readonly sync: boolean }): Promise<void> {
-    return this.#alone(async () => {
+    return this.#exclusive(async () => {
       const rest = this.#ahead.onWrite(batch)
       this.#table.check(rest)
       const frame = rest.length === 0 ? undefined : this.#encode(rest)
@@ -154,7 +154,7 @@ export class FileLogStore implements LogStore {
         this.#ahead.onSyncing()
         await synced
       }
-      this.#ahead.onWriteOver()
+      this.#ahead.onWriteDone()
       // Entries become readable only after the requested sync.
       if (frame !== undefined) this.#table.apply(frame.head)
       this.#armIdleTimer()
@@ -193,11 +193,11 @@ export class FileLogStore implements LogStore {
   async #read(group: GroupId, from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]> {
     this.#checkUsable()
     assert(from < to, 'a read names at least one entry')
-    const source = { segments: this.#segments, pages: this.#pages, mend: (piece: Piece) => this.#mend(group, piece) }
+    const source = { segments: this.#segments, pages: this.#pages, repair: (piece: Piece) => this.#repair(group, piece) }
     return readEntries(source, this.#held(group, from, to), from, to, bytesMax)
   }
 
-  async readOwn(group: GroupId, index: LogIndex): Promise<Buffer> {
+  async readLocal(group: GroupId, index: LogIndex): Promise<Buffer> {
     this.#checkUsable()
     const [entry] = await readEntries(
       { segments: this.#segments, pages: this.#pages },
@@ -210,11 +210,11 @@ export class FileLogStore implements LogStore {
   }
 
   /** Overwrites a corrupt entry in place with a peer's copy, if there is one. The caller pins the segment. */
-  async #mend(group: GroupId, piece: Piece): Promise<Buffer | undefined> {
+  async #repair(group: GroupId, piece: Piece): Promise<Buffer | undefined> {
     const { segment, position, entry } = piece
-    const data = await this.#copies?.fetch(group, entry.index, (copy) => isWhole(piece, copy))
+    const data = await this.#copies?.fetch(group, entry.index, (copy) => isIntact(piece, copy))
     if (data !== undefined)
-      await this.#alone(async () => {
+      await this.#exclusive(async () => {
         await segment.file.write(position - segment.base, [data])
         await segment.file.sync()
       })
@@ -265,7 +265,7 @@ export class FileLogStore implements LogStore {
   }
 
   async reclaim(): Promise<void> {
-    return this.#alone(async () => {
+    return this.#exclusive(async () => {
       const needed = this.#firstNeeded()
       if (needed === this.#segments[0]) return
       // Record the new first segment before deleting older ones, so that recovery can tell a lost file from a reclaimed one.
@@ -285,16 +285,16 @@ export class FileLogStore implements LogStore {
     })
   }
 
-  beginFile(): Promise<void> {
-    return this.#alone(async () => {
+  rollSegment(): Promise<void> {
+    return this.#exclusive(async () => {
       if (this.#active().size > this.#active().openingEnd) await this.#roll()
     })
   }
 
   /** Reports at most one flaw per closed segment and one per index. Reads verify entries independently of this. */
-  async scrub(pace: Pace): Promise<LogScrub> {
+  async scrub(throttle: Throttle): Promise<LogScrub> {
     this.#checkUsable()
-    const damaged: LogDamage[] = []
+    const corrupt: LogCorruption[] = []
     const verified = this.#table.closed()
     for (const segment of this.#segments.slice(0, -1)) {
       if (this.#state === 'closed') break
@@ -302,24 +302,24 @@ export class FileLogStore implements LogStore {
       segment.pin()
       try {
         const indexPath = this.#disk.fullPath(segment.indexPath)
-        let flaws = await scrubSegment(segment, indexPath, pace)
-        if (flaws.length > 0 && (await this.#mendAll(segment, pace))) flaws = await scrubSegment(segment, indexPath, pace)
-        for (const flaw of flaws) damaged.push({ ...flaw, entries: this.#table.entriesIn(segment) })
+        let flaws = await scrubSegment(segment, indexPath, throttle)
+        if (flaws.length > 0 && (await this.#repairAll(segment, throttle))) flaws = await scrubSegment(segment, indexPath, throttle)
+        for (const flaw of flaws) corrupt.push({ ...flaw, entries: this.#table.entriesIn(segment) })
       } finally {
         await segment.unpin()
       }
     }
-    return { damaged, verified }
+    return { damaged: corrupt, verified }
   }
 
   /** Reads all entries of a closed segment, which repairs the corrupt ones. Returns false if there are no peers to repair from. */
-  async #mendAll(segment: Segment, pace: Pace): Promise<boolean> {
+  async #repairAll(segment: Segment, throttle: Throttle): Promise<boolean> {
     if (this.#copies === undefined) return false
     for (const { group, from, to } of this.#table.entriesIn(segment))
       try {
         for (let index = from; index < to; ) {
-          const entries = await this.read(group, index, to, MEND_BYTES)
-          await pace(entries.reduce((bytes, { data }) => bytes + data.length, 0))
+          const entries = await this.read(group, index, to, REPAIR_READ_BYTES)
+          await throttle(entries.reduce((bytes, { data }) => bytes + data.length, 0))
           index += entries.length
         }
       } catch (error) {
@@ -336,15 +336,15 @@ export class FileLogStore implements LogStore {
           resolve({ copy: copySegments(this.#segments), release })
         })
       // Takes no slot: all stores are held at once, and holding does no I/O.
-      this.#alone(held, false).catch(reject)
+      this.#exclusive(held, false).catch(reject)
     })
   }
 
   async close(): Promise<void> {
-    await this.#alone(async () => {
+    await this.#exclusive(async () => {
       this.#state = 'closed'
       this.#idleTimer?.cancel()
-      if (!this.#cleanEndStands) {
+      if (!this.#hasCleanEnd) {
         await this.#sync()
         await this.#cleanEnd.write({ position: this.#active().end, chain: this.#chain })
       }
@@ -390,7 +390,7 @@ export class FileLogStore implements LogStore {
     const index = await this.#table.encodeIndex(closed, chain, () => new Promise((resolve) => this.#clock.endOfTurn(resolve)))
     await this.#createSegment(closed.end)
     await this.#indexes.write(closed, index)
-    this.#table.adoptMade(closed, index, chain)
+    this.#table.adoptNew(closed, index, chain)
   }
 
   async #createSegment(base: LogPosition): Promise<void> {
@@ -420,9 +420,9 @@ export class FileLogStore implements LogStore {
   }
 
   async #removeCleanEnd(): Promise<void> {
-    if (!this.#cleanEndStands) return
+    if (!this.#hasCleanEnd) return
     await this.#cleanEnd.remove()
-    this.#cleanEndStands = false
+    this.#hasCleanEnd = false
   }
 
   async #sync(): Promise<void> {
@@ -434,7 +434,7 @@ export class FileLogStore implements LogStore {
 
   /** Appends a frame that proves the earlier ones durable, so that corruption of the last one is not mistaken for a torn write. */
   #mark(): Promise<void> {
-    return this.#alone(async () => {
+    return this.#exclusive(async () => {
       await this.#sync()
       await this.#append(encodeFrame(FRAME.mark, [], this.#table.keeps))
       await this.#sync()
@@ -460,7 +460,7 @@ export class FileLogStore implements LogStore {
   readonly #onMarkFailed = (error: unknown): void => assert(this.#failure === error, 'a mark that fails poisons the store')
 
   /** Runs a file-changing operation after all earlier ones. A failure poisons the store. */
-  async #alone<T>(work: () => Promise<T>, takesSlot = true): Promise<T> {
+  async #exclusive<T>(work: () => Promise<T>, takesSlot = true): Promise<T> {
     while (this.#busy !== undefined) await this.#busy
     this.#checkUsable()
     let release = (): void => {}

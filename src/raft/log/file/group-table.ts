@@ -4,7 +4,7 @@
 import { assert, must } from '#base/assert'
 import { readUint64 } from '#base/binary/bytes'
 import { type ConfState, type GroupId, HARD_STATE_NONE, type LogIndex, type LogStart, START_NONE, type Term } from '../../core/message.ts'
-import type { GroupWrite, LogDamage, LogPressure, LogScrub, RecoveredGroup } from '../../log-store.ts'
+import type { GroupWrite, LogCorruption, LogPressure, LogScrub, RecoveredGroup } from '../../log-store.ts'
 import {
   CONF_FIXED_BYTES,
   entryKindOf,
@@ -129,18 +129,18 @@ export class GroupTable {
   adopt(segment: Segment, index: Buffer, chain: number): boolean {
     const { base, size, headerCrc } = segment
     const groups = decodeIndex(index, { base, size, headerCrc, chain })
-    if (groups !== undefined) this.#takeOver(segment, groups, chain)
+    if (groups !== undefined) this.#load(segment, groups, chain)
     return groups !== undefined
   }
 
   /** Loads an index that was just encoded, without verifying its pages. */
-  adoptMade(segment: Segment, index: Buffer, chain: number): void {
+  adoptNew(segment: Segment, index: Buffer, chain: number): void {
     const { base, size, headerCrc } = segment
     const groups = decodeIndexHead(index, { base, size, headerCrc, chain })
-    this.#takeOver(segment, must(groups, 'an index that was just made is right'), chain)
+    this.#load(segment, must(groups, 'an index that was just made is right'), chain)
   }
 
-  #takeOver(segment: Segment, groups: readonly StoredGroup[], chain: number): void {
+  #load(segment: Segment, groups: readonly StoredGroup[], chain: number): void {
     segment.endCrc = chain
     for (const stored of groups) this.#obtain(stored.group).entries.adopt(segment, stored)
   }
@@ -186,10 +186,10 @@ export class GroupTable {
   }
 
   /** What a closed segment holds of each group. */
-  entriesIn(segment: Segment): LogDamage['entries'] {
+  entriesIn(segment: Segment): LogCorruption['entries'] {
     return this.#sorted().flatMap(({ group, entries }) => {
-      const stretch = entries.stretchIn(segment)
-      return stretch === undefined ? [] : [{ group, from: stretch.first, to: stretch.last + 1 }]
+      const range = entries.rangeIn(segment)
+      return range === undefined ? [] : [{ group, from: range.first, to: range.last + 1 }]
     })
   }
 

@@ -2,9 +2,9 @@
 // Reads byte ranges of entries, coalesced into few disk reads. The caller verifies them with its own checksums.
 import { must } from '#base/assert'
 import type { EntryPiece } from '../../log-store.ts'
-import { damaged } from './damage.ts'
+import { corruptLogError } from './damage.ts'
 import type { GroupLog } from './group-table.ts'
-import type { Stretch } from './index/group-entries.ts'
+import type { SegmentRange } from './index/group-entries.ts'
 import type { IndexPages } from './index/index-pages.ts'
 import { ROW_BYTES } from './index/segment-index.ts'
 import type { ReadSource } from './read.ts'
@@ -36,7 +36,7 @@ export async function readPieces(
   const from = must(pieces[0], 'a read names at least one piece').index
   const to = (pieces.at(-1) as EntryPiece).index + 1
   // Segments are selected and pinned synchronously, so later log changes cannot affect this read.
-  const stretches = entries.stretches(from, to).map((stretch) => ({ ...stretch }))
+  const ranges = entries.ranges(from, to).map((range) => ({ ...range }))
   const offsets: number[] = []
   const recentPlan = new Plan(pieces, offsets)
   for (let at = 0; at < pieces.length; at++) {
@@ -45,12 +45,12 @@ export async function readPieces(
     const segment = segmentAt(segments, recent.position(index))
     recentPlan.add(at, segment, recent.position(index) - segment.base, recent.length(index))
   }
-  const pinned = new Set([...stretches, ...recentPlan.runs].map(({ segment }) => segment))
+  const pinned = new Set([...ranges, ...recentPlan.runs].map(({ segment }) => segment))
   for (const segment of pinned) segment.pin()
   try {
     const plan = new Plan(pieces, offsets)
     let at = 0
-    for (const stretch of stretches) at = await planStretch(plan, pages, stretch, pieces, at)
+    for (const range of ranges) at = await planRange(plan, pages, range, pieces, at)
     return await readRuns([...plan.runs, ...recentPlan.runs], pieces, offsets)
   } finally {
     for (const segment of pinned) await segment.unpin()
@@ -74,7 +74,8 @@ class Plan {
     const piece = this.#pieces[at] as EntryPiece
     const start = entryOffset + piece.offset
     const end = start + piece.length
-    if (end > entryOffset + entryLength) throw damaged(segment.fullPath, start, `entry ${piece.index} is too short for the requested range`)
+    if (end > entryOffset + entryLength)
+      throw corruptLogError(segment.fullPath, start, `entry ${piece.index} is too short for the requested range`)
     this.#offsets[at] = start
     const run = this.runs.at(-1)
     if (run?.segment !== segment || start < run.end || start - run.end > GAP_BYTES_MAX || end - run.start > RUN_BYTES_MAX)
@@ -87,15 +88,15 @@ class Plan {
 }
 
 /** Adds the pieces from number `from` on that lie in the range. Returns the number of the next piece. */
-async function planStretch(plan: Plan, pages: IndexPages, stretch: Stretch, pieces: readonly EntryPiece[], from: number): Promise<number> {
+async function planRange(plan: Plan, pages: IndexPages, range: SegmentRange, pieces: readonly EntryPiece[], from: number): Promise<number> {
   let at = from
-  while (at < pieces.length && (pieces[at] as EntryPiece).index <= stretch.last) {
+  while (at < pieces.length && (pieces[at] as EntryPiece).index <= range.last) {
     const first = (pieces[at] as EntryPiece).index
-    const rows = await pages.rows(stretch, first)
-    const end = Math.min(first + rows.count, stretch.last + 1)
+    const rows = await pages.rows(range, first)
+    const end = Math.min(first + rows.count, range.last + 1)
     for (; at < pieces.length && (pieces[at] as EntryPiece).index < end; at++) {
       const row = rows.at + ((pieces[at] as EntryPiece).index - first) * ROW_BYTES
-      plan.add(at, stretch.segment, rows.bytes.readUInt32BE(row), rows.bytes.readUInt32BE(row + 4))
+      plan.add(at, range.segment, rows.bytes.readUInt32BE(row), rows.bytes.readUInt32BE(row + 4))
     }
   }
   return at
@@ -108,7 +109,8 @@ async function readRuns(runs: readonly Run[], pieces: readonly EntryPiece[], off
     const read = await Promise.all(some.map(({ segment, start, end }) => segment.file.read(start, end - start)))
     for (const [place, bytes] of read.entries()) {
       const { segment, start, end, first, count } = some[place] as Run
-      if (bytes.length !== end - start) throw damaged(segment.fullPath, start + bytes.length, 'the file ends before its last entry does')
+      if (bytes.length !== end - start)
+        throw corruptLogError(segment.fullPath, start + bytes.length, 'the file ends before its last entry does')
       for (let piece = first; piece < first + count; piece++) {
         const offset = (offsets[piece] as number) - start
         found.push(bytes.subarray(offset, offset + (pieces[piece] as EntryPiece).length))

@@ -5,10 +5,10 @@
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { Entry, LogIndex } from '../../core/message.ts'
-import { damaged } from './damage.ts'
+import { corruptLogError } from './damage.ts'
 import { entryKindOf, type LogPosition } from './frame.ts'
 import type { GroupLog } from './group-table.ts'
-import type { Stretch } from './index/group-entries.ts'
+import type { SegmentRange } from './index/group-entries.ts'
 import type { IndexPages } from './index/index-pages.ts'
 import { ROW_BYTES, termAt } from './index/segment-index.ts'
 import { type Segment, segmentAt } from './segment.ts'
@@ -43,31 +43,31 @@ export interface ReadSource {
   readonly segments: readonly Segment[]
   readonly pages: IndexPages
   /** Fetches a peer's copy of a corrupt entry, if there is one. */
-  readonly mend?: (piece: Piece) => Promise<Buffer | undefined>
+  readonly repair?: (piece: Piece) => Promise<Buffer | undefined>
 }
 
 /** Entries from `from`, at least one, then as many before `to` as fit into `bytesMax`. The range is held by `log`. */
 export async function readEntries(
-  { segments, pages, mend }: ReadSource,
+  { segments, pages, repair }: ReadSource,
   log: GroupLog,
   from: LogIndex,
   to: LogIndex,
   bytesMax: number,
 ): Promise<readonly Entry[]> {
   // The read is planned and its segments are pinned synchronously, so later log changes cannot affect it.
-  const stretches = log.entries.stretches(from, to).map((stretch) => ({ ...stretch }))
+  const ranges = log.entries.ranges(from, to).map((range) => ({ ...range }))
   const recent = recentPieces(segments, log, from, to, bytesMax)
-  const pinned = new Set([...stretches, ...recent].map(({ segment }) => segment))
+  const pinned = new Set([...ranges, ...recent].map(({ segment }) => segment))
   for (const segment of pinned) segment.pin()
   try {
     const plan = new Plan(bytesMax)
-    for (const stretch of stretches) {
+    for (const range of ranges) {
       if (plan.full) break
-      await planStretch(plan, pages, stretch, Math.max(from, stretch.first), Math.min(to, stretch.last + 1))
+      await planRange(plan, pages, range, Math.max(from, range.first), Math.min(to, range.last + 1))
     }
     for (const piece of recent) if (!plan.full) plan.add(piece)
     const entries: Entry[] = []
-    for (const run of plan.runs) await readRun(run, entries, mend)
+    for (const run of plan.runs) await readRun(run, entries, repair)
     return entries
   } finally {
     for (const segment of pinned) await segment.unpin()
@@ -127,10 +127,10 @@ function recentPieces(segments: readonly Segment[], log: GroupLog, from: LogInde
   return pieces
 }
 
-async function planStretch(plan: Plan, pages: IndexPages, stretch: Stretch, from: LogIndex, to: LogIndex): Promise<void> {
-  const { segment, stored } = stretch
+async function planRange(plan: Plan, pages: IndexPages, range: SegmentRange, from: LogIndex, to: LogIndex): Promise<void> {
+  const { segment, stored } = range
   for (let index = from; index < to && !plan.full; ) {
-    const { bytes, at, count } = await pages.rows(stretch, index)
+    const { bytes, at, count } = await pages.rows(range, index)
     const end = Math.min(to, index + count)
     for (let row = at; index < end && !plan.full; index++, row += ROW_BYTES) {
       const kind = must(entryKindOf(bytes.readUInt8(row + 12)), 'only entries are in an index')
@@ -159,15 +159,15 @@ async function storedBytesOf({ segment, pieces }: Run): Promise<readonly Buffer[
   return (await segment.file.readParts(start - segment.base, gapsAndPieces)).filter((_, at) => at % 2 === 1)
 }
 
-async function readRun(run: Run, into: Entry[], mend: ReadSource['mend']): Promise<void> {
+async function readRun(run: Run, into: Entry[], repair: ReadSource['repair']): Promise<void> {
   const { segment, pieces } = run
   const found = await storedBytesOf(run)
   for (let at = 0; at < pieces.length; at++) {
     const piece = pieces[at]!
     const stored = found[at]!
-    const data = isWhole(piece, stored) ? stored : await mend?.(piece)
+    const data = isIntact(piece, stored) ? stored : await repair?.(piece)
     if (data === undefined)
-      throw damaged(
+      throw corruptLogError(
         segment.fullPath,
         piece.position - segment.base,
         `entry ${piece.entry.index} does not match the checksum it was written with`,
@@ -177,5 +177,5 @@ async function readRun(run: Run, into: Entry[], mend: ReadSource['mend']): Promi
   }
 }
 
-export const isWhole = ({ length, crc }: Pick<Piece, 'length' | 'crc'>, data: Buffer): boolean =>
+export const isIntact = ({ length, crc }: Pick<Piece, 'length' | 'crc'>, data: Buffer): boolean =>
   data.length === length && crc32c(data) === crc

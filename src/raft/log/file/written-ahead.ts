@@ -18,7 +18,7 @@ export class WrittenAhead {
   #offered: readonly GroupWrite[] = []
   #heads: Buffer[] = []
   /** Never rejects. */
-  #underWay: Promise<void> | undefined
+  #inFlight: Promise<void> | undefined
   #failure: { readonly error: unknown } | undefined
   /** The phase of the current write. */
   #phase: 'none' | 'appending' | 'syncing' = 'none'
@@ -29,7 +29,7 @@ export class WrittenAhead {
 
   /** No frame was started since the last `settle`. */
   get isSettled(): boolean {
-    return this.#underWay === undefined && this.#heads.length === 0 && this.#failure === undefined
+    return this.#inFlight === undefined && this.#heads.length === 0 && this.#failure === undefined
   }
 
   /** Starts a write, and returns the part of its batch that was not written ahead. */
@@ -54,14 +54,14 @@ export class WrittenAhead {
     this.#begin()
   }
 
-  onWriteOver(): void {
+  onWriteDone(): void {
     this.#phase = 'none'
     this.#offered = []
   }
 
   /** Resolves with the heads of the frames, in their order, when all are in the file. Rejects when one could not be written. */
   async settle(): Promise<readonly Buffer[]> {
-    await this.#underWay
+    await this.#inFlight
     if (this.#failure !== undefined) throw this.#failure.error
     const heads = this.#heads
     this.#heads = []
@@ -85,7 +85,7 @@ export class WrittenAhead {
   }
 
   #begin(): void {
-    if (this.#phase !== 'syncing' || this.#underWay !== undefined || this.#offered.length === 0 || this.#failure !== undefined) return
+    if (this.#phase !== 'syncing' || this.#inFlight !== undefined || this.#offered.length === 0 || this.#failure !== undefined) return
     const batch = this.#unwritten(this.#offered)
     this.#offered = []
     const appended = batch.length === 0 ? undefined : this.#append(batch)
@@ -94,15 +94,15 @@ export class WrittenAhead {
       const { index, term } = must(entries.at(-1), 'only entries are written ahead')
       this.#last.set(group, { index, term })
     }
-    this.#underWay = appended.then(
+    this.#inFlight = appended.then(
       (head) => {
         this.#heads.push(head)
-        this.#underWay = undefined
+        this.#inFlight = undefined
         this.#begin()
       },
       (error: unknown) => {
         this.#failure = { error }
-        this.#underWay = undefined
+        this.#inFlight = undefined
       },
     )
   }

@@ -42,7 +42,7 @@ export interface ForwardingOptions extends ForwardingPeers {
   readonly destinationOf: (method: string, url: URL) => Destination | undefined
   readonly addressOf: (context: Context) => string
   /** Turns an Authorization header into one that other nodes accept. */
-  readonly forOtherNodes: (authorization: string) => string
+  readonly forwardedAuthorization: (authorization: string) => string
 }
 
 interface ForwardedEnvironment {
@@ -125,7 +125,7 @@ async function relay(request: Request, head: z.input<typeof REQUEST>, node: numb
   }
 }
 
-function requestHeadOf(context: Context, { addressOf, forOtherNodes }: ForwardingOptions): z.input<typeof REQUEST> {
+function requestHeadOf(context: Context, { addressOf, forwardedAuthorization }: ForwardingOptions): z.input<typeof REQUEST> {
   const { method, url, raw } = context.req
   const { headers, hasBody } = headOf(raw)
   return {
@@ -133,7 +133,7 @@ function requestHeadOf(context: Context, { addressOf, forOtherNodes }: Forwardin
     url,
     hasBody,
     address: addressOf(context),
-    headers: headers.map(([name, value]) => [name, name === 'authorization' ? forOtherNodes(value) : value]),
+    headers: headers.map(([name, value]) => [name, name === 'authorization' ? forwardedAuthorization(value) : value]),
   }
 }
 

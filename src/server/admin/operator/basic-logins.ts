@@ -26,8 +26,8 @@ export class BasicLogins {
     if (known !== undefined || encoded === undefined) return known
     const credentials = Buffer.from(encoded, 'base64')
     const key = this.#hashing.hash('sha256', credentials).toString('hex')
-    const kept = this.#logins.get(key)
-    const caller = kept && (await this.#callerOf(key, kept, address))
+    const cached = this.#logins.get(key)
+    const caller = cached && (await this.#callerOf(key, cached, address))
     if (caller !== undefined) return caller
     const [name = '', ...password] = credentials.toString().split(':')
     const login = this.#logins.get(key) ?? this.#access.login(name, password.join(':'), address)

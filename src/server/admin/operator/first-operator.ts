@@ -15,25 +15,25 @@ export interface Operators {
   prepare(role: Operator['role'], password: string, createdMs?: number): Promise<Operator>
 }
 
-type FirstPorts = Pick<Ports, 'disk' | 'random' | 'hashing' | 'logger'>
+type BootstrapPorts = Pick<Ports, 'disk' | 'random' | 'hashing' | 'logger'>
 
 /** `configured` is the password from the configuration, or ''. It is applied on every start, which allows resetting a lost password. */
-export async function ensureFirstOperator(access: Operators, ports: FirstPorts, given: string): Promise<void> {
-  if (given !== '') await usePassword(access, ports, given)
-  else if (access.operators.entries.size === 0) await drawPassword(access, ports)
+export async function ensureFirstOperator(access: Operators, ports: BootstrapPorts, configured: string): Promise<void> {
+  if (configured !== '') await usePassword(access, ports, configured)
+  else if (access.operators.entries.size === 0) await generatePassword(access, ports)
 }
 
-async function usePassword(access: Operators, ports: FirstPorts, given: string): Promise<void> {
+async function usePassword(access: Operators, ports: BootstrapPorts, configured: string): Promise<void> {
   const before = access.operators.entries.get(FIRST_OPERATOR)
   const stored = before === undefined ? undefined : parseStoredPassword(before.password)
-  if (stored !== undefined && (await verifyPassword(ports.hashing, Buffer.from(given), stored))) return
-  const operator = await access.prepare('admin', given, before?.createdMs)
+  if (stored !== undefined && (await verifyPassword(ports.hashing, Buffer.from(configured), stored))) return
+  const operator = await access.prepare('admin', configured, before?.createdMs)
   if (before !== undefined) await access.operators.put(FIRST_OPERATOR, operator)
   // A node starting concurrently may have added the operator already; overwriting it would invalidate its tokens.
-  else if (!(await access.operators.add(FIRST_OPERATOR, operator))) await usePassword(access, ports, given)
+  else if (!(await access.operators.add(FIRST_OPERATOR, operator))) await usePassword(access, ports, configured)
 }
 
-async function drawPassword(access: Operators, { disk, random, logger }: FirstPorts): Promise<void> {
+async function generatePassword(access: Operators, { disk, random, logger }: BootstrapPorts): Promise<void> {
   const password = random.bytes(PASSWORD_BYTES).toString('base64url')
   // The file is written before the operator is stored, so a crash in between only makes the next start generate a new password.
   if (await disk.exists(ADMIN_PASSWORD_FILE)) await disk.remove(ADMIN_PASSWORD_FILE)

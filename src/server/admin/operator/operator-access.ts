@@ -25,7 +25,7 @@ export interface LoginGuard {
 }
 
 /** Logs a refused login, with rate limiting. */
-export type TellRefused = (who: { readonly clientId: undefined; readonly address: string }, what: string, fields: LogFields) => void
+export type LogRefusal = (who: { readonly clientId: undefined; readonly address: string }, what: string, fields: LogFields) => void
 
 export type Login =
   | { readonly kind: 'accepted'; readonly token: string; readonly expiresMs: number; readonly operator: Operator }
@@ -39,7 +39,7 @@ const TOKEN_KEY = 'token-key'
 const LOCAL_REVISION = 'local'
 const KEY_BYTES = 32
 /** Verified when the operator does not exist, so that response time does not reveal which names exist. */
-const DECOY = `scrypt$32768$8$1$${'A'.repeat(22)}==$${'A'.repeat(43)}=`
+const DUMMY_HASH = `scrypt$32768$8$1$${'A'.repeat(22)}==$${'A'.repeat(43)}=`
 /** Limits concurrent password checks, because hashing shares its thread pool with disk I/O. */
 const LOGINS_MAX = 4
 /** Delay before a throttled attempt is rejected, so that guessing costs the client more than the node. */
@@ -61,7 +61,7 @@ export class OperatorAccess implements Component {
   readonly localToken: LocalToken
   readonly #ports: AccessPorts
   readonly #guard: LoginGuard
-  readonly #tellRefused: TellRefused
+  readonly #logRefusal: LogRefusal
   readonly #options: AccessOptions
   /** Holds the token signing key that all nodes share. */
   readonly #secrets: ClusterTable<string>
@@ -69,11 +69,11 @@ export class OperatorAccess implements Component {
   #logins = 0
   #isStarted = false
 
-  constructor(ports: AccessPorts, tables: ClusterTables, guard: LoginGuard, tellRefused: TellRefused, options: AccessOptions) {
+  constructor(ports: AccessPorts, tables: ClusterTables, guard: LoginGuard, logRefusal: LogRefusal, options: AccessOptions) {
     this.#ports = ports
     this.localToken = new LocalToken(ports)
     this.#guard = guard
-    this.#tellRefused = tellRefused
+    this.#logRefusal = logRefusal
     this.#options = options
     this.operators = tables.table('operators', readOperator)
     this.apiKeys = tables.table('api-keys', readApiKey)
@@ -86,7 +86,7 @@ export class OperatorAccess implements Component {
     const changed = (): void => {
       for (const watcher of this.#watchers) watcher()
     }
-    await Promise.all([this.operators.follow(changed), this.apiKeys.follow(changed), this.#secrets.follow(changed)])
+    await Promise.all([this.operators.watch(changed), this.apiKeys.watch(changed), this.#secrets.watch(changed)])
     if (!this.#secrets.entries.has(TOKEN_KEY)) await this.#secrets.add(TOKEN_KEY, random.bytes(KEY_BYTES).toString('hex'))
     await ensureFirstOperator(this, this.#ports, this.#options.adminPassword)
     this.#isStarted = true
@@ -131,10 +131,10 @@ export class OperatorAccess implements Component {
 
   async #check(userName: string, password: string, address: string): Promise<Login> {
     const operator = this.operators.entries.get(userName)
-    const stored = parseStoredPassword(operator?.password ?? DECOY)
-    const isRight = stored !== undefined && (await verifyPassword(this.#ports.hashing, Buffer.from(password), stored))
-    if (operator === undefined || !isRight) {
-      this.#tellRefused({ clientId: undefined, address }, 'a login to the admin API is refused', { operator: userName })
+    const stored = parseStoredPassword(operator?.password ?? DUMMY_HASH)
+    const isValid = stored !== undefined && (await verifyPassword(this.#ports.hashing, Buffer.from(password), stored))
+    if (operator === undefined || !isValid) {
+      this.#logRefusal({ clientId: undefined, address }, 'a login to the admin API is refused', { operator: userName })
       return { kind: 'refused' }
     }
     const expiresMs = this.#ports.clock.realtime() + this.#options.tokenLifetimeMs
@@ -161,7 +161,7 @@ export class OperatorAccess implements Component {
   }
 
   /** The Authorization header for a request that is forwarded. Other nodes do not know the local token, so it is exchanged for a signed one. */
-  forOtherNodes(authorization: string): string {
+  forwardedAuthorization(authorization: string): string {
     const [, token = ''] = /^bearer +(\S+)$/i.exec(authorization.trim()) ?? []
     if (!this.localToken.matches(token)) return authorization
     return `Bearer ${this.#tokenOf(FIRST_OPERATOR, { revision: LOCAL_REVISION }, this.#now() + this.#options.tokenLifetimeMs)}`
@@ -193,9 +193,9 @@ export class OperatorAccess implements Component {
 
   #byToken(token: string, address: string): Caller | undefined {
     const { hashing } = this.#ports
-    const [content = '', seal = ''] = token.split('.')
-    const expected = this.#seal(content)
-    const given = Buffer.from(seal, 'base64url')
+    const [content = '', signature = ''] = token.split('.')
+    const expected = this.#sign(content)
+    const given = Buffer.from(signature, 'base64url')
     if (given.length !== expected.length || !hashing.isEqual(given, expected)) return undefined
     const { data } = TOKEN.safeParse(JSON.parse(Buffer.from(content, 'base64url').toString()))
     if (data === undefined || data.expires * 1000 <= this.#now()) return undefined
@@ -207,16 +207,16 @@ export class OperatorAccess implements Component {
   #byKey([name = '', secret = '']: readonly string[], address: string): Caller | undefined {
     const key = this.apiKeys.entries.get(name)
     if (key === undefined || (key.expiresMs !== 0 && key.expiresMs <= this.#now())) return undefined
-    const isRight = this.#ports.hashing.isEqual(Buffer.from(this.#hashOf(secret)), Buffer.from(key.secretHash))
-    return isRight ? { name: `key ${name}`, role: key.role, address } : undefined
+    const isValid = this.#ports.hashing.isEqual(Buffer.from(this.#hashOf(secret)), Buffer.from(key.secretHash))
+    return isValid ? { name: `key ${name}`, role: key.role, address } : undefined
   }
 
   #tokenOf(name: string, { revision }: Pick<Operator, 'revision'>, expiresMs: number): string {
     const content = Buffer.from(JSON.stringify({ name, revision, expires: Math.floor(expiresMs / 1000) })).toString('base64url')
-    return `${content}.${this.#seal(content).toString('base64url')}`
+    return `${content}.${this.#sign(content).toString('base64url')}`
   }
 
-  #seal(content: string): Buffer {
+  #sign(content: string): Buffer {
     return this.#ports.hashing.hmac('sha256', Buffer.from(this.#secrets.entries.get(TOKEN_KEY) ?? '', 'hex'), content)
   }
 

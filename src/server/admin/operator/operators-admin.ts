@@ -6,7 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, type Caller, KEY_ROLES, ROLES, route, TIME, TIME_GIVEN } from '#contract/http/route'
+import { type ApiRoute, type Caller, KEY_ROLES, ROLES, route, TIME, TIME_PARAM } from '#contract/http/route'
 import type { Operator } from './operator.ts'
 import type { OperatorAccess } from './operator-access.ts'
 
@@ -30,7 +30,7 @@ export function operatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
   return [...loginRoutes(access), ...operatorTableRoutes(access), ...apiKeyRoutes(access)]
 }
 
-const shownOf = (username: string, { role, createdMs }: Operator) => ({
+const operatorResponse = (username: string, { role, createdMs }: Operator) => ({
   username,
   role,
   createdAt: formatRfc3339(createdMs),
@@ -100,7 +100,7 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         role: 'admin',
         reply: z.object({ data: z.array(OPERATOR) }),
       },
-      async () => ({ data: [...operators.entries].sort().map(([name, operator]) => shownOf(name, operator)) }),
+      async () => ({ data: [...operators.entries].sort().map(([name, operator]) => operatorResponse(name, operator)) }),
     ),
     route(
       {
@@ -117,7 +117,7 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         const operator = await access.prepare(role, password)
         if (!(await operators.add(username, operator)))
           throw new PlatformError(ERROR_CODES.conflict, `operator '${username}' already exists`)
-        return shownOf(username, operator)
+        return operatorResponse(username, operator)
       },
     ),
     route(
@@ -136,7 +136,7 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         const changed = password === undefined ? before : await access.prepare(before.role, password, before.createdMs)
         const after = { ...changed, role: role ?? before.role }
         await operators.put(username, after)
-        return shownOf(username, after)
+        return operatorResponse(username, after)
       },
     ),
     route(
@@ -182,7 +182,7 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
           name: NAME,
           role: KEY_ROLE,
           description: z.string().max(1024).default(''),
-          expiresAt: TIME_GIVEN.optional().describe('Omit for a key that never expires.'),
+          expiresAt: TIME_PARAM.optional().describe('Omit for a key that never expires.'),
         }),
         reply: z.object({ name: NAME, secret: z.string().describe('Shown once.') }),
         failures: [ERROR_CODES.conflict],

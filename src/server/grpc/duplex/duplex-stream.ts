@@ -9,7 +9,7 @@ import type { Wire } from '../wire/wire.ts'
 import { FramePacker, FrameUnpacker } from './frame-codec.ts'
 
 /** Backpressure starts at this backlog and ends at half of it. */
-const WAITING_BYTES_MAX = 1024 * 1024
+const BACKLOG_BYTES_MAX = 1024 * 1024
 
 export class DuplexStream implements RpcDuplex {
   readonly #clock: Clock
@@ -26,7 +26,7 @@ export class DuplexStream implements RpcDuplex {
   #isPaused = false
   #isReading = false
   /** This side has ended the stream or received its end. */
-  #isOver = false
+  #isEnded = false
 
   constructor(clock: Clock, frameBytesMax: number) {
     this.#clock = clock
@@ -40,33 +40,33 @@ export class DuplexStream implements RpcDuplex {
   }
 
   /** Attaches the established connection. */
-  begin(wire: Wire): void {
+  attach(wire: Wire): void {
     this.#wire = wire
     wire.listen({
       onMessage: (message) => {
-        if (this.#isOver) return
+        if (this.#isEnded) return
         this.#unpacker.add(message)
         this.#read()
       },
       onEnd: () => {
-        this.break(new PlatformError(ERROR_CODES.unreachable, 'the other node ended a stream unexpectedly'))
+        this.abort(new PlatformError(ERROR_CODES.unreachable, 'the other node ended a stream unexpectedly'))
         wire.end()
       },
-      onBreak: (error) => this.break(error),
+      onBreak: (error) => this.abort(error),
     })
-    if (this.#isPaused && !this.#isOver) wire.pause()
+    if (this.#isPaused && !this.#isEnded) wire.pause()
     this.#flush()
   }
 
   /** Aborts both directions. */
-  break(error: PlatformError): void {
+  abort(error: PlatformError): void {
     this.#wire = undefined
     this.#packer.clear()
-    this.#tellEnd(error)
+    this.#notifyEnd(error)
   }
 
   write(frame: Gathered): boolean {
-    if (this.#isOver) return false
+    if (this.#isEnded) return false
     const bytes = byteCountOf(frame)
     if (bytes > this.#frameBytesMax)
       throw new PlatformError(
@@ -75,13 +75,13 @@ export class DuplexStream implements RpcDuplex {
       )
     this.#packer.add(frame)
     this.#flushLater()
-    this.#isFull ||= this.#packer.bytes >= WAITING_BYTES_MAX
+    this.#isFull ||= this.#packer.bytes >= BACKLOG_BYTES_MAX
     return !this.#isFull
   }
 
   end(error?: PlatformError): void {
-    if (this.#isOver) return
-    this.#isOver = true
+    if (this.#isEnded) return
+    this.#isEnded = true
     this.#packer.end(error)
     this.#flushLater()
     // Keep reading and discarding, so that the peer's end can arrive.
@@ -89,26 +89,26 @@ export class DuplexStream implements RpcDuplex {
   }
 
   pause(): void {
-    if (this.#isOver) return
+    if (this.#isEnded) return
     this.#isPaused = true
     this.#wire?.pause()
   }
 
   resume(): void {
-    if (!this.#isPaused || this.#isOver) return
+    if (!this.#isPaused || this.#isEnded) return
     this.#isPaused = false
     // Deliver the current message's remaining frames first, and never synchronously.
-    if (!this.#isReading) this.#clock.endOfTurn(() => this.#goOn())
+    if (!this.#isReading) this.#clock.endOfTurn(() => this.#resumeReading())
   }
 
-  #goOn(): void {
-    if (!this.#isPaused && !this.#isOver) this.#read()
+  #resumeReading(): void {
+    if (!this.#isPaused && !this.#isEnded) this.#read()
   }
 
   #read(): void {
     this.#isReading = true
     try {
-      while (!this.#isPaused && !this.#isOver) {
+      while (!this.#isPaused && !this.#isEnded) {
         const frame = this.#unpacker.next()
         if (frame === undefined) break
         this.#listener?.onMessage(frame)
@@ -119,14 +119,14 @@ export class DuplexStream implements RpcDuplex {
     } finally {
       this.#isReading = false
     }
-    if (this.#isPaused || this.#isOver) return
+    if (this.#isPaused || this.#isEnded) return
     if (this.#unpacker.end === undefined) this.#wire?.resume()
     else this.#close(this.#unpacker.end.error)
   }
 
   /** Ends the stream because of invalid input. */
   #refuse(error: PlatformError): void {
-    if (this.#isOver) return
+    if (this.#isEnded) return
     this.end(error)
     this.#listener?.onEnd(error)
   }
@@ -136,12 +136,12 @@ export class DuplexStream implements RpcDuplex {
     this.#packer.clear()
     this.#wire?.end()
     this.#wire = undefined
-    this.#tellEnd(error)
+    this.#notifyEnd(error)
   }
 
-  #tellEnd(error: PlatformError | undefined): void {
-    if (this.#isOver) return
-    this.#isOver = true
+  #notifyEnd(error: PlatformError | undefined): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
     this.#listener?.onEnd(error)
   }
 
@@ -166,12 +166,12 @@ export class DuplexStream implements RpcDuplex {
     while (!this.#isWriting && this.#wire !== undefined) {
       const message = this.#packer.take()
       if (message === undefined) {
-        if (this.#isOver) this.#wire.end()
+        if (this.#isEnded) this.#wire.end()
         break
       }
       this.#isWriting = !this.#wire.write(message, this.#onWritten)
     }
-    if (!this.#isFull || this.#isOver || this.#packer.bytes > WAITING_BYTES_MAX / 2) return
+    if (!this.#isFull || this.#isEnded || this.#packer.bytes > BACKLOG_BYTES_MAX / 2) return
     this.#isFull = false
     this.#listener?.onDrain()
   }

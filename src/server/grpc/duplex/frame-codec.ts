@@ -8,7 +8,7 @@
 
 import { must } from '#base/assert'
 import { setUint32 } from '#base/binary/bytes'
-import { asOneBuffer, behindHeader, byteCountOf, copiedCountOf, type Gathered, GatherWriter } from '#base/binary/gathered'
+import { asOneBuffer, byteCountOf, copiedCountOf, type Gathered, GatherWriter, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { malformed } from '#contract/proto/message-codec'
@@ -65,7 +65,7 @@ export class FramePacker {
   /** Takes one message's worth of an oversized frame and leaves the rest queued. */
   #takePart(frame: Buffer): Gathered {
     const length = MESSAGE_BYTES - HEADER_BYTES
-    const writer = behindHeader(HEADER_BYTES, frame.subarray(0, length))
+    const writer = withHeaderSpace(HEADER_BYTES, frame.subarray(0, length))
     setUint32(writer.small, 0, PART + length)
     this.#frames[this.#first] = frame.subarray(length)
     this.#bytes -= length

@@ -27,14 +27,14 @@ export class Certificates implements experimental.CertificateProvider {
   /** The caller must have validated the files. */
   replace(tls: ClusterTls): void {
     this.#tls = tls
-    for (const listener of this.#authorityListeners) this.#tellAuthority(listener)
-    for (const listener of this.#identityListeners) this.#tellIdentity(listener)
+    for (const listener of this.#authorityListeners) this.#notifyAuthority(listener)
+    for (const listener of this.#identityListeners) this.#notifyIdentity(listener)
   }
 
   addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
     this.#authorityListeners.add(listener)
     // Deferred: grpc-js subscribes to its credentials only after this returns, and accepts no connection before the first update.
-    queueMicrotask(() => this.#tellAuthority(listener))
+    queueMicrotask(() => this.#notifyAuthority(listener))
   }
 
   removeCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
@@ -43,18 +43,18 @@ export class Certificates implements experimental.CertificateProvider {
 
   addIdentityCertificateListener(listener: experimental.IdentityCertificateUpdateListener): void {
     this.#identityListeners.add(listener)
-    queueMicrotask(() => this.#tellIdentity(listener))
+    queueMicrotask(() => this.#notifyIdentity(listener))
   }
 
   removeIdentityCertificateListener(listener: experimental.IdentityCertificateUpdateListener): void {
     this.#identityListeners.delete(listener)
   }
 
-  #tellAuthority(listener: experimental.CaCertificateUpdateListener): void {
+  #notifyAuthority(listener: experimental.CaCertificateUpdateListener): void {
     listener({ caCertificate: this.#tls.ca.bytes })
   }
 
-  #tellIdentity(listener: experimental.IdentityCertificateUpdateListener): void {
+  #notifyIdentity(listener: experimental.IdentityCertificateUpdateListener): void {
     listener({ certificate: this.#tls.cert.bytes, privateKey: this.#tls.key.bytes })
   }
 }

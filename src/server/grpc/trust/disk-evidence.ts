@@ -16,7 +16,7 @@ export interface PeerRecord {
   readonly ownBoot: number
 }
 
-export const NEVER_MET: PeerRecord = Object.freeze({ generation: 0, disk: '', boot: 0, ownBoot: 0 })
+export const UNKNOWN_PEER: PeerRecord = Object.freeze({ generation: 0, disk: '', boot: 0, ownBoot: 0 })
 
 /** What a data directory held when its node first talked to peers. 'member': it was readmitted, or written by a release that did not record this. */
 export type DiskOrigin = (typeof DISK_ORIGINS)[number]
@@ -71,7 +71,7 @@ export function compareDisks(self: LocalSide, peer: HandshakeSide): DiskVerdict 
   return { kind: mustStop(ownFault, self, peer) ? 'stop' : 'dispute', fault: ownFault, cause: causeOf(ownFault, self, peer) }
 }
 
-const NO_EVIDENCE: DiskEvidence = Object.freeze({ ...UNKNOWN_LINEAGE, hasQuorum: false, record: NEVER_MET })
+const NO_EVIDENCE: DiskEvidence = Object.freeze({ ...UNKNOWN_LINEAGE, hasQuorum: false, record: UNKNOWN_PEER })
 
 const evidenceOf = ({ evidence = NO_EVIDENCE }: HandshakeSide): DiskEvidence => evidence
 

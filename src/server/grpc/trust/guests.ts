@@ -3,14 +3,14 @@
 // may not know its leader's address, and must be able to reply before it can catch up.
 import type { NodeId } from '#base/port/peer-transport'
 
-interface Guest {
+interface InboundPeer {
   readonly address: string
   /** The peer's open Raft streams. */
   streams: number
 }
 
-export class Guests {
-  readonly #guests = new Map<NodeId, Guest>()
+export class InboundPeers {
+  readonly #peers = new Map<NodeId, InboundPeer>()
   readonly #onChange: () => void
 
   constructor(onChange: () => void) {
@@ -18,22 +18,22 @@ export class Guests {
   }
 
   get addresses(): ReadonlyMap<NodeId, string> {
-    return new Map([...this.#guests].map(([node, { address }]) => [node, address]))
+    return new Map([...this.#peers].map(([node, { address }]) => [node, address]))
   }
 
   /** Registers a stream. Call the returned function once, when the stream ends. */
-  enter(node: NodeId, address: string): () => void {
-    const before = this.#guests.get(node)
-    const guest = before?.address === address ? before : { address, streams: 0 }
-    guest.streams++
-    if (guest !== before) {
-      this.#guests.set(node, guest)
+  addStream(node: NodeId, address: string): () => void {
+    const before = this.#peers.get(node)
+    const peer = before?.address === address ? before : { address, streams: 0 }
+    peer.streams++
+    if (peer !== before) {
+      this.#peers.set(node, peer)
       this.#onChange()
     }
     return () => {
-      guest.streams--
-      if (guest.streams > 0 || this.#guests.get(node) !== guest) return
-      this.#guests.delete(node)
+      peer.streams--
+      if (peer.streams > 0 || this.#peers.get(node) !== peer) return
+      this.#peers.delete(node)
       this.#onChange()
     }
   }

@@ -10,23 +10,23 @@ import type { JoinClaims } from '#contract/client/cluster/join-claims'
 import { callOnce } from '../grpc-link.ts'
 import { type ClusterProtection, channelCredentials, channelOptions } from '../grpc-options.ts'
 import type { GrpcServer } from '../grpc-server.ts'
-import { JoinQuestion, readJoinQuestion, tokenKey } from './join-seal.ts'
+import { JoinExchange, tokenKey, verifyJoinRequest } from './join-seal.ts'
 import { metadataOf } from './reception.ts'
 
 const CALL = 'Peer/Join'
-const QUESTION_KEY = 'robustmq-join-bin'
+const REQUEST_KEY = 'robustmq-join-bin'
 const ID_BYTES = 12
 /** Limit on the response. */
 const MESSAGE_BYTES_MAX = 4096
 
 /** The server side, which runs on members. */
-export class JoinOffice {
+export class JoinService {
   readonly #secret: string
   #claims: JoinClaims | undefined
 
-  constructor(server: Pick<GrpcServer, 'handleStrangers'>, secret: string) {
+  constructor(server: Pick<GrpcServer, 'handleUnauthenticated'>, secret: string) {
     this.#secret = secret
-    server.handleStrangers(CALL, QUESTION_KEY, (question) => this.#answer(question))
+    server.handleUnauthenticated(CALL, REQUEST_KEY, (request) => this.#handle(request))
   }
 
   /** Starts accepting tokens, once the record of used ones is available. */
@@ -34,17 +34,17 @@ export class JoinOffice {
     this.#claims = claims
   }
 
-  async #answer(question: Buffer): Promise<Buffer> {
-    const asked = this.#secret === '' ? undefined : readJoinQuestion(this.#secret, question)
-    if (asked === undefined) throw new PlatformError(ERROR_CODES.refusedByPeer, 'the join token does not belong to this cluster')
+  async #handle(request: Buffer): Promise<Buffer> {
+    const verified = this.#secret === '' ? undefined : verifyJoinRequest(this.#secret, request)
+    if (verified === undefined) throw new PlatformError(ERROR_CODES.refusedByPeer, 'the join token does not belong to this cluster')
     if (this.#claims === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting')
-    await this.#claims.claim(asked)
-    return asked.answer()
+    await this.#claims.claim(verified)
+    return verified.encryptSecret()
   }
 }
 
 /** A token for one new node. */
-export function drawJoinToken(random: Random, secret: string, endsMs: number, members: JoinToken['members']): JoinToken {
+export function generateJoinToken(random: Random, secret: string, endsMs: number, members: JoinToken['members']): JoinToken {
   const name = { id: random.bytes(ID_BYTES).toString('base64url'), endsMs }
   return { ...name, key: tokenKey(secret, name), members }
 }
@@ -54,24 +54,24 @@ export class JoinRequest {
   readonly #clock: Clock
   readonly #token: JoinToken
   readonly #tls: ClusterProtection['tls']
-  readonly #question: JoinQuestion
+  readonly #exchange: JoinExchange
 
   constructor(clock: Clock, token: JoinToken, tls: ClusterProtection['tls']) {
     this.#clock = clock
     this.#token = token
     this.#tls = tls
-    this.#question = new JoinQuestion(token)
+    this.#exchange = new JoinExchange(token)
   }
 
   /** Resolves with the secret or a retriable error. Rejects with `refusedByPeer` if the token is refused. */
-  async ask(): Promise<{ readonly answer: string } | { readonly problem: string }> {
+  async send(): Promise<{ readonly answer: string } | { readonly problem: string }> {
     let problem = ''
     for (const member of this.#token.members) {
       const protection = { secret: '', tls: this.#tls }
       const client = new Client(member.address, channelCredentials(protection), channelOptions(MESSAGE_BYTES_MAX, member.node, protection))
       try {
         return {
-          answer: this.#question.open(await callOnce(this.#clock, client, member, CALL, metadataOf(QUESTION_KEY, this.#question.bytes))),
+          answer: this.#exchange.open(await callOnce(this.#clock, client, member, CALL, metadataOf(REQUEST_KEY, this.#exchange.bytes))),
         }
       } catch (error) {
         if (!isPlatformError(error) || error.code === ERROR_CODES.refusedByPeer) throw error

@@ -14,7 +14,7 @@ import {
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseJsonObject } from '#base/text/json'
-import { isSeal } from './seal.ts'
+import { macEquals } from './seal.ts'
 
 /** The public identity of a token. */
 export interface TokenName {
@@ -34,7 +34,7 @@ export const tokenKey = (secret: string, { id, endsMs }: TokenName): Buffer =>
   mac(Buffer.from(secret), 'token', Buffer.from(`${id}\n${endsMs}`))
 
 /** The new node's side: builds the request and decrypts the response. */
-export class JoinQuestion {
+export class JoinExchange {
   readonly #key: Buffer
   readonly #private: KeyObject
   /** The request: public key, MAC, token identity. */
@@ -42,7 +42,7 @@ export class JoinQuestion {
   readonly #point: Buffer
 
   constructor({ id, endsMs, key }: TokenName & { readonly key: Buffer }) {
-    const { point, privateKey } = drawPair()
+    const { point, privateKey } = generatePair()
     const name = Buffer.from(JSON.stringify({ id, endsMs }))
     this.#key = key
     this.#private = privateKey
@@ -51,40 +51,40 @@ export class JoinQuestion {
   }
 
   /** Decrypts the secret. Throws `refusedByPeer` if the response is not from a member. */
-  open(answer: Buffer): string {
-    const point = answer.subarray(0, POINT_BYTES)
-    const tag = answer.subarray(POINT_BYTES, POINT_BYTES + TAG_BYTES)
+  open(encryptSecret: Buffer): string {
+    const point = encryptSecret.subarray(0, POINT_BYTES)
+    const tag = encryptSecret.subarray(POINT_BYTES, POINT_BYTES + TAG_BYTES)
     try {
-      const cipher = createDecipheriv('aes-256-gcm', answerKey(this.#key, this.#private, point, this.#point, point), NONCE)
+      const cipher = createDecipheriv('aes-256-gcm', responseKey(this.#key, this.#private, point, this.#point, point), NONCE)
       cipher.setAuthTag(tag)
-      return Buffer.concat([cipher.update(answer.subarray(POINT_BYTES + TAG_BYTES)), cipher.final()]).toString()
+      return Buffer.concat([cipher.update(encryptSecret.subarray(POINT_BYTES + TAG_BYTES)), cipher.final()]).toString()
     } catch (cause) {
       throw new PlatformError(ERROR_CODES.refusedByPeer, 'the responding node does not have the secret of the cluster', { cause })
     }
   }
 }
 
-export interface AskedToken extends TokenName {
+export interface VerifiedJoinRequest extends TokenName {
   /** The requester's public key, which stays the same across retries. */
   readonly by: string
   /** Encrypts the secret for the requester. */
-  answer(): Buffer
+  encryptSecret(): Buffer
 }
 
 /** Returns undefined unless the request is authenticated by a valid token key. */
-export function readJoinQuestion(secret: string, question: Buffer): AskedToken | undefined {
-  const [point, seal] = [question.subarray(0, POINT_BYTES), question.subarray(POINT_BYTES, POINT_BYTES + MAC_BYTES)]
-  const text = question.subarray(POINT_BYTES + MAC_BYTES)
+export function verifyJoinRequest(secret: string, request: Buffer): VerifiedJoinRequest | undefined {
+  const [point, seal] = [request.subarray(0, POINT_BYTES), request.subarray(POINT_BYTES, POINT_BYTES + MAC_BYTES)]
+  const text = request.subarray(POINT_BYTES + MAC_BYTES)
   const name = readName(text)
   if (name === undefined) return undefined
   const key = tokenKey(secret, name)
-  if (!isSeal(mac(key, 'question', point, text), seal)) return undefined
+  if (!macEquals(mac(key, 'question', point, text), seal)) return undefined
   return {
     ...name,
     by: point.toString('base64url'),
-    answer: () => {
-      const own = drawPair()
-      const cipher = createCipheriv('aes-256-gcm', answerKey(key, own.privateKey, point, point, own.point), NONCE)
+    encryptSecret: () => {
+      const own = generatePair()
+      const cipher = createCipheriv('aes-256-gcm', responseKey(key, own.privateKey, point, point, own.point), NONCE)
       const sealed = Buffer.concat([cipher.update(secret), cipher.final()])
       return Buffer.concat([own.point, cipher.getAuthTag(), sealed])
     },
@@ -96,14 +96,14 @@ function readName(text: Buffer): TokenName | undefined {
   return typeof id === 'string' && typeof endsMs === 'number' ? { id, endsMs } : undefined
 }
 
-function drawPair(): { readonly point: Buffer; readonly privateKey: KeyObject } {
+function generatePair(): { readonly point: Buffer; readonly privateKey: KeyObject } {
   const { publicKey, privateKey } = generateKeyPairSync('x25519')
   return { point: publicKey.export({ type: 'spki', format: 'der' }), privateKey }
 }
 
-function answerKey(key: Buffer, own: KeyObject, other: Buffer, asking: Buffer, answering: Buffer): Buffer {
+function responseKey(key: Buffer, own: KeyObject, other: Buffer, clientKey: Buffer, serverKey: Buffer): Buffer {
   const publicKey = createPublicKey({ key: other, type: 'spki', format: 'der' })
-  return mac(key, 'answer', diffieHellman({ privateKey: own, publicKey }), asking, answering)
+  return mac(key, 'answer', diffieHellman({ privateKey: own, publicKey }), clientKey, serverKey)
 }
 
 /** Concatenation is unambiguous because every part but the last has a fixed length. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node's durable record of its own disk and its peers' disks. A node that returns with another disk has lost its votes and its log.
 import type { NodeId } from '#base/port/peer-transport'
-import { type Lineage, NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from './disk-evidence.ts'
+import { type Lineage, type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from './disk-evidence.ts'
 
 export interface KnownPeers {
   readonly lineage: Lineage
@@ -15,10 +15,10 @@ export interface KnownPeers {
 }
 
 /** For a process without a disk. */
-export const NOTHING_REMEMBERED: KnownPeers = Object.freeze({
+export const NO_KNOWN_PEERS: KnownPeers = Object.freeze({
   lineage: UNKNOWN_LINEAGE,
   isAlone: true,
   addresses: new Map(),
-  get: () => NEVER_MET,
+  get: () => UNKNOWN_PEER,
   remember: () => Promise.resolve(),
 })

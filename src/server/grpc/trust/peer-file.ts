@@ -10,7 +10,7 @@ import type { Disk } from '#base/port/disk'
 import type { NodeId } from '#base/port/peer-transport'
 import { replaceFile } from '#base/replace-file'
 import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
-import { type Lineage, NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from './disk-evidence.ts'
+import { type Lineage, type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from './disk-evidence.ts'
 import type { KnownPeers } from './known-peers.ts'
 
 export const PEER_FILE = 'peers'
@@ -70,7 +70,7 @@ export class PeerFile implements KnownPeers {
     this.#disk = disk
     this.bootEpoch = bootEpoch
     this.rejoinIndexes = byNumber(rejoinIndexes)
-    for (const [node, diskId] of byNumber(disks)) this.#records.set(node, { ...NEVER_MET, ...records[node], disk: diskId })
+    for (const [node, diskId] of byNumber(disks)) this.#records.set(node, { ...UNKNOWN_PEER, ...records[node], disk: diskId })
     this.#lineage = lineage
     this.#addresses = byNumber(addresses)
   }
@@ -88,7 +88,7 @@ export class PeerFile implements KnownPeers {
   }
 
   get(node: NodeId): PeerRecord {
-    return this.#records.get(node) ?? NEVER_MET
+    return this.#records.get(node) ?? UNKNOWN_PEER
   }
 
   remember(node: NodeId, record: PeerRecord): Promise<void> {
@@ -101,7 +101,7 @@ export class PeerFile implements KnownPeers {
 
   /** Forgets the disk of a node's earlier generations. Resolves when it is durable. */
   retire(node: NodeId, generation: number): Promise<void> {
-    return generation > this.get(node).generation ? this.remember(node, { ...NEVER_MET, generation }) : this.#writing
+    return generation > this.get(node).generation ? this.remember(node, { ...UNKNOWN_PEER, generation }) : this.#writing
   }
 
   /** Resolves when it is durable. */

@@ -3,14 +3,14 @@
 // recorded for it, and be its newest incarnation.
 import { must } from '#base/assert'
 import { isBrokerNode } from '#base/broker-node'
-import { disagreement, type SharedNumbers } from '#base/config/shared-numbers'
+import { type ClusterGroupCounts, findCountMismatch } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
-import { replacementOf } from '#base/replacement'
+import { lostNodeAdvice } from '#base/replacement'
 import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
-import { compareDisks, type DiskEvidence, type DiskVerdict, NEVER_MET } from './disk-evidence.ts'
+import { compareDisks, type DiskEvidence, type DiskVerdict, UNKNOWN_PEER } from './disk-evidence.ts'
 import type { KnownPeers } from './known-peers.ts'
 
 export interface NodeIdentity {
@@ -24,7 +24,7 @@ export interface NodeIdentity {
   /** True for a CLI command that uses this node's configuration. */
   readonly isOperator?: boolean
   /** Settings that must be equal on all nodes. */
-  readonly numbers?: SharedNumbers
+  readonly numbers?: ClusterGroupCounts
   readonly observer?: HandshakeObserver
 }
 
@@ -56,7 +56,7 @@ const DISPUTE_REMEDY =
 
 /** Cause and remedy of a refused handshake between these two nodes. */
 export const refusalText = ({ kind, cause }: Exclude<DiskVerdict, { kind: 'accept' }>, self: NodeId, peer: NodeId): string =>
-  `${cause}. ${kind === 'dispute' ? DISPUTE_REMEDY : replacementOf(kind === 'stop' ? self : peer)}`
+  `${cause}. ${kind === 'dispute' ? DISPUTE_REMEDY : lostNodeAdvice(kind === 'stop' ? self : peer)}`
 
 const NO_NUMBERS: ReadonlyMap<string, number> = new Map()
 
@@ -91,13 +91,13 @@ export class PeerRegistry {
   }
 
   /** Checks a hello against this node's configuration and returns the refusal, if any. Has no side effects. */
-  objection(peer: Hello, address: string): PlatformError | undefined {
+  validateHello(peer: Hello, address: string): PlatformError | undefined {
     const { clusterName, nodeId, isOperator = false } = this.self
     const who = peer.isOperator ? `an operator's command (${address})` : `node ${peer.node} (${address})`
     if (highestCommon(peer.protocol, this.#protocol) === undefined)
       return refusal(
         'protocol',
-        `${who} speaks protocol ${inWords(peer.protocol)}, node ${nodeId} speaks ${inWords(this.#protocol)}: ` +
+        `${who} speaks protocol ${formatRange(peer.protocol)}, node ${nodeId} speaks ${formatRange(this.#protocol)}: ` +
           'upgrade the older one, by way of a release that speaks both',
       )
     if (peer.cluster !== clusterName)
@@ -112,7 +112,7 @@ export class PeerRegistry {
         'node',
         `${who} expected node ${peer.peer} but reached node ${nodeId}: correct the addresses in meta_addrs, or node_id`,
       )
-    const different = disagreement(this.self.numbers ?? NO_NUMBERS, peer.numbers)
+    const different = findCountMismatch(this.self.numbers ?? NO_NUMBERS, peer.numbers)
     if (different !== undefined)
       return refusal(
         'numbers',
@@ -146,7 +146,7 @@ export class PeerRegistry {
     const generation = evidence?.generation ?? 0
     // A peer stores no `ownBoot` if it runs an earlier release or if this node is a stateless broker.
     const isTracked = evidence !== undefined && !isBrokerNode(nodeId)
-    const confirmed = hasAdmittedUs ? boot : (generation === before.generation ? before : NEVER_MET).boot
+    const confirmed = hasAdmittedUs ? boot : (generation === before.generation ? before : UNKNOWN_PEER).boot
     await this.#known.remember(node, { generation, disk, boot: isTracked ? confirmed : 0, ownBoot: bootEpoch })
   }
 
@@ -162,4 +162,4 @@ export class PeerRegistry {
   }
 }
 
-const inWords = ({ min, max }: ProtocolRange): string => (min === max ? String(min) : `${min} to ${max}`)
+const formatRange = ({ min, max }: ProtocolRange): string => (min === max ? String(min) : `${min} to ${max}`)

@@ -9,16 +9,16 @@ import type { Random } from '#base/port/random'
 import type { RpcPeer } from '#contract/client/cluster/rpc'
 import type { ServerCall } from '../grpc-call.ts'
 import { type ClusterProtection, certificateName } from '../grpc-options.ts'
-import { decodeHello, encodeHello, encodeSealed, type Hello } from '../wire/peer-codec.ts'
+import { decodeHello, encodeHello, encodeSignedHello, type Hello } from '../wire/peer-codec.ts'
 import { type PeerRegistry, refusal } from './peer-registry.ts'
-import { isSeal, sealOfCalled, sealOfCaller, sealOfSocket } from './seal.ts'
+import { clientProof, macEquals, serverProof, socketTicket } from './seal.ts'
 
 export const HELLO_KEY = 'robustmq-hello-bin'
 export const PROOF_KEY = 'robustmq-proof-bin'
 export const NONCE_BYTES = 16
 
 /** Limits on pending handshakes and on sessions. The least recently used is evicted and must repeat the handshake. */
-const MEETINGS_MAX = 256
+const HANDSHAKES_MAX = 256
 const SESSIONS_MAX = 1024
 
 const OPERATOR: RpcPeer = Object.freeze({ nodeId: 0, bootEpoch: 0 })
@@ -26,7 +26,7 @@ const OPERATOR: RpcPeer = Object.freeze({ nodeId: 0, bootEpoch: 0 })
 /** Whether the caller is a node and not a CLI command. */
 export const isNode = ({ peer }: Session): boolean => peer.nodeId !== OPERATOR.nodeId
 
-interface Meeting {
+interface PendingHandshake {
   readonly hello: Hello
   readonly proof: Buffer
   readonly ticket: Buffer
@@ -42,12 +42,12 @@ export interface Session {
   readonly protocol: number
 }
 
-export class Reception {
+export class PeerAuthenticator {
   readonly #random: Random
   readonly #registry: PeerRegistry
   readonly #protection: ClusterProtection
   /** Indexed by remote address. */
-  readonly #meetings = new Map<string, Meeting>()
+  readonly #handshakes = new Map<string, PendingHandshake>()
   readonly #sessions = new Map<string, Session>()
   /** Sessions by unredeemed ticket. */
   readonly #tickets = new Map<string, Session>()
@@ -59,33 +59,33 @@ export class Reception {
   }
 
   /** Validates the client's hello and returns this node's signed hello. Throws if the client is refused. */
-  meet(call: ServerCall): Buffer {
+  exchangeHellos(call: ServerCall): Buffer {
     const given = callerHello(call)
     const hello = decodeHello(given)
     const address = call.getPeer()
-    const objection = this.#registry.objection(hello, address) ?? this.#certificateObjection(call, hello)
-    if (objection !== undefined) throw objection
+    const rejection = this.#registry.validateHello(hello, address) ?? this.#validateCertificate(call, hello)
+    if (rejection !== undefined) throw rejection
     const own = encodeHello(this.#registry.hello(hello.node, this.#random.bytes(NONCE_BYTES)))
     const { secret } = this.#protection
-    const meeting = { hello, proof: sealOfCaller(secret, given, own), ticket: sealOfSocket(secret, given, own) }
-    keep(this.#meetings, address, meeting, MEETINGS_MAX)
-    return encodeSealed({ hello: own, seal: sealOfCalled(secret, given, own) })
+    const handshake = { hello, proof: clientProof(secret, given, own), ticket: socketTicket(secret, given, own) }
+    setLru(this.#handshakes, address, handshake, HANDSHAKES_MAX)
+    return encodeSignedHello({ hello: own, seal: serverProof(secret, given, own) })
   }
 
   /** Verifies the proof for this connection's pending handshake and creates the session. */
   async prove(call: ServerCall): Promise<void> {
     const address = call.getPeer()
-    const meeting = this.#meetings.get(address)
-    this.#meetings.delete(address)
-    if (meeting === undefined || !isSeal(meeting.proof, callerProof(call)))
+    const handshake = this.#handshakes.get(address)
+    this.#handshakes.delete(address)
+    if (handshake === undefined || !macEquals(handshake.proof, callerProof(call)))
       throw refusal('secret', `${address} does not have the secret of the cluster: set the same cluster.secret on all nodes`)
-    const { hello, proof, ticket } = meeting
+    const { hello, proof, ticket } = handshake
     // A caller admits before it proves, unless the hellos show a wrong disk; then this side refuses too.
     await this.#registry.admit(hello, true)
     const peer = hello.isOperator ? OPERATOR : { nodeId: hello.node, bootEpoch: hello.boot }
     const session = { peer, proof, address: hello.address, protocol: this.#registry.protocolWith(hello) }
-    keep(this.#sessions, address, session, SESSIONS_MAX)
-    keep(this.#tickets, ticket.toString('hex'), session, SESSIONS_MAX)
+    setLru(this.#sessions, address, session, SESSIONS_MAX)
+    setLru(this.#tickets, ticket.toString('hex'), session, SESSIONS_MAX)
   }
 
   /** Returns the current session that a ticket belongs to, if any. Tickets are single-use to prevent replay. */
@@ -100,8 +100,8 @@ export class Reception {
   sessionOf(call: ServerCall): Session | undefined {
     const address = call.getPeer()
     const session = this.#sessions.get(address)
-    if (session === undefined || !isSeal(session.proof, callerProof(call)) || !this.isNewest(session)) return undefined
-    keep(this.#sessions, address, session, SESSIONS_MAX)
+    if (session === undefined || !macEquals(session.proof, callerProof(call)) || !this.isNewest(session)) return undefined
+    setLru(this.#sessions, address, session, SESSIONS_MAX)
     return session
   }
 
@@ -115,7 +115,7 @@ export class Reception {
     return this.#registry.isNewest(peer.nodeId, peer.bootEpoch)
   }
 
-  #certificateObjection(call: ServerCall, { node }: Hello): PlatformError | undefined {
+  #validateCertificate(call: ServerCall, { node }: Hello): PlatformError | undefined {
     if (this.#protection.tls === undefined) return undefined
     const certificate = call.getAuthContext().sslPeerCertificate
     const name = certificateName(node)
@@ -126,12 +126,12 @@ export class Reception {
   }
 }
 
-const callerHello = (call: ServerCall): Buffer => binary(call, HELLO_KEY)
+const callerHello = (call: ServerCall): Buffer => binaryHeader(call, HELLO_KEY)
 
-const callerProof = (call: ServerCall): Buffer => binary(call, PROOF_KEY)
+const callerProof = (call: ServerCall): Buffer => binaryHeader(call, PROOF_KEY)
 
 /** The binary header `key`; empty if absent. */
-export function binary({ metadata }: ServerCall, key: string): Buffer {
+export function binaryHeader({ metadata }: ServerCall, key: string): Buffer {
   const value = metadata.get(key)[0]
   return value instanceof Buffer ? value : Buffer.alloc(0)
 }
@@ -143,7 +143,7 @@ export function metadataOf(key: string, value: Buffer): Metadata {
 }
 
 /** Inserts an entry as the most recently used, and evicts the oldest beyond `max`. */
-function keep<T>(entries: Map<string, T>, key: string, value: T, max: number): void {
+function setLru<T>(entries: Map<string, T>, key: string, value: T, max: number): void {
   entries.delete(key)
   entries.set(key, value)
   if (entries.size <= max) return

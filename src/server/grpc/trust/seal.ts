@@ -4,19 +4,22 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 
 /** Sent by the server with its hello. */
-export const sealOfCalled = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'called', caller, called)
+export const serverProof = (secret: string, clientHello: Buffer, serverHello: Buffer): Buffer =>
+  handshakeMac(secret, 'called', clientHello, serverHello)
 
 /** Sent by the client with every call on the connection. */
-export const sealOfCaller = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'caller', caller, called)
+export const clientProof = (secret: string, clientHello: Buffer, serverHello: Buffer): Buffer =>
+  handshakeMac(secret, 'caller', clientHello, serverHello)
 
 /** Presented once by the client, to attach a dedicated socket to the session. */
-export const sealOfSocket = (secret: string, caller: Buffer, called: Buffer): Buffer => seal(secret, 'socket', caller, called)
+export const socketTicket = (secret: string, clientHello: Buffer, serverHello: Buffer): Buffer =>
+  handshakeMac(secret, 'socket', clientHello, serverHello)
 
 /** Compares in constant time. */
-export const isSeal = (expected: Buffer, given: Buffer): boolean => expected.length === given.length && timingSafeEqual(expected, given)
+export const macEquals = (expected: Buffer, given: Buffer): boolean => expected.length === given.length && timingSafeEqual(expected, given)
 
-function seal(secret: string, purpose: string, caller: Buffer, called: Buffer): Buffer {
+function handshakeMac(secret: string, purpose: string, clientHello: Buffer, serverHello: Buffer): Buffer {
   const length = Buffer.allocUnsafe(4)
-  length.writeUInt32BE(caller.length)
-  return createHmac('sha256', secret).update(`robustmq ${purpose}\n`).update(length).update(caller).update(called).digest()
+  length.writeUInt32BE(clientHello.length)
+  return createHmac('sha256', secret).update(`robustmq ${purpose}\n`).update(length).update(clientHello).update(serverHello).digest()
 }

@@ -6,7 +6,7 @@ import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { ServerCall } from '../grpc-call.ts'
 import { CallFailure } from './status.ts'
-import type { CallerWire, ServedWire, Wire, WireListener } from './wire.ts'
+import type { ClientWire, ServerWire, Wire, WireListener } from './wire.ts'
 
 class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> implements Wire {
   protected readonly call: Call
@@ -47,7 +47,7 @@ class GrpcWire<Call extends ClientDuplexStream<Buffer, Buffer> | ServerCall> imp
   }
 }
 
-export class GrpcCallerWire extends GrpcWire<ClientDuplexStream<Buffer, Buffer>> implements CallerWire {
+export class GrpcClientWire extends GrpcWire<ClientDuplexStream<Buffer, Buffer>> implements ClientWire {
   constructor(call: ClientDuplexStream<Buffer, Buffer>, failureOf: (status: StatusObject) => PlatformError) {
     super(call)
     // Every outcome arrives as 'status'. Failures are also emitted as 'error', which needs a listener.
@@ -63,7 +63,7 @@ export class GrpcCallerWire extends GrpcWire<ClientDuplexStream<Buffer, Buffer>>
   }
 }
 
-export class GrpcServedWire extends GrpcWire<ServerCall> implements ServedWire {
+export class GrpcServerWire extends GrpcWire<ServerCall> implements ServerWire {
   constructor(call: ServerCall, broken: (reason: string) => PlatformError) {
     super(call)
     call.once('cancelled', () => this.takeListener()?.onBreak(broken('the caller is gone')))

@@ -29,7 +29,7 @@ export interface Hello {
   readonly evidence?: DiskEvidence
 }
 
-export interface Sealed {
+export interface SignedHello {
   readonly hello: Buffer
   readonly seal: Buffer
 }
@@ -95,9 +95,9 @@ const evidenceFromProto = ({ origin, peerGeneration, peerDisk, peerBoot, ownBoot
   record: { generation: peerGeneration, disk: peerDisk, boot: peerBoot, ownBoot },
 })
 
-export const encodeSealed = (sealed: Sealed): Buffer => proto.Sealed.encode(sealed)
+export const encodeSignedHello = (signed: SignedHello): Buffer => proto.Sealed.encode(signed)
 
-export function decodeSealed(message: Buffer): Sealed {
+export function decodeSignedHello(message: Buffer): SignedHello {
   const { hello, seal } = proto.Sealed.decode(message)
   if (hello === undefined || seal === undefined) throw malformed('the handshake reply lacks its hello or signature')
   return { hello, seal }

@@ -23,7 +23,7 @@ export async function sendSnapshot(stream: OutgoingStream, to: NodeId, header: B
   let size = 0
   try {
     // Until the receiver responds, grpc-js would buffer every write.
-    await Promise.race([answered(stream), end.then(refuseEarlyEnd)])
+    await Promise.race([headersReceived(stream), end.then(refuseEarlyEnd)])
     await write(stream, encodeSnapshotHeader(header), end)
     for await (const chunk of chunks) {
       digest.update(chunk)
@@ -78,7 +78,7 @@ async function nextPart(messages: AsyncIterator<Buffer>): Promise<ReturnType<typ
 const broken = (cause: unknown): PlatformError =>
   new PlatformError(ERROR_CODES.unreachable, 'the snapshot stream broke before its end', { cause })
 
-const answered = (stream: OutgoingStream): Promise<void> => new Promise((resolve) => stream.once('metadata', () => resolve()))
+const headersReceived = (stream: OutgoingStream): Promise<void> => new Promise((resolve) => stream.once('metadata', () => resolve()))
 
 function endOf(stream: OutgoingStream, to: NodeId): Promise<void> {
   return new Promise((resolve, reject) => {

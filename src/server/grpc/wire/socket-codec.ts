@@ -8,13 +8,13 @@
 //
 // A `credit` element holds a u32: the message bytes consumed since the last one. A `failure` holds an outcome (status.ts).
 import { setUint32 } from '#base/binary/bytes'
-import { behindHeader, byteCountOf, type Gathered } from '#base/binary/gathered'
+import { byteCountOf, type Gathered, withHeaderSpace } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 
 /** No HTTP/2 connection starts with this byte. */
 export const MARK = 0xd7
-export const TAKEN = 1
+export const PREFACE_ACK = 1
 export const TICKET_BYTES = 32
 
 export const KIND = Object.freeze({ message: 0, room: 1, accepted: 2, end: 3, failure: 4 })
@@ -23,11 +23,11 @@ export const HEADER_BYTES = 4
 const KIND_SHIFT = 29
 const LENGTH = 2 ** KIND_SHIFT - 1
 
-export const encodeGreeting = (ticket: Buffer, call: string): Buffer =>
+export const encodePreface = (ticket: Buffer, call: string): Buffer =>
   Buffer.concat([Buffer.of(MARK), ticket, Buffer.of(Buffer.byteLength(call)), Buffer.from(call)])
 
 export function encodeElement(kind: number, bytes: Gathered): Gathered {
-  const writer = behindHeader(HEADER_BYTES, bytes)
+  const writer = withHeaderSpace(HEADER_BYTES, bytes)
   setUint32(writer.small, 0, kind * 2 ** KIND_SHIFT + byteCountOf(bytes))
   return writer.finish()
 }
@@ -35,16 +35,16 @@ export function encodeElement(kind: number, bytes: Gathered): Gathered {
 /** Parses elements from socket chunks. Each is copied once into its own buffer, because chunks are reused and logs retain entries. */
 export class ElementReader {
   readonly #bytesMax: number
-  readonly #take: (kind: number, bytes: Buffer) => void
+  readonly #onElement: (kind: number, bytes: Buffer) => void
   /** State of the element being read. */
   #header = 0
   #headerBytes = 0
   #bytes: Buffer | undefined
   #filled = 0
 
-  constructor(bytesMax: number, take: (kind: number, bytes: Buffer) => void) {
+  constructor(bytesMax: number, onElement: (kind: number, bytes: Buffer) => void) {
     this.#bytesMax = bytesMax
-    this.#take = take
+    this.#onElement = onElement
   }
 
   /** Returns an error if an element is too large, after which the reader must not be used. */
@@ -71,6 +71,6 @@ export class ElementReader {
   #finish(bytes: Buffer): void {
     this.#headerBytes = this.#filled = 0
     this.#bytes = undefined
-    this.#take(this.#header >>> KIND_SHIFT, bytes)
+    this.#onElement(this.#header >>> KIND_SHIFT, bytes)
   }
 }

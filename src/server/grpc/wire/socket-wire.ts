@@ -11,14 +11,14 @@ import { NO_BYTES } from '../grpc-call.ts'
 import { WINDOW_BYTES } from '../grpc-options.ts'
 import { ElementReader, encodeElement, KIND } from './socket-codec.ts'
 import { decodeOutcome, encodeOutcome, OUTCOME_BYTES_MIN } from './status.ts'
-import type { CallerWire, ServedWire, WireListener } from './wire.ts'
+import type { ClientWire, ServerWire, WireListener } from './wire.ts'
 
 /** Each side sends a keepalive per tick. Ticks are counted instead of time, so a local stall is not mistaken for a silent peer. */
-const LOOK_MS = 1_000
-const SILENT_LOOKS_MAX = 4
-const ROOM_BYTES = 4
+const KEEPALIVE_MS = 1_000
+const SILENT_TICKS_MAX = 4
+const CREDIT_BYTES = 4
 /** Credit is returned at this threshold, and on every tick as the keepalive. */
-const REPORTED_BYTES = WINDOW_BYTES / 4
+const CREDIT_THRESHOLD_BYTES = WINDOW_BYTES / 4
 
 /** Socket I/O that bypasses the Node.js stream layer. */
 export interface DirectSocket {
@@ -36,7 +36,7 @@ export interface SocketWireOptions {
   readonly broken: (reason: string) => PlatformError
 }
 
-export class SocketWire implements CallerWire, ServedWire {
+export class SocketWire implements ClientWire, ServerWire {
   readonly #socket: Socket
   readonly #direct: DirectSocket
   readonly #clock: Clock
@@ -45,19 +45,19 @@ export class SocketWire implements CallerWire, ServedWire {
   /** Undefined after the final callback. */
   #listener: WireListener | undefined
   #timer: Timer | undefined
-  #silentLooks = 0
+  #silentTicks = 0
   /** Message bytes sent for which no credit has been returned. */
-  #unreportedBytes = 0
+  #inFlightBytes = 0
   /** Writers waiting for credit. */
-  #held: (() => void)[] = []
+  #blockedWriters: (() => void)[] = []
   /** Message bytes delivered since credit was last returned. */
-  #takenBytes = 0
+  #consumedBytes = 0
   /** Messages received but not yet delivered because of a pause. */
-  readonly #waiting: Buffer[] = []
-  #waitingBytes = 0
+  readonly #backlog: Buffer[] = []
+  #backlogBytes = 0
   #isPaused = false
   #hasEnded = false
-  #hasOtherEnded = false
+  #hasPeerEnded = false
   #hasFailed = false
 
   /** The socket's handshake must be complete. */
@@ -66,7 +66,7 @@ export class SocketWire implements CallerWire, ServedWire {
     this.#direct = options.directSocket(socket)
     this.#clock = clock
     this.#options = options
-    this.#reader = new ElementReader(options.messageBytesMax, (kind, bytes) => this.#take(kind, bytes))
+    this.#reader = new ElementReader(options.messageBytesMax, (kind, bytes) => this.#onElement(kind, bytes))
     let reason = 'the other node closed the connection'
     socket.on('error', ({ message }) => {
       reason = message
@@ -75,13 +75,13 @@ export class SocketWire implements CallerWire, ServedWire {
     socket.on('close', () => {
       this.#timer?.cancel()
       // After a normal end, unread messages may still be buffered.
-      if (!this.#hasOtherEnded) this.#break(options.broken(reason))
+      if (!this.#hasPeerEnded) this.#break(options.broken(reason))
     })
-    this.#timer = clock.after(LOOK_MS, this.#look)
+    this.#timer = clock.after(KEEPALIVE_MS, this.#tick)
   }
 
   get isSilent(): boolean {
-    return this.#silentLooks > 1
+    return this.#silentTicks > 1
   }
 
   listen(listener: WireListener): void {
@@ -91,8 +91,8 @@ export class SocketWire implements CallerWire, ServedWire {
   }
 
   write(message: Gathered, written: () => void): boolean {
-    this.#unreportedBytes += byteCountOf(message)
-    return this.#say(KIND.message, message, written) && this.#hasRoomOrHolds(written)
+    this.#inFlightBytes += byteCountOf(message)
+    return this.#send(KIND.message, message, written) && this.#hasCreditOrWait(written)
   }
 
   pause(): void {
@@ -102,18 +102,18 @@ export class SocketWire implements CallerWire, ServedWire {
   resume(): void {
     if (!this.#isPaused) return
     this.#isPaused = false
-    this.#clock.endOfTurn(() => this.#tellWaiting())
+    this.#clock.endOfTurn(() => this.#deliverBacklog())
   }
 
   accept(): void {
-    this.#say(KIND.accepted, NO_BYTES)
+    this.#send(KIND.accepted, NO_BYTES)
   }
 
   end(): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
-    this.#say(KIND.end, NO_BYTES)
-    if (this.#hasOtherEnded) this.#socket.end()
+    this.#send(KIND.end, NO_BYTES)
+    if (this.#hasPeerEnded) this.#socket.end()
   }
 
   cancel(): void {
@@ -124,36 +124,36 @@ export class SocketWire implements CallerWire, ServedWire {
   /** Keeps reading and discarding: unread input would turn the close into a TCP reset, and the peer could lose the error. */
   fail(error: PlatformError): void {
     this.#listener = undefined
-    this.#say(KIND.failure, encodeOutcome(error))
+    this.#send(KIND.failure, encodeOutcome(error))
     this.#hasFailed = true
     this.#socket.resume().end()
   }
 
   /** Returns true if the element was fully written. Otherwise calls `written` later, as `Wire.write` specifies. */
-  #say(kind: number, bytes: Gathered, written?: () => void): boolean {
+  #send(kind: number, bytes: Gathered, written?: () => void): boolean {
     if (!this.#socket.writable) return false
     const element = encodeElement(kind, bytes)
     const taken = this.#direct.write(element)
     if (taken === byteCountOf(element)) return true
-    this.#giveToStream(withoutPrefix(isOnePiece(element) ? [element] : element, taken), written)
+    this.#writeBuffered(withoutPrefix(isOnePiece(element) ? [element] : element, taken), written)
     return false
   }
 
   /** Writes all pieces in one system call. */
-  #giveToStream(pieces: readonly Buffer[], written: (() => void) | undefined): void {
-    const left = (error?: Error | null): void => {
-      if (error == null && written !== undefined && this.#hasRoomOrHolds(written)) written()
+  #writeBuffered(pieces: readonly Buffer[], written: (() => void) | undefined): void {
+    const onFlushed = (error?: Error | null): void => {
+      if (error == null && written !== undefined && this.#hasCreditOrWait(written)) written()
     }
     const socket = this.#socket
     socket.cork()
-    for (let at = 0; at < pieces.length; at++) socket.write(pieces[at] as Buffer, at === pieces.length - 1 ? left : undefined)
+    for (let at = 0; at < pieces.length; at++) socket.write(pieces[at] as Buffer, at === pieces.length - 1 ? onFlushed : undefined)
     socket.uncork()
   }
 
   /** Returns false if the window is full, and then calls `written` when credit arrives. */
-  #hasRoomOrHolds(written: () => void): boolean {
-    if (this.#unreportedBytes < WINDOW_BYTES) return true
-    this.#held.push(written)
+  #hasCreditOrWait(written: () => void): boolean {
+    if (this.#inFlightBytes < WINDOW_BYTES) return true
+    this.#blockedWriters.push(written)
     return false
   }
 
@@ -172,72 +172,72 @@ export class SocketWire implements CallerWire, ServedWire {
 
   readonly #read = (chunk: Buffer): void => {
     if (this.#hasFailed) return
-    this.#silentLooks = 0
+    this.#silentTicks = 0
     const refusal = this.#reader.add(chunk)
     if (refusal !== undefined) this.#refuse(refusal)
   }
 
-  #take(kind: number, bytes: Buffer): void {
-    if (kind === KIND.message) this.#takeMessage(bytes)
-    else if (kind === KIND.room && bytes.length === ROOM_BYTES) this.#takeRoom(bytes.readUInt32BE())
+  #onElement(kind: number, bytes: Buffer): void {
+    if (kind === KIND.message) this.#onMessage(bytes)
+    else if (kind === KIND.room && bytes.length === CREDIT_BYTES) this.#onCredit(bytes.readUInt32BE())
     else if (kind === KIND.accepted) this.#listener?.onAccepted?.()
     else if (kind === KIND.end) {
-      this.#hasOtherEnded = true
+      this.#hasPeerEnded = true
       if (this.#hasEnded) this.#socket.end()
-      this.#tellWaiting()
+      this.#deliverBacklog()
     } else if (kind === KIND.failure && bytes.length >= OUTCOME_BYTES_MIN)
       this.#break(decodeOutcome(bytes) ?? this.#options.broken('the other node aborted it'))
     else this.#refuse(malformed(`a stream has an element of kind ${kind} with ${bytes.length} bytes`))
   }
 
-  #takeMessage(message: Buffer): void {
-    if (!this.#isPaused && this.#waiting.length === 0) this.#tell(message)
-    else if (this.#waitingBytes > 2 * WINDOW_BYTES) this.#refuse(malformed('a stream exceeded its flow-control window'))
+  #onMessage(message: Buffer): void {
+    if (!this.#isPaused && this.#backlog.length === 0) this.#deliver(message)
+    else if (this.#backlogBytes > 2 * WINDOW_BYTES) this.#refuse(malformed('a stream exceeded its flow-control window'))
     else {
-      this.#waiting.push(message)
-      this.#waitingBytes += message.length
+      this.#backlog.push(message)
+      this.#backlogBytes += message.length
     }
   }
 
-  #takeRoom(bytes: number): void {
-    this.#unreportedBytes -= bytes
-    if (this.#unreportedBytes >= WINDOW_BYTES) return
-    for (const written of this.#held.splice(0)) written()
+  #onCredit(bytes: number): void {
+    this.#inFlightBytes -= bytes
+    if (this.#inFlightBytes >= WINDOW_BYTES) return
+    for (const written of this.#blockedWriters.splice(0)) written()
   }
 
-  #tell(message: Buffer): void {
-    this.#takenBytes += message.length
-    if (this.#takenBytes >= REPORTED_BYTES) this.#reportRoom()
+  #deliver(message: Buffer): void {
+    this.#consumedBytes += message.length
+    if (this.#consumedBytes >= CREDIT_THRESHOLD_BYTES) this.#sendCredit()
     this.#listener?.onMessage(message)
   }
 
-  #tellWaiting(): void {
-    let told = 0
-    while (!this.#isPaused && told < this.#waiting.length) {
-      const message = this.#waiting[told++] as Buffer
-      this.#waitingBytes -= message.length
-      this.#tell(message)
+  #deliverBacklog(): void {
+    let delivered = 0
+    while (!this.#isPaused && delivered < this.#backlog.length) {
+      const message = this.#backlog[delivered++] as Buffer
+      this.#backlogBytes -= message.length
+      this.#deliver(message)
     }
-    this.#waiting.splice(0, told)
-    if (this.#isPaused || !this.#hasOtherEnded) return
+    this.#backlog.splice(0, delivered)
+    if (this.#isPaused || !this.#hasPeerEnded) return
     const listener = this.#listener
     this.#listener = undefined
     listener?.onEnd()
   }
 
-  #reportRoom(): void {
-    const room = Buffer.allocUnsafe(ROOM_BYTES)
-    room.writeUInt32BE(this.#takenBytes)
-    this.#takenBytes = 0
-    this.#say(KIND.room, room)
+  #sendCredit(): void {
+    const credit = Buffer.allocUnsafe(CREDIT_BYTES)
+    credit.writeUInt32BE(this.#consumedBytes)
+    this.#consumedBytes = 0
+    this.#send(KIND.room, credit)
   }
 
-  readonly #look = (): void => {
-    if (++this.#silentLooks > SILENT_LOOKS_MAX) {
+  readonly #tick = (): void => {
+    if (++this.#silentTicks > SILENT_TICKS_MAX) {
       this.#socket.destroy(new Error('the other node is silent'))
       return
     }
-    this.#reportRoom()
-    this.#timer = this.#clock.after(LOOK_MS, this.#look)
+    this.#sendCredit()
+    this.#timer = this.#clock.after(KEEPALIVE_MS, this.#tick)
   }
 }

@@ -48,7 +48,7 @@ const REASON_KEY = 'robustmq-reason'
 const DETAILS_CHARACTERS_MAX = 1024
 
 /** Any error other than a PlatformError is a bug, and its message is not sent to the peer. */
-export const toldFailure = (cause: unknown): PlatformError =>
+export const toPeerError = (cause: unknown): PlatformError =>
   isPlatformError(cause) ? cause : new PlatformError(ERROR_CODES.internal, 'internal error on the other node; see its log')
 
 /** The failure of a server call, in the form that grpc-js expects as an 'error' event. */
@@ -59,7 +59,7 @@ export class CallFailure extends Error {
   readonly metadata = new Metadata()
 
   constructor(cause: unknown) {
-    const failure = toldFailure(cause)
+    const failure = toPeerError(cause)
     super(failure.message, { cause })
     this.code = STATUS_OF.get(failure.code) ?? GRPC.INTERNAL
     // Truncation may leave a lone surrogate, which cannot be encoded.

@@ -27,14 +27,14 @@ export interface Wire {
   end(): void
 }
 
-export interface CallerWire extends Wire {
+export interface ClientWire extends Wire {
   /** The other node has missed a keepalive. Absent where gRPC handles keepalives. */
   readonly isSilent?: boolean
   /** Aborts the stream without further callbacks. */
   cancel(): void
 }
 
-export interface ServedWire extends Wire {
+export interface ServerWire extends Wire {
   accept(): void
   /** Aborts the stream and sends the error to the client, without further callbacks. */
   fail(error: PlatformError): void

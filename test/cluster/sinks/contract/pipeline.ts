@@ -5,7 +5,7 @@ import type { Logger } from '#base/port/logger'
 import { NodeClock } from '#runtime'
 import { Delivery } from '../../../../src/connector/run/delivery.ts'
 import { LogProgress } from '../../../../src/connector/run/log-progress.ts'
-import { Standing } from '../../../../src/connector/run/standing.ts'
+import { ConnectorStatus } from '../../../../src/connector/run/standing.ts'
 import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
 import type { Sink, SinkType } from '../../../../src/connector/sink/sink.ts'
 import { until } from '../../eventually.ts'
@@ -29,7 +29,7 @@ export class Pipeline {
   /** Reasons by record position. */
   readonly deadLetters = new Map<number, string>()
   readonly finished = new Set<number>()
-  readonly #standing: Standing
+  readonly #standing: ConnectorStatus
   readonly #delivery: Delivery
   readonly #batchMax: number
   readonly #origin = new LogProgress(3, 0)
@@ -45,7 +45,7 @@ export class Pipeline {
   private constructor(sink: Sink, batchMax: number) {
     const clock = new FastClock()
     this.#batchMax = batchMax
-    this.#standing = new Standing('contract', clock, LOGGER)
+    this.#standing = new ConnectorStatus('contract', clock, LOGGER)
     this.#delivery = new Delivery({
       clock,
       random: { range: (min) => min },
@@ -56,7 +56,7 @@ export class Pipeline {
           return true
         },
       },
-      standing: this.#standing,
+      status: this.#standing,
       mayWrite: () => true,
       rate: Number.POSITIVE_INFINITY,
       finished: (records) => {

@@ -6,7 +6,7 @@ import type { Config } from '#base/config/schema'
 import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { type AddressBook, MetaService } from '#meta'
-import type { ClusterParts } from '../../../../roles/compose/member.ts'
+import type { ClusterLinks } from '../../../../roles/compose/member.ts'
 import { composeNode } from '../../../../roles/compose/node.ts'
 import type { Life } from '../../world/life.ts'
 import { SimFailure } from '../../world/world.ts'
@@ -47,7 +47,7 @@ export class SimAddressBook implements AddressBook {
 
 export const addressOf = (node: NodeId): string => `node-${node}:1228`
 
-type BoundedParts = ClusterParts & Required<Pick<ClusterParts, 'bounds'>>
+type BoundedParts = ClusterLinks & Required<Pick<ClusterLinks, 'bounds'>>
 
 export function clusterParts(life: Life, settings: HostSettings, { transport, book, rpc }: MeetingWorld): BoundedParts {
   const { segmentBytes, tickMs, timing, ...host } = settings

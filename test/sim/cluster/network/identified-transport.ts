@@ -99,7 +99,7 @@ export class IdentifiedTransport implements PeerTransport {
   async #meet(from: NodeId, head: Buffer): Promise<boolean> {
     const hello = decodeHello(head)
     try {
-      const objection = this.#registry.objection(hello, `node-${from}:1`)
+      const objection = this.#registry.validateHello(hello, `node-${from}:1`)
       if (objection !== undefined) throw objection
       await this.#registry.admit(hello)
       this.#admitted.set(from, head.toString('latin1'))

@@ -2,7 +2,7 @@
 // A node that replicates registers: production's host, log and core, with the plainest state machine above them.
 import type { PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
-import { FileLogStore, type NodeId, PatientDisk, type RaftGroup, RaftHost } from '#raft'
+import { FileLogStore, type NodeId, type RaftGroup, RaftHost, RetryingDisk } from '#raft'
 import type { ClusterConfiguration } from '../cluster-configuration.ts'
 import type { Program } from '../cluster-node.ts'
 import { IdentifiedTransport } from '../network/identified-transport.ts'
@@ -29,7 +29,7 @@ export function composeRegisters(
   { host: { segmentBytes, ...settings }, identified, guardsVotes }: Pick<ClusterConfiguration, 'host' | 'identified' | 'guardsVotes'>,
   observers: RegisterObservers,
 ): RegisterProgram {
-  const ports = { ...given, disk: new PatientDisk(given.disk, given.clock, async () => {}) }
+  const ports = { ...given, disk: new RetryingDisk(given.disk, given.clock, async () => {}) }
   const files = new FileLogStore(ports.disk, ports.clock, { directory: 'wal', segmentBytes })
   const windowBytesMax = settings.uncommittedBytesMax * 2
   const stores = { durable: new ObservedLogStore(files, observers.log, guardsVotes) }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { chooseCluster, findClusters, type SnapshotSurvey, Snapshots } from '#backup'
+import { chooseCluster, findClusters, Snapshots, type SnapshotVisitor } from '#backup'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { listSnapshots, PART_BYTES } from '../../../../src/backup/snapshot/stored-snapshots.ts'
@@ -39,7 +39,7 @@ class Bucket {
         pairs: async function* () {
           for (const value of state.values) yield [{ key: Buffer.from('k'), value: Buffer.from(value) }]
         },
-        census: () => ({ count: () => {}, result: () => ({ sessions: 0 }) }),
+        inventory: () => ({ count: () => {}, result: () => ({ sessions: 0 }) }),
       },
     )
     await snapshots.start()
@@ -65,7 +65,7 @@ class Bucket {
 }
 
 /** A value 'of OWNER' stands for a pack of that cluster. */
-class Values implements SnapshotSurvey {
+class Values implements SnapshotVisitor {
   readonly all: string[] = []
 
   take({ value }: KvPair): void {
@@ -111,7 +111,7 @@ test('another node goes on where the writer was, although its clock is behind', 
   assert.notEqual(second.snapshots.report('cold')?.last, undefined)
   bucket.clock.nowMs -= HOUR_MS
   assert.equal(await second.snapshots.writeNow(), true)
-  assert.deepEqual((await bucket.choose()).newest?.survey.all, ['second'])
+  assert.deepEqual((await bucket.choose()).newest?.visitor.all, ['second'])
 })
 
 test('a snapshot that is broken off is a warning, is never restored, and is removed by the next attempt', async () => {
@@ -123,13 +123,13 @@ test('a snapshot that is broken off is a warning, is never restored, and is remo
   await assert.rejects(node.snapshots.writeNow(), /no snapshot could be written to archive cold/)
   assert.match(node.snapshots.warnings().join(), /lost its answer/)
   assert.deepEqual(await bucket.numbers('a'), [2, 1])
-  assert.deepEqual((await bucket.choose()).newest?.survey.all, ['first'])
+  assert.deepEqual((await bucket.choose()).newest?.visitor.all, ['first'])
   await bucket.pass()
   assert.deepEqual(node.snapshots.warnings(), [])
   assert.deepEqual(await bucket.numbers('a'), [3, 1])
   const { newest } = await bucket.choose()
   assert.equal(newest?.stored.parts.length, 2)
-  assert.deepEqual(newest?.survey.all, ['x'.repeat(20), 'last'])
+  assert.deepEqual(newest?.visitor.all, ['x'.repeat(20), 'last'])
 })
 
 test('a snapshot with a changed byte is passed over for the one before', async () => {
@@ -141,7 +141,7 @@ test('a snapshot with a changed byte is passed over for the one before', async (
   const bytes = [...bucket.store.objects.values()].at(-1) as Buffer
   bytes.write('S', bytes.indexOf('second'))
   const { newest, damage } = await bucket.choose()
-  assert.deepEqual(newest?.survey.all, ['first'])
+  assert.deepEqual(newest?.visitor.all, ['first'])
   assert.match(damage.join(), /^a\/snapshots\/0+2-.* is damaged/)
 })
 

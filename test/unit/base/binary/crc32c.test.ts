@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { crc32c } from '#base/binary/crc32c'
-import { FOLDED_BYTES_MAX, FOLDED_BYTES_MIN, Folder } from '#base/binary/crc32c-fold'
+import { CrcFolder, FOLDED_BYTES_MAX, FOLDED_BYTES_MIN } from '#base/binary/crc32c-fold'
 import { joinCrc32c } from '#base/binary/crc32c-join'
 
 test('CRC-32C of the vectors of RFC 3720 B.4', () => {
@@ -22,7 +22,7 @@ test('CRC-32C continues over pieces of any length', () => {
 })
 
 test('a long input, which is shortened first, has the CRC of its short pieces', () => {
-  assert.notEqual(Folder.open(), undefined, 'this Node.js has WebAssembly with vector instructions')
+  assert.notEqual(CrcFolder.open(), undefined, 'this Node.js has WebAssembly with vector instructions')
   const bytes = createHash('shake128', { outputLength: 3 * FOLDED_BYTES_MAX }).digest()
   const inPieces = (seed: number, start: number, end: number): number => {
     let crc = seed

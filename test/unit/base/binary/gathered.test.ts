@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { asOneBuffer, behindHeader, byteCountOf, isOnePiece } from '#base/binary/gathered'
+import { asOneBuffer, byteCountOf, isOnePiece, withHeaderSpace } from '#base/binary/gathered'
 
 const pieces = fc
   .array(fc.constantFrom(0, 1, 100, 4_000, 4_001, 70_000), { maxLength: 6 })
@@ -11,9 +11,9 @@ const pieces = fc
 test('headers of several layers keep the bytes in order, and large pieces are not copied', () => {
   fc.assert(
     fc.property(pieces, (given) => {
-      const inner = behindHeader(2, given)
+      const inner = withHeaderSpace(2, given)
       inner.small.write('in')
-      const outer = behindHeader(3, inner.finish())
+      const outer = withHeaderSpace(3, inner.finish())
       outer.small.write('out')
       const gathered = outer.finish()
       const expected = Buffer.concat([Buffer.from('outin'), ...given])

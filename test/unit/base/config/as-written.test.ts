@@ -5,34 +5,34 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { environmentName } from '#base/config/environment'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { type Config, keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { nearest } from '#base/config/text/nearest'
-import { spelling } from '#base/config/text/plain'
+import { canonicalName } from '#base/config/text/plain'
 import { renderEffective } from '#base/config/text/render'
 
 const file = (text: string) => ({ name: 'c.toml', text, table: parse(text) })
 
 function loaded(layers: ConfigLayers | string): Config {
   const outcome = loadConfig(typeof layers === 'string' ? { file: file(layers) } : layers)
-  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : '')
+  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : '')
   return outcome.config
 }
 
 function refused(layers: ConfigLayers | string): string {
   const outcome = loadConfig(typeof layers === 'string' ? { file: file(layers) } : layers)
   assert.ok(outcome.kind === 'refused', 'it is refused')
-  return outcome.problems.map(formatProblem).join('\n')
+  return outcome.problems.map(formatConfigError).join('\n')
 }
 
 const PATHS = [...keysOf(SCHEMA), ...tablesOf(SCHEMA)].map(({ path }) => path)
 
 describe('names of keys', () => {
   it('no two keys differ in letter case, "-" and "_" only', () => {
-    assert.equal(new Set(PATHS.map(spelling)).size, PATHS.length)
+    assert.equal(new Set(PATHS.map(canonicalName)).size, PATHS.length)
     for (const { path, tables } of tablesOf(SCHEMA)) {
       const names = Object.keys(tables.columns)
-      assert.equal(new Set(names.map(spelling)).size, names.length, path)
+      assert.equal(new Set(names.map(canonicalName)).size, names.length, path)
     }
   })
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { renderEffective } from '#base/config/text/render'
 
 const META = 'roles = ["meta"]\n'
@@ -22,7 +22,7 @@ function loaded(...layers: Parameters<typeof load>) {
 function problems(...layers: Parameters<typeof load>): readonly string[] {
   const outcome = load(...layers)
   assert.ok(outcome.kind === 'refused')
-  return outcome.problems.map(formatProblem)
+  return outcome.problems.map(formatConfigError)
 }
 
 describe('configuration of a cluster', () => {

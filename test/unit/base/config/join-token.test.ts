@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { formatJoinToken, readJoinToken } from '#base/config/join-token'
 import { loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 
 const token = { id: 'one', endsMs: 1000, key: Buffer.alloc(32, 7), members: [{ node: 1, address: '10.0.0.1:1228' }] }
 const TEXT = formatJoinToken(token)
@@ -30,9 +30,9 @@ describe('cluster.join_token', () => {
   it('needs a place for the secret, and is shown to nobody', () => {
     const outcome = load(`cluster.join_token=${TEXT}`)
     assert.ok(outcome.kind === 'refused')
-    assert.match(outcome.problems.map(formatProblem).join('\n'), /cluster\.secret_file = "": expected a file when cluster\.join_token/)
+    assert.match(outcome.problems.map(formatConfigError).join('\n'), /cluster\.secret_file = "": expected a file when cluster\.join_token/)
     const wrong = load('cluster.join_token=pasted_in_part', FILE)
     assert.ok(wrong.kind === 'refused')
-    assert.doesNotMatch(wrong.problems.map(formatProblem).join('\n'), /pasted_in_part/)
+    assert.doesNotMatch(wrong.problems.map(formatConfigError).join('\n'), /pasted_in_part/)
   })
 })

@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
-import { ADMISSION_OF_NODE, closedListeners, type ListenerSettings, listenersOf } from '#base/config/listener'
+import { closedListeners, DEFAULT_ADMISSION, type ListenerSettings, listenersOf } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import type { Config } from '#base/config/schema'
 
 const load = (text: string) => loadConfig({ file: { name: 'c', text, table: parse(text) } })
 
 function config(text: string): Config {
   const outcome = load(text)
-  if (outcome.kind === 'refused') return assert.fail(outcome.problems.map(formatProblem).join('\n'))
+  if (outcome.kind === 'refused') return assert.fail(outcome.problems.map(formatConfigError).join('\n'))
   return outcome.config
 }
 
@@ -21,7 +21,7 @@ const summary = (text: string): readonly string[] =>
 
 function problems(text: string): readonly string[] {
   const outcome = load(text)
-  return outcome.kind === 'refused' ? outcome.problems.map(formatProblem) : []
+  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
 }
 
 const TLS = '[tls]\ncert = "c.crt"\nkey = "c.key"\n'
@@ -71,7 +71,7 @@ max_byte_rate = "2KiB"\n`
         path: '/w',
         origins: [],
         connectionsMax: 7,
-        admission: ADMISSION_OF_NODE,
+        admission: DEFAULT_ADMISSION,
         maxMessageRate: 0,
         maxByteRate: 0,
         tls: { pair: { cert: 'c.crt', key: 'c.key' }, others, ca: 'ca.crt', verifyClient: 'optional' },

@@ -4,21 +4,21 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { environmentName } from '#base/config/environment'
 import { type ConfigFile, type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { type Config, keysOf, SCHEMA } from '#base/config/schema'
 
 const file = (text: string): ConfigFile => ({ name: 'config.toml', text, table: parse(text) })
 
 function loaded(layers: ConfigLayers): Config {
   const outcome = loadConfig(layers)
-  assert.equal(outcome.kind, 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : '')
+  assert.equal(outcome.kind, 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : '')
   return (outcome as { config: Config }).config
 }
 
 function refused(layers: ConfigLayers): readonly string[] {
   const outcome = loadConfig(layers)
   assert.equal(outcome.kind, 'refused')
-  return outcome.kind === 'refused' ? outcome.problems.map(formatProblem) : []
+  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
 }
 
 describe('configuration: layers', () => {

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 
 function load(text: string): LoadedConfig {
   const outcome = loadConfig({ file: { name: 'config.toml', text, table: parse(text) } })
-  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : '')
+  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : '')
   return outcome
 }
 
@@ -55,6 +55,6 @@ describe('a reload', () => {
     const plan = planReload(running, load('[mqtt]\nbind = "127.0.0.1"'))
     assert.deepEqual(plan.deferred, ['mqtt.bind'])
     assert.ok(plan.outcome.kind === 'refused')
-    assert.match(plan.outcome.problems.map(formatProblem).join(), /mqtt.bind = "0.0.0.0": expected a loopback address/)
+    assert.match(plan.outcome.problems.map(formatConfigError).join(), /mqtt.bind = "0.0.0.0": expected a loopback address/)
   })
 })

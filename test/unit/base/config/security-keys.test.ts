@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'smol-toml'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import { renderEffective } from '#base/config/text/render'
 
@@ -18,7 +18,7 @@ function loaded(text: string): LoadedConfig {
 function refused(text: string): string {
   const outcome = load(text)
   assert.equal(outcome.kind, 'refused', text)
-  return outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : ''
+  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : ''
 }
 
 const USER = '[[security.users]]\nuser_name = "ann"\n'

@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { duration, integer, optional, tables } from '#base/config/key'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { readTables } from '#base/config/read-tables'
 import { renderEffective } from '#base/config/text/render'
 
@@ -13,14 +13,14 @@ const file = (text: string) => ({ name: 'config.toml', text, table: parse(text) 
 
 function topics(text: string) {
   const outcome = loadConfig({ file: file(text) })
-  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : '')
+  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : '')
   return outcome.config.topic
 }
 
 function refused(layers: ConfigLayers): readonly string[] {
   const outcome = loadConfig(layers)
   assert.ok(outcome.kind === 'refused')
-  return outcome.problems.map(formatProblem)
+  return outcome.problems.map(formatConfigError)
 }
 
 describe('lists of tables', () => {
@@ -133,6 +133,6 @@ weather = 1
     const source = { kind: 'default' } as const
     const reading = readTables('retry', retries, [{ count_max: 2, pause: '5s' }, { count_max: 10 }], () => source)
     assert.deepEqual(reading.rows[0], { countMax: 2, pause: 5000 })
-    assert.deepEqual(reading.problems.map(formatProblem), ['default: retry[1].count_max = 10: expected an integer from 1 to 9'])
+    assert.deepEqual(reading.problems.map(formatConfigError), ['default: retry[1].count_max = 10: expected an integer from 1 to 9'])
   })
 })

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { readTopicTable } from '#base/config/topic-table'
 
 const problemsOf = (table: Readonly<Record<string, unknown>>): readonly string[] => {
   const reading = readTopicTable('raw', table)
-  return reading.kind === 'refused' ? reading.problems.map(formatProblem) : []
+  return reading.kind === 'refused' ? reading.problems.map(formatConfigError) : []
 }
 
 describe('a [[topic]] table that is not from a file', () => {
@@ -22,7 +22,7 @@ describe('a [[topic]] table that is not from a file', () => {
     const table = { storage: 'tape', max_age: '1', max_bites: 5 }
     const file = loadConfig({ file: { name: 'config.toml', text: '', table: { topic: [table] } } })
     assert.ok(file.kind === 'refused')
-    const inFile = file.problems.map((problem) => formatProblem(problem).replace('config.toml: topic[0].', "topic settings 'raw': "))
+    const inFile = file.problems.map((problem) => formatConfigError(problem).replace('config.toml: topic[0].', "topic settings 'raw': "))
     assert.equal(inFile.length, 4)
     assert.deepEqual(problemsOf(table), inFile)
   })

@@ -4,7 +4,7 @@ import { describe, it } from 'node:test'
 import { formatDuration, parseDuration } from '#base/config/text/duration'
 import { editDistance, nearest } from '#base/config/text/nearest'
 import { formatSize, parseSize } from '#base/config/text/size'
-import { lineInTable, tomlLines, tomlPlaces } from '#base/config/text/toml-lines'
+import { lineInTable, tomlLines, tomlLocations } from '#base/config/text/toml-lines'
 
 describe('durations', () => {
   it('are numbers and units, in the words that people use', () => {
@@ -87,7 +87,7 @@ describe('the nearest name', () => {
 })
 
 /** The first line of each path. */
-const linesOf = (text: string) => Object.fromEntries([...tomlPlaces(text)].reverse().map(({ path, line }) => [path, line]))
+const linesOf = (text: string) => Object.fromEntries([...tomlLocations(text)].reverse().map(({ path, line }) => [path, line]))
 
 describe('lines of a TOML text', () => {
   it('finds keys in sections, dotted and quoted, and none inside strings of several lines', () => {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import { asMember, workerConfig } from '#base/config/worker-config'
 
@@ -18,7 +18,7 @@ function loaded(text: string): LoadedConfig {
 
 function problems(text: string): readonly string[] {
   const outcome = load(text)
-  return outcome.kind === 'refused' ? outcome.problems.map(formatProblem) : []
+  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError) : []
 }
 
 const WORKERS = '[broker]\nworkers = 2\n'

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setImmediate as settled } from 'node:timers/promises'
-import { SharedCall } from '#base/pace/shared-call'
+import { CoalescedCall } from '#base/pace/shared-call'
 
 function callByHand() {
   const begun: { readonly resolve: (answer: string) => void; readonly reject: (error: Error) => void }[] = []
-  return { begun, call: new SharedCall(() => new Promise<string>((resolve, reject) => begun.push({ resolve, reject }))) }
+  return { begun, call: new CoalescedCall(() => new Promise<string>((resolve, reject) => begun.push({ resolve, reject }))) }
 }
 
 it('those who ask together share a call, and those who ask while it is under way share the next', async () => {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type SlotClaim, Slots } from '#base/pace/slots'
+import { type AcquireOptions, Semaphore } from '#base/pace/slots'
 
 test('no more work runs at a time than there are slots, the rest in its order, also after failures', async () => {
-  const slots = new Slots(3)
+  const slots = new Semaphore(3)
   const begun: number[] = []
   let running = 0
   let runningMax = 0
@@ -21,10 +21,10 @@ test('no more work runs at a time than there are slots, the rest in its order, a
 })
 
 /** Work that runs until the test ends it, with the names of what has begun. */
-function heldWork(slots: Slots) {
+function heldWork(slots: Semaphore) {
   const begun: string[] = []
   const ends = new Map<string, () => void>()
-  const run = (name: string, claim?: SlotClaim): Promise<void> =>
+  const run = (name: string, claim?: AcquireOptions): Promise<void> =>
     slots.run(() => {
       begun.push(name)
       return new Promise<void>((resolve) => ends.set(name, resolve))
@@ -37,7 +37,7 @@ function heldWork(slots: Slots) {
 }
 
 test('work that is too large runs alone, and smaller work does not overtake it', async () => {
-  const { begun, run, end } = heldWork(new Slots(5, { bytesMax: 10 }))
+  const { begun, run, end } = heldWork(new Semaphore(5, { bytesMax: 10 }))
   for (const [name, bytes] of Object.entries({ a: 4, b: 4, large: 20, c: 1, d: 1 })) void run(name, { bytes })
   await end('a')
   assert.deepEqual(begun, ['a', 'b'])
@@ -48,7 +48,7 @@ test('work that is too large runs alone, and smaller work does not overtake it',
 })
 
 test('work that is given up leaves the queue from any place, and work that has begun keeps its slot', async () => {
-  const slots = new Slots(1)
+  const slots = new Semaphore(1)
   const { begun, run, end } = heldWork(slots)
   const controller = new AbortController()
   const { signal } = controller
@@ -67,7 +67,7 @@ test('work that is given up leaves the queue from any place, and work that has b
 })
 
 test('waiting work can be refused all at once, and the slots serve on', async () => {
-  const slots = new Slots(1)
+  const slots = new Semaphore(1)
   const { begun, run, end } = heldWork(slots)
   const controller = new AbortController()
   void run('running')

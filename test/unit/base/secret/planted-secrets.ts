@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { formatJoinToken } from '#base/config/join-token'
 import { keysOf, SCHEMA, snakeCase, tablesOf } from '#base/config/schema'
 import { CryptoRandom } from '#runtime'
-import { drawJoinToken } from '../../../../src/server/grpc/trust/join-office.ts'
+import { generateJoinToken } from '../../../../src/server/grpc/trust/join-office.ts'
 
 export const MARKER = 'Marker4711Marker4711Marker4711ab'
 
@@ -62,7 +62,7 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
       { name: 'redis', type: 'redis', ...secrets('archive', { url: `redis://ann:${MARKER}@${host}`, password: MARKER }) },
     ],
   }
-  const token = formatJoinToken(drawJoinToken(new CryptoRandom(), MARKER, 0, [{ node: 2, address: host }]))
+  const token = formatJoinToken(generateJoinToken(new CryptoRandom(), MARKER, 0, [{ node: 2, address: host }]))
   const joining = { cluster: { secret_file: 'secret', ...secrets('cluster', { join_token: token }) } }
   assert.deepEqual(planted, new Set(SETTINGS.filter(({ key }) => key.secret !== undefined).map(({ path }) => path)))
   return { table, joining }

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { listEffective, renderEffective } from '#base/config/text/render'
-import { explainFault } from '#base/config/text/toml-fault'
+import { explainSyntaxError } from '#base/config/text/toml-fault'
 import { maskUrl } from '#base/secret/mask'
 import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import { fillSecrets, hasMistypedReference } from '#base/secret/reference'
@@ -24,7 +24,7 @@ function loaded(table: Table, layers?: ConfigLayers) {
 
 function problems(table: Table, layers?: ConfigLayers): string {
   const outcome = load(table, layers)
-  return outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : ''
+  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : ''
 }
 
 test('every setting that is named like a secret or a URL has the secret type', () => {
@@ -133,7 +133,7 @@ test('secrets in the wrong place are not repeated by problems', () => {
     tls: { key: `-----BEGIN PRIVATE KEY-----\n${MARKER}` },
   })
   assert.equal(told.split('\n').length, 3)
-  assert.doesNotMatch(told + explainFault(`${MARKER}==`, 1, 'invalid value').problem, new RegExp(MARKER))
+  assert.doesNotMatch(told + explainSyntaxError(`${MARKER}==`, 1, 'invalid value').problem, new RegExp(MARKER))
 })
 
 test('URLs are shown without their credentials', () => {

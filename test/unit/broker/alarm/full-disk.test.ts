@@ -14,7 +14,7 @@ function setUp() {
   const pass = (ms: number, hasRoom: boolean): void => {
     for (let left = ms; left > 0; left -= 100) {
       clock.pass(100)
-      disk.judge(hasRoom)
+      disk.update(hasRoom)
     }
   }
   return { disk, lines, pass }
@@ -36,7 +36,7 @@ test('clients are refused while the disk stays full, and not for a moment withou
 test('whose session is being opened when the disk is full is turned away once; who was served before is left alone', async () => {
   const { disk, pass } = setUp()
   const turnedAway: string[] = []
-  const newcomer = (name: string) => ({ turnAway: () => void turnedAway.push(name) })
+  const newcomer = (name: string) => ({ reject: () => void turnedAway.push(name) })
   await disk.during(newcomer('served'), Promise.resolve())
   let done = (): void => undefined
   const opening = disk.during(newcomer('waits'), new Promise<void>((resolve) => (done = resolve)))

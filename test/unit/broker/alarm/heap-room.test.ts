@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HeapRoom } from '../../../../src/broker/alarm/heap-room.ts'
+import { HeapBudget } from '../../../../src/broker/alarm/heap-room.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const MIB = 1024 * 1024
@@ -20,7 +20,7 @@ function setUp() {
     machineBytes: 2 ** 40,
     heapBytesMax: 148 * MIB,
   }
-  return { clock, heap, room: new HeapRoom(clock, memory) }
+  return { clock, heap, room: new HeapBudget(clock, memory) }
 }
 
 test('things that stay are refused before the heap is full, and taken again when there is room', () => {

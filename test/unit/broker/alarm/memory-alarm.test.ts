@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import { HeapRoom } from '../../../../src/broker/alarm/heap-room.ts'
+import { HeapBudget } from '../../../../src/broker/alarm/heap-room.ts'
 import { MemoryAlarm } from '../../../../src/broker/alarm/memory-alarm.ts'
 import { HandClock } from '../../hand-clock.ts'
 
@@ -19,7 +19,7 @@ function setUp(highBytes: number, heapBytesMax = 900) {
     machineBytes: 1000,
     heapBytesMax,
   }
-  const alarm = new MemoryAlarm(clock, memory, new HeapRoom(clock, memory), SILENT, { tell: () => undefined }, highBytes, () => 0)
+  const alarm = new MemoryAlarm(clock, memory, new HeapBudget(clock, memory), SILENT, { report: () => undefined }, highBytes, () => 0)
   alarm.start()
   const residentIs = (bytes: number): boolean => {
     residentBytes = bytes
@@ -68,7 +68,7 @@ function setUpUsage() {
     machineBytes: 1000,
     heapBytesMax: 1000,
   }
-  const alarm = new MemoryAlarm(clock, memory, new HeapRoom(clock, memory), SILENT, { tell: () => undefined }, 600, () => 0)
+  const alarm = new MemoryAlarm(clock, memory, new HeapBudget(clock, memory), SILENT, { report: () => undefined }, 600, () => 0)
   alarm.start()
   return (residentBytes: number, usedBytes: number): boolean => {
     Object.assign(now, { residentBytes, usedBytes })

@@ -2,7 +2,7 @@
 // The listeners of a broker, on a network and files that are made up: limits, and certificates that change while it runs.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { ADMISSION_OF_NODE, type ListenerSettings } from '#base/config/listener'
+import { DEFAULT_ADMISSION, type ListenerSettings } from '#base/config/listener'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -125,7 +125,7 @@ const PLAIN: ListenerSettings = {
   origins: [],
   connectionsMax: 10,
   tls: undefined,
-  admission: ADMISSION_OF_NODE,
+  admission: DEFAULT_ADMISSION,
   maxMessageRate: 0,
   maxByteRate: 0,
   hostPath: 'mqtt.bind',

@@ -32,12 +32,12 @@ class SteadyClient implements SessionClient {
   }
 
   get rate() {
-    return this.#rate.until(this.#clock.nowMs, { messages: 0, bytes: 0 }, this.received)
+    return this.#rate.ratesAt(this.#clock.nowMs, { messages: 0, bytes: 0 }, this.received)
   }
 
   noteTraffic(): void {
     this.noted++
-    this.#rate.note(this.#clock.nowMs, { messages: 0, bytes: 0 }, this.received)
+    this.#rate.snapshot(this.#clock.nowMs, { messages: 0, bytes: 0 }, this.received)
   }
 
   describe(): never {

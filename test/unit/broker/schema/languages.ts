@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Drives a schema language synchronously.
-import { type Misfit, Payload } from '../../../../src/broker/schema/payload.ts'
+import { Payload, type PayloadError } from '../../../../src/broker/schema/payload.ts'
 import type { CompiledSchema, SchemaLanguage, UsedSchema } from '../../../../src/broker/schema/schema-language.ts'
 import { WorkBudget } from '../../../../src/broker/schema/work-budget.ts'
 
 export interface TestedSchema {
   readonly compiled: CompiledSchema
   readonly weight: number
-  check(payload: string | Uint8Array): Misfit | undefined
+  check(payload: string | Uint8Array): PayloadError | undefined
   obstacleFor(later: TestedSchema): string | undefined
 }
 

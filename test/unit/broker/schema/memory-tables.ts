@@ -18,7 +18,7 @@ function tableOf(entries: Map<string, unknown>): Partial<ClusterTable<unknown>> 
     add: async (name, entry) => !entries.has(name) && (await put(name, entry)) === undefined,
     remove: async (name) => entries.delete(name) && follower([name]) === undefined,
     refresh: async () => undefined,
-    follow: async (one) => {
+    watch: async (one) => {
       follower = one
       one([...entries.keys()])
     },

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { formatStoredPassword, hashForScram, hashWithScrypt, ITERATIONS_MIN } from '#base/password'
 import { CryptoRandom, NodeHashing } from '#runtime'
 import type { ExchangeStep } from '../../../../src/broker/security/authenticator.ts'
-import { beginScram, type ScramExchange } from '../../../../src/broker/security/scram/scram-exchange.ts'
+import { type ScramExchange, startScram } from '../../../../src/broker/security/scram/scram-exchange.ts'
 import { type UserSettings, UserTable } from '../../../../src/broker/security/user-table.ts'
 import { ScramClient, type ScramMethod } from '../../../suite/scram-client.ts'
 
@@ -15,7 +15,7 @@ const hashing = new NodeHashing(16)
 
 const begin = (method: string, users: UserSettings): ScramExchange => {
   const ground = { hashing, random: new CryptoRandom(), users: new UserTable(users), iterations: ITERATIONS_MIN, secret: SECRET }
-  const exchange = beginScram(method, ground)
+  const exchange = startScram(method, ground)
   assert.ok(exchange !== undefined, `${method} is known`)
   return exchange
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ADMISSION_OF_NODE } from '#base/config/listener'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -71,7 +71,7 @@ function newSecurity(given: Readonly<Record<string, unknown>>, hashing: Hashing 
     new RefusalLog(clock, logger),
   )
   const login = async (userName: string, password: string): Promise<string> =>
-    (await security.login(credentialsOf(userName, password), ADMISSION_OF_NODE)).kind
+    (await security.login(credentialsOf(userName, password), DEFAULT_ADMISSION)).kind
   const pass = (ms: number): void => {
     nowMs += ms
   }
@@ -159,7 +159,7 @@ test('too many who wait are told that the server is busy, and it counts as no at
 
 test('the first authenticator that knows the user decides, and one that fails refuses', async () => {
   const { security } = newSecurity({})
-  assert.equal(security.hasUsers(ADMISSION_OF_NODE), false)
+  assert.equal(security.hasUsers(DEFAULT_ADMISSION), false)
   const account = { userName: 'ann', source: 'users' as const, superuser: false, revision: '', stored: undefined }
   const says = (verdict: Awaited<ReturnType<Authenticator['check']>>): Authenticator => ({ name: verdict.kind, check: async () => verdict })
   const fails: Authenticator = { name: 'broken', check: () => Promise.reject(new Error('unreachable')) }
@@ -179,9 +179,9 @@ test('the first authenticator that knows the user decides, and one that fails re
 })
 
 test('where there are users, clients without a name are let in only by a deliberate setting', () => {
-  assert.equal(newSecurity({}).security.allowsAnonymous(ADMISSION_OF_NODE), true)
-  assert.equal(newSecurity({ users: [ANN] }).security.allowsAnonymous(ADMISSION_OF_NODE), false)
-  assert.equal(newSecurity({ users: [ANN], allow_anonymous: true }).security.allowsAnonymous(ADMISSION_OF_NODE), true)
+  assert.equal(newSecurity({}).security.allowsAnonymous(DEFAULT_ADMISSION), true)
+  assert.equal(newSecurity({ users: [ANN] }).security.allowsAnonymous(DEFAULT_ADMISSION), false)
+  assert.equal(newSecurity({ users: [ANN], allow_anonymous: true }).security.allowsAnonymous(DEFAULT_ADMISSION), true)
 })
 
 test('Q22 a review tells who was removed, whose password was changed, and gives others their new account', async () => {
@@ -192,7 +192,7 @@ test('Q22 a review tells who was removed, whose password was changed, and gives 
       ['bob', 'b'],
       ['cid', 'c'],
     ].map(async ([userName = '', password = '']) => {
-      const verdict = await security.login(credentialsOf(userName, password), ADMISSION_OF_NODE)
+      const verdict = await security.login(credentialsOf(userName, password), DEFAULT_ADMISSION)
       assert.ok(verdict.kind === 'accepted')
       return security.accessOf({ clientId: userName, userName, address: ADDRESS }, verdict.account)
     }),
@@ -252,15 +252,15 @@ test('Q22 a will is fired only if its author is still known and may still publis
 test('a listener says for its clients whether they may be anonymous, and which name of a certificate is theirs', () => {
   const { security } = newSecurity({ users: [ANN] })
   const certificate = { commonName: 'meter', subject: 'CN=meter,O=Example', dnsNames: [], uris: [], emails: [] }
-  const open = { ...ADMISSION_OF_NODE, allowAnonymous: true, identity: 'dn' } as const
+  const open = { ...DEFAULT_ADMISSION, allowAnonymous: true, identity: 'dn' } as const
   assert.equal(security.allowsAnonymous(open), true)
-  assert.equal(security.accountOf(certificate, ADMISSION_OF_NODE), undefined)
+  assert.equal(security.accountOf(certificate, DEFAULT_ADMISSION), undefined)
   assert.equal(security.accountOf(certificate, open)?.userName, 'CN=meter,O=Example')
   assert.equal(security.accountOf(certificate, { ...open, authenticators: ['password'] }), undefined)
-  const review = (admission: typeof open | typeof ADMISSION_OF_NODE, account = security.accountOf(certificate, open)) =>
+  const review = (admission: typeof open | typeof DEFAULT_ADMISSION, account = security.accountOf(certificate, open)) =>
     security.review(security.accessOf({ clientId: 'c', userName: account?.userName, address: ADDRESS }, account, admission))
-  assert.deepEqual([review(open), review(ADMISSION_OF_NODE)], ['good', 'removed'])
-  const anonymous = (admission: typeof open | typeof ADMISSION_OF_NODE) =>
+  assert.deepEqual([review(open), review(DEFAULT_ADMISSION)], ['good', 'removed'])
+  const anonymous = (admission: typeof open | typeof DEFAULT_ADMISSION) =>
     security.review(security.accessOf({ clientId: 'c', userName: undefined, address: ADDRESS }, undefined, admission))
-  assert.deepEqual([anonymous(open), anonymous(ADMISSION_OF_NODE)], ['good', 'removed'])
+  assert.deepEqual([anonymous(open), anonymous(DEFAULT_ADMISSION)], ['good', 'removed'])
 })

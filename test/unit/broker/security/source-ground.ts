@@ -2,7 +2,7 @@
 // Security with outside sources that are really asked, on a clock that can be set.
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { ADMISSION_OF_NODE } from '#base/config/listener'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
 import type { LogFields } from '#base/port/logger'
 import { CryptoRandom, NodeClock, NodeFileReader, NodeHashing, NodeSources, PrometheusMetrics } from '#runtime'
@@ -45,7 +45,7 @@ export function newSecurity(context: TestContext, authentication: Json, security
   const guard = new Security(ports, metrics, settingsOf({ authentication, security }), new RefusalLog(clock, logger))
   context.after(() => guard.close())
   const login = (password: string, userName = 'ann') =>
-    guard.login({ userName, password: Buffer.from(password), clientId: 'c', address: '192.0.2.1' }, ADMISSION_OF_NODE)
+    guard.login({ userName, password: Buffer.from(password), clientId: 'c', address: '192.0.2.1' }, DEFAULT_ADMISSION)
   const kind = async (password: string, userName?: string): Promise<string> => (await login(password, userName)).kind
   const access = async (password: string, userName?: string) => {
     const verdict = await login(password, userName)

@@ -7,7 +7,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
-import { ADMISSION_OF_NODE } from '#base/config/listener'
+import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { temporaryDirectory } from '../../../cluster/server-process.ts'
 import { type Json, newSecurity } from './source-ground.ts'
 
@@ -255,7 +255,7 @@ suite('a web service', () => {
     const { guard, lines } = newSecurity(context, { http }, { users: [{ user_name: 'ann', password: 'a' }], password_queue_max: 2 })
     const ask = async (userName: string, ...sources: readonly string[]): Promise<string> => {
       const credentials = { userName, password: Buffer.from('a'), clientId: 'c', address: '192.0.2.1' }
-      return (await guard.login(credentials, { ...ADMISSION_OF_NODE, sources })).kind
+      return (await guard.login(credentials, { ...DEFAULT_ADMISSION, sources })).kind
     }
     const lies = [
       '{',

@@ -9,7 +9,7 @@ interface Entry {
   readonly node: number
 }
 
-const ORDER = { placeOf: ({ key }: Entry) => key, compare: compareKeys, newer: (a: Entry, b: Entry) => (a.node > b.node ? a : b) }
+const ORDER = { cursorOf: ({ key }: Entry) => key, compare: compareKeys, newer: (a: Entry, b: Entry) => (a.node > b.node ? a : b) }
 
 /** A node that looks at few entries for each page, and passes over those that a filter leaves out. */
 function pageOf(entries: readonly Entry[], after: string, limit: number, lookedAtMax: number): NodePage<Entry, string> {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { SubscriptionFilter, SubscriptionPlace } from '#contract/client/directory/subscription-directory'
+import type { SubscriptionFilter, SubscriptionPageCursor } from '#contract/client/directory/subscription-directory'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { SessionKey, Subscription } from '#contract/record/session'
 import { NodeClock } from '#runtime'
@@ -61,7 +61,7 @@ function listOf(connected: ReadonlyMap<string, readonly string[]>, away: readonl
   const all = async (limit: number, filter: SubscriptionFilter = {}) => {
     const found: string[] = []
     let [pages, lookedAtMost] = [0, 0]
-    let after: SubscriptionPlace | undefined
+    let after: SubscriptionPageCursor | undefined
     do {
       looked.at = 0
       const page = await list.page(after, limit, filter)

@@ -30,12 +30,12 @@ test('beyond the rate of its kind an event is counted, and the next one says how
     { add: (count) => (suppressed += count) },
     SETTINGS,
   )
-  for (const name of ['a', 'b', 'c', 'd']) events.tell('clientConnected', name, { remote: undefined })
-  events.tell('clientDisconnected', 'a', { reason: 'lost' })
-  events.tell('sessionExpired', 'a', {})
+  for (const name of ['a', 'b', 'c', 'd']) events.emit('clientConnected', name, { remote: undefined })
+  events.emit('clientDisconnected', 'a', { reason: 'lost' })
+  events.emit('sessionExpired', 'a', {})
   clock.pass(1000)
-  events.tell('clientConnected', 'e', {})
-  events.tell('clientConnected', 'f', {})
+  events.emit('clientConnected', 'e', {})
+  events.emit('clientConnected', 'f', {})
   assert.deepEqual(published, [
     '$SYS/events/client_connected {"node":7,"timeMs":5000,"clientId":"a"}',
     '$SYS/events/client_connected {"node":7,"timeMs":5000,"clientId":"b"}',

@@ -4,8 +4,8 @@ import { describe, it } from 'node:test'
 import fc from 'fast-check'
 import { AllNodes } from '#server'
 import { traceRoute } from '../../../../src/broker/admin/trace-admin.ts'
-import { type PacketSight, PacketTraces, type Tap, type TracedConnection } from '../../../../src/broker/trace/packet-traces.ts'
-import { seePackets } from '../../../../src/protocol/mqtt/codec/index.ts'
+import { type PacketSummary, PacketTraces, type Tap, type TracedConnection } from '../../../../src/broker/trace/packet-traces.ts'
+import { summarizePackets } from '../../../../src/protocol/mqtt/codec/index.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const PINGREQ = Buffer.from([0xc0, 0])
@@ -23,8 +23,8 @@ class Connection implements TracedConnection {
     return this.received !== undefined
   }
 
-  read(packets: Buffer, see: (packet: PacketSight) => void): void {
-    seePackets(packets, 5, see)
+  read(packets: Buffer, see: (packet: PacketSummary) => void): void {
+    summarizePackets(packets, 5, see)
   }
 
   tap(received: Tap | undefined): void {
@@ -43,7 +43,7 @@ describe('a trace', () => {
     const [traced, other] = [new Connection('a'), new Connection('b')]
     const route = traceRoute(new AllNodes(1, clock), traces, () => [traced, other], clock)
     const caller = { name: 'ann', role: 'operator', address: '' } as const
-    const packets = (await route.answer({ params: {}, query: { clientId: 'a', minutes: '2' }, body: undefined, caller })) as AsyncIterable<{
+    const packets = (await route.handle({ params: {}, query: { clientId: 'a', minutes: '2' }, body: undefined, caller })) as AsyncIterable<{
       readonly packet: string
     }>
     assert.deepEqual([traced.isTapped, other.isTapped], [true, false])
@@ -65,7 +65,7 @@ describe('a trace', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), version, (bytes, dialect) => {
         let size = 0
-        seePackets(Buffer.from(bytes), dialect, (packet) => {
+        summarizePackets(Buffer.from(bytes), dialect, (packet) => {
           size += packet.bytes
         })
         assert.equal(size, bytes.length)

@@ -4,12 +4,12 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Definition } from '../../../../src/connector/definition/definition.ts'
 import { deliveryProblems, lagProblems } from '../../../../src/connector/run/connector-health.ts'
-import type { KeeperFigures } from '../../../../src/connector/run/keeper.ts'
+import type { ConnectorStats } from '../../../../src/connector/run/keeper.ts'
 
-const keeperWith = (figures: Partial<KeeperFigures>) => ({
+const keeperWith = (figures: Partial<ConnectorStats>) => ({
   problem: undefined,
   definition: { batch: { waitMs: 600_000 } } as Definition,
-  figures: () => figures as KeeperFigures,
+  stats: () => figures as ConnectorStats,
 })
 
 it('a connector lags once a message has waited five minutes beyond batch_time', () => {

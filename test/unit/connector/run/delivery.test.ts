@@ -8,7 +8,7 @@ import type { Logger } from '#base/port/logger'
 import { Delivery } from '../../../../src/connector/run/delivery.ts'
 import { Lane } from '../../../../src/connector/run/lane.ts'
 import { LogProgress } from '../../../../src/connector/run/log-progress.ts'
-import { Standing } from '../../../../src/connector/run/standing.ts'
+import { ConnectorStatus } from '../../../../src/connector/run/standing.ts'
 import { StoredRecord } from '../../../../src/connector/run/stored-record.ts'
 import { RecordError } from '../../../../src/connector/sink/record-error.ts'
 import type { SinkRecord, WriteOutcome } from '../../../../src/connector/sink/sink.ts'
@@ -26,7 +26,7 @@ function recordsOf(count: number): readonly StoredRecord[] {
 /** A target that answers as `answer` says, and all that became of the records. `reach`: what it says before there are any. */
 function setUp(answer: (records: readonly SinkRecord[]) => WriteOutcome | Error, reach?: () => Promise<WriteOutcome>) {
   const clock = new HandClock()
-  const standing = new Standing('test', clock, LOGGER)
+  const status = new ConnectorStatus('test', clock, LOGGER)
   const writes: string[] = []
   const letters: string[] = []
   const finished: string[] = []
@@ -50,12 +50,12 @@ function setUp(answer: (records: readonly SinkRecord[]) => WriteOutcome | Error,
         return true
       },
     },
-    standing,
+    status,
     mayWrite: () => true,
     rate: Number.POSITIVE_INFINITY,
     finished: (records) => void finished.push(...records.map(({ payload }) => payload.toString())),
   })
-  return { clock, standing, delivery, writes, letters, finished }
+  return { clock, standing: status, delivery, writes, letters, finished }
 }
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -199,7 +199,7 @@ function laneWith(count: number, batchSize: number, fails: (values: readonly num
   const lane = new Lane(parts.clock, parts.delivery, { records: batchSize, bytes: 2 ** 20, waitMs })
   for (const record of recordsOf(count)) lane.push(record)
   const run = async (seconds: number): Promise<void> => {
-    lane.review()
+    lane.flushIfDue()
     for (let second = 0; second < seconds && parts.finished.length < count; second++) {
       await settled()
       parts.clock.pass(1000)
@@ -277,7 +277,7 @@ it('records left over from a write wait for the batch time, unless the buffer is
   await run(1)
   assert.deepEqual(writes, ['0 1 2', '3'])
   for (const record of recordsOf(1)) lane.push(record)
-  lane.review(true)
+  lane.flushIfDue(true)
   await settled()
   assert.equal(writes.at(-1), '0')
 })

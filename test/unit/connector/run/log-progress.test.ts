@@ -10,7 +10,7 @@ it('the place to go on from is before the first record that is not finished', ()
     const stored = { timeMs: 0, qos: 0, retain: false }
     return new StoredRecord({ cluster: 'c', decode: () => ({}) }, progress, position, 't', Buffer.alloc(0), Buffer.alloc(0), stored)
   })
-  for (const record of records) progress.begin(record)
+  for (const record of records) progress.start(record)
   progress.next = 20
   assert.equal(progress.finishedUpTo, 10)
   progress.finish(records[1] as StoredRecord)

@@ -101,16 +101,16 @@ test('a pack that is lost is named to its reader, until it is given up', async (
   one.cold.objects.delete(first)
   await one.restart()
   await assert.rejects(one.read(SEGMENT, ['#']), { code: ERROR_CODES.dataDamaged, message: new RegExp(first) })
-  const lost = await one.during(one.engine.removeDamaged(SEGMENT, 0, 60))
+  const lost = await one.during(one.engine.removeCorrupt(SEGMENT, 0, 60))
   assert.ok(lost > 0 && lost < 60)
   assert.deepEqual([await one.read(SEGMENT, ['#']), one.engine.warnings()], [one.expected(SEGMENT, '', lost), []])
 })
 
 test('a disk that runs short loses no unread message: it hurries the archive, and then gives up the copies', async () => {
   const space = { freeBytes: 1 << 20, sizeBytes: 1 << 20 }
-  const room = { disk: { space: async () => space }, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} }
-  const one = await ArchivingNode.start([{ filter: 'plant/#', archive: 'cold' }], { room })
-  one.engine.followClaims(async (sink) => sink.behind('#', SEGMENT, 0))
+  const diskSpace = { disk: { space: async () => space }, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} }
+  const one = await ArchivingNode.start([{ filter: 'plant/#', archive: 'cold' }], { diskSpace })
+  one.engine.setHoldSource(async (sink) => sink.behind('#', SEGMENT, 0))
   await one.write(SEGMENT, TOPICS, 3)
   one.cold.isDown = true
   space.freeBytes = space.sizeBytes / 5
@@ -150,5 +150,5 @@ test('the group accepts a pack only where its series ends, and entries that come
     apply(),
     changes.map(() => false),
   )
-  assert.deepEqual([table.get(0)?.progress.packs, table.awaitedFrom], [2, 0])
+  assert.deepEqual([table.get(0)?.progress.packs, table.unarchivedFrom], [2, 0])
 })

@@ -119,7 +119,7 @@ export class ArchivingNode {
       kv,
       clusterName: 'plant',
       random: new SimRandom(1),
-      areKnown: () => this.areKnown,
+      isSupported: () => this.areKnown,
       cacheDisk: undefined,
       cacheBytes: () => 0,
     }

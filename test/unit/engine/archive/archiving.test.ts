@@ -158,7 +158,9 @@ test('a partition keeps its first offset when its own retention removes the loca
   const { engine } = one
   const compaction = { lagMinMs: 1e9, tombstoneMs: 0, dirtyRatioMin: 1 }
   engine.useFormat(new JsonFormat())
-  engine.partitions.keepBy(({ index }) => (index === 0 ? { maxAgeMs: SECOND, maxBytes: 0 } : { maxAgeMs: 0, maxBytes: 0, compaction }))
+  engine.partitions.setRetentionLookup(({ index }) =>
+    index === 0 ? { maxAgeMs: SECOND, maxBytes: 0 } : { maxAgeMs: 0, maxBytes: 0, compaction },
+  )
   const log = await engine.partitions.create(partitionOf('t', 0), undefined)
   const compacted = await engine.partitions.create(partitionOf('t', 1), undefined)
   await one.pass(SECOND)

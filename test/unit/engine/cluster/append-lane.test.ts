@@ -5,14 +5,14 @@ import { describe, it } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { AppendLane, type LeaderAnswer } from '../../../../src/engine/cluster/append-lane.ts'
+import { AppendLane, type LeaderReply } from '../../../../src/engine/cluster/append-lane.ts'
 
 interface Sent {
   readonly boot: number
   readonly number: number
   readonly lowest: number
   readonly batch: RecordBatch
-  readonly answer: (answer: LeaderAnswer) => void
+  readonly answer: (answer: LeaderReply) => void
 }
 
 const EMPTY = Buffer.alloc(0)
@@ -49,7 +49,7 @@ describe('a lane of appends', () => {
     const { lane, append, taken, outcomes } = openLane()
     for (let at = 1; at <= 10; at++) append(`t${at}`)
     assert.deepEqual(taken(), [])
-    lane.begin()
+    lane.resume()
     const first = taken()
     assert.deepEqual(numbers(first), [1, 2, 3, 4, 5, 6, 7, 8])
     first[0]?.answer(appended)
@@ -59,7 +59,7 @@ describe('a lane of appends', () => {
 
   it('sends to the next leader all that is unanswered, with the same numbers, in bytes of their own', () => {
     const { lane, append, taken, outcomes } = openLane()
-    lane.begin()
+    lane.resume()
     append('a')
     append('b')
     append('c')
@@ -67,7 +67,7 @@ describe('a lane of appends', () => {
     first[0]?.answer(appended)
     first[1]?.answer({ kind: 'refused', reason: 'notLeader' })
     assert.equal(lane.isHeld, true)
-    lane.begin()
+    lane.resume()
     const second = taken()
     assert.deepEqual(numbers(second), [2, 3])
     assert.deepEqual(
@@ -82,12 +82,12 @@ describe('a lane of appends', () => {
 
   it('believes an earlier leader what was stored, and nothing else', () => {
     const { lane, append, taken, outcomes } = openLane()
-    lane.begin()
+    lane.resume()
     append('a')
     append('b')
     const first = taken()
     lane.hold()
-    lane.begin()
+    lane.resume()
     taken()
     first[0]?.answer(appended)
     first[1]?.answer({ kind: 'rejected', reason: 'busy' })
@@ -97,13 +97,13 @@ describe('a lane of appends', () => {
 
   it('what is refused for good is told, and the next one names the first that is still waited for', () => {
     const { lane, append, taken, outcomes } = openLane()
-    lane.begin()
+    lane.resume()
     append('a')
     append('b')
     taken()[0]?.answer({ kind: 'rejected', reason: 'too-large' })
     assert.deepEqual(outcomes, ['a rejected'])
     lane.hold()
-    lane.begin()
+    lane.resume()
     assert.deepEqual(
       taken().map(({ number, lowest }) => [number, lowest]),
       [[2, 2]],
@@ -112,7 +112,7 @@ describe('a lane of appends', () => {
 
   it('behind a batch that a busy leader refuses nothing is stored, as publishers send all of it again', () => {
     const { lane, append, taken, outcomes } = openLane()
-    lane.begin()
+    lane.resume()
     for (let at = 1; at <= 10; at++) append(`t${at}`)
     const first = taken()
     first[1]?.answer({ kind: 'rejected', reason: 'busy' })
@@ -134,12 +134,12 @@ describe('a lane of appends', () => {
     let boot = 5
     const { lane, append, taken } = openLane(() => boot)
     const boots = (sent: readonly Sent[]): readonly number[] => sent.map((one) => one.boot)
-    lane.begin()
+    lane.resume()
     append('earlier')
     boot = 6
     append('later')
     assert.deepEqual(boots(taken()), [5])
-    lane.begin()
+    lane.resume()
     const again = taken()
     assert.deepEqual(boots(again), [5])
     again[0]?.answer(appended)
@@ -149,7 +149,7 @@ describe('a lane of appends', () => {
   it('gives up all that waits when its boot is fenced, and goes on under the next one', () => {
     let boot = 5
     const { lane, append, taken, outcomes } = openLane(() => boot)
-    lane.begin()
+    lane.resume()
     append('fenced')
     boot = 6
     append('behind')
@@ -161,18 +161,18 @@ describe('a lane of appends', () => {
 
   it('given up together, so that nothing overtakes what is sent again: certainly not stored only when no leader was sent it', () => {
     const { lane, append, taken, outcomes } = openLane()
-    lane.begin()
+    lane.resume()
     append('sent', 0)
     taken()
     lane.hold()
     append('unsent', 5)
     append('young', 50)
-    lane.giveUp(0, 'busy')
+    lane.abort(0, 'busy')
     assert.deepEqual(outcomes, [])
-    lane.giveUp(50, 'busy')
+    lane.abort(50, 'busy')
     assert.deepEqual(outcomes, ['sent unknown', 'unsent rejected', 'young rejected'])
     append('next', 60)
-    lane.begin()
+    lane.resume()
     assert.deepEqual(numbers(taken()), [4])
   })
 })

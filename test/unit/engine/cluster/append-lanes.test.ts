@@ -17,9 +17,9 @@ function attemptsUntil(servesAtMs: number): readonly number[] {
   const clock = new HandClock()
   const attemptsMs: number[] = []
   const lanes = new AppendLanes({} as RpcClient, clock, {
-    whenPassed: (_topics, done) => done(),
+    whenForwarded: (_topics, done) => done(),
     node: 1,
-    fences: { boot: 1, areTakenBy: () => true, hand: () => undefined },
+    fences: { boot: 1, areAcceptedBy: () => true, sendTo: () => undefined },
     leaderOf: () => 1,
     replicaOf: () => ({
       appendNumbered: (_number, _batch, done) => {
@@ -51,18 +51,18 @@ function openFencedLanes(areFencedInLogs = true) {
   const asked: { readonly fences: readonly Fence[]; readonly resolve: () => void; readonly reject: (error: Error) => void }[] = []
   const stored: string[] = []
   let tell = (): void => {}
-  const follow = (onFenced: () => void): void => {
+  const watch = (onFenced: () => void): void => {
     tell = onFenced
   }
   const fences: Fences = new Fences({
     processBoot: 1_000,
-    lives: { areFencedInLogs: () => areFencedInLogs, own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, follow },
+    incarnations: { areFencedInLogs: () => areFencedInLogs, own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, watch },
     members: () => [1, 2, 3],
     send: (_leader, _log, fences) => new Promise((resolve, reject) => asked.push({ fences, resolve, reject })),
-    onMore: () => lanes.fenced(),
+    onChange: () => lanes.fenced(),
   })
   const lanes = new AppendLanes({} as RpcClient, clock, {
-    whenPassed: (_topics, done) => done(),
+    whenForwarded: (_topics, done) => done(),
     node: 1,
     fences,
     leaderOf: () => 1,

@@ -6,7 +6,7 @@ import { must } from '#base/assert'
 import { asOneBuffer } from '#base/binary/gathered'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { WRITE_STREAM } from '../../../../src/engine/cluster/append-stream.ts'
-import { decodeAnswers, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
+import { decodeReplies, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
 import { createLogService } from '../../../../src/engine/cluster/log-service.ts'
 
 test('a node that does not know a log yet sends the writer to another one, and does not call the log removed', async () => {
@@ -21,6 +21,6 @@ test('a node that does not know a log yet sends the writer to another one, and d
   builder.append(builder.topic('t'), 1, 1, 0, -1, Buffer.alloc(0), Buffer.from('x'), 0, 1)
   writer.onMessage(asOneBuffer(encodeRequest(7, { boot: 1, number: 1, lowest: 1 }, builder.build())))
   await null
-  const [answer] = decodeAnswers(must(answers[0], 'it is answered'))
+  const [answer] = decodeReplies(must(answers[0], 'it is answered'))
   assert.deepEqual(answer, { log: 7, number: 1, outcome: { kind: 'refused', reason: 'notLeader' } })
 })

@@ -8,7 +8,7 @@ import type { Metrics } from '#base/port/metrics'
 import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { type MemoryLogs, Passing } from '../../../../src/engine/cluster/passing.ts'
+import { Forwarding, type MemoryLogs } from '../../../../src/engine/cluster/passing.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 
 const LOG = 1
@@ -41,7 +41,7 @@ class Logs implements MemoryLogs {
   readonly steps: (() => void)[] = []
   onCommitted: (batch: RecordBatch) => void = () => undefined
 
-  takePassed(_log: number, batch: RecordBatch, done: () => void): void {
+  appendForwarded(_log: number, batch: RecordBatch, done: () => void): void {
     this.steps.push(() => this.onCommitted(batch), done)
   }
 
@@ -63,8 +63,8 @@ async function setUp({ knowsProbes = true } = {}) {
     source = listener
     return up
   }
-  const sender = new Passing({ clock, metrics: METRICS }, {} as RpcClient, new Logs(), () => knowsProbes)
-  const receiver = new Passing({ clock, metrics: METRICS }, { duplex } as RpcClient, logs, () => knowsProbes)
+  const sender = new Forwarding({ clock, metrics: METRICS }, {} as RpcClient, new Logs(), () => knowsProbes)
+  const receiver = new Forwarding({ clock, metrics: METRICS }, { duplex } as RpcClient, logs, () => knowsProbes)
   const target = sender.serve(down, { nodeId: 2, bootEpoch: 1 })
   const delivered: string[] = []
   logs.onCommitted = (batch) => {
@@ -84,8 +84,8 @@ async function setUp({ knowsProbes = true } = {}) {
   /** Passes a message, and asks when a stored one may follow. */
   const follow = (topic = 't/a'): { mayGo: boolean } => {
     const stored = { mayGo: false }
-    sender.passOn(LOG, batchOf('t/a'))
-    sender.whenPassed([topic], () => {
+    sender.forward(LOG, batchOf('t/a'))
+    sender.whenForwarded([topic], () => {
       stored.mayGo = true
     })
     return stored
@@ -100,7 +100,7 @@ async function setUp({ knowsProbes = true } = {}) {
 test('a stored batch waits until the other node has committed what was passed, also behind a full stream', async () => {
   const { sender, target, down, logs, delivered, carry, follow } = await setUp()
   down.hasRoom = false
-  sender.passOn(LOG, batchOf('t/b'))
+  sender.forward(LOG, batchOf('t/b'))
   const stored = follow()
   await carry()
   logs.commit()
@@ -143,13 +143,13 @@ test('no probe is sent while a member does not know probes', async () => {
 
 test('overtaken messages are dropped, whether they are taken already or still on their way, and no others', async () => {
   const { sender, receiver, logs, delivered, carry } = await setUp()
-  sender.passOn(LOG, batchOf('t/a'))
+  sender.forward(LOG, batchOf('t/a'))
   await carry()
-  sender.passOn(LOG, batchOf('t/a', 't/b'))
+  sender.forward(LOG, batchOf('t/a', 't/b'))
   receiver.onFollowing(1, batchOf('t/a'))
   receiver.onFollowing(3, batchOf('t/b'))
   await carry()
-  sender.passOn(LOG, batchOf('t/c', 't/a'))
+  sender.forward(LOG, batchOf('t/c', 't/a'))
   await carry()
   logs.commit()
   assert.deepEqual(delivered, ['t/b at 1', 't/c at 0', 't/a at 1'])
@@ -160,7 +160,7 @@ test('a subscription waits for the other node only when its filter is news there
   const subscribe = (filter: string): { isKnown: boolean } => {
     const subscription = { isKnown: false }
     receiver.add(filter)
-    void receiver.known().then(() => Object.assign(subscription, { isKnown: true }))
+    void receiver.confirmed().then(() => Object.assign(subscription, { isKnown: true }))
     return subscription
   }
   const again = subscribe('t/#')

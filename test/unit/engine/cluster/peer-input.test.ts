@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
 import { CONFLICTING_ENTRY, type Entry, encodePairs } from '#raft'
-import { decodeAnswers, decodeRequest, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
+import { decodeReplies, decodeRequest, encodeRequest } from '../../../../src/engine/cluster/append-wire.ts'
 import { decodeFences } from '../../../../src/engine/cluster/fences.ts'
 import { decodeBatches, decodeKeyRequest, decodePage, encodeBatches } from '../../../../src/engine/cluster/read-wire.ts'
 import { encodeArchiveChange } from '../../../../src/engine/log/archived/archive-table.ts'
@@ -35,7 +35,7 @@ it('numbers beyond the safe integers are refused when they are decoded', () => {
     const request = asOneBuffer(encodeRequest(3, { boot: 4, number: 6, lowest: 5 }, batchAt(0)))
     assert.throws(() => decodeRequest(request.fill(0xff, at, at + 8)), DAMAGED)
   }
-  assert.throws(() => decodeAnswers(Buffer.alloc(21).fill(0xff, 13)), DAMAGED)
+  assert.throws(() => decodeReplies(Buffer.alloc(21).fill(0xff, 13)), DAMAGED)
   assert.throws(() => decodeFences(Buffer.alloc(16, 0xff)), DAMAGED)
 })
 
@@ -89,6 +89,6 @@ it('a passed batch that names a stored log is dropped', ({ mock }) => {
   const stripe = loneStripe({ storage: 'rocksdb' })
   const append = mock.method(stripe, 'append')
   const done = mock.fn()
-  memoryLogsOf(new LogTable(1, () => stripe)).takePassed(0, batchAt(0), done)
+  memoryLogsOf(new LogTable(1, () => stripe)).appendForwarded(0, batchAt(0), done)
   assert.deepEqual([append.mock.callCount(), done.mock.callCount()], [0, 1])
 })

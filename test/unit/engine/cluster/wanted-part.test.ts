@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { WantedPart } from '../../../../src/engine/cluster/wanted-part.ts'
+import { BatchFilter } from '../../../../src/engine/cluster/wanted-part.ts'
 import { InterestTable } from '../../../../src/engine/interest/interest-table.ts'
 
 /** A record for each letter, which is its topic. Its publisher is its number in the batch. */
@@ -21,7 +21,7 @@ function batchOf(letters: string, isKept = false): RecordBatch {
 function partOf(batch: RecordBatch, ...filters: readonly string[]): RecordBatch | undefined {
   const interest = new InterestTable()
   for (const filter of filters) interest.add(filter)
-  return new WantedPart().of(batch, interest)
+  return new BatchFilter().of(batch, interest)
 }
 
 test('another node gets the records of its topics, in their order and without gaps in their positions', () => {

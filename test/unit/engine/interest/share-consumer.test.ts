@@ -25,7 +25,7 @@ class Taker implements ShareSink {
     return true
   }
 
-  appetiteBytes(): number {
+  creditBytes(): number {
     return 200
   }
 
@@ -68,7 +68,7 @@ suite('handing out', () => {
     await node.write(LOG, records(3))
     const fetch = (positions: readonly Position[]) => node.engine.fetch(LOG, positions)
     const read = (request: Omit<ReadRequest, 'log'>) => node.engine.read({ log: LOG, ...request })
-    const source = { log: LOG, isOwn: true, end: 3, catchUp: { read, fetch } }
+    const source = { log: LOG, isDedicated: true, end: 3, catchUp: { read, fetch } }
     const feed = { offeredUpTo: () => undefined, remove: () => undefined }
     const taker = new Taker()
     new SharedConsumer('t', taker, feed, [source], [{ log: LOG + 1, next: 5, open: [] }]).resume()
@@ -147,7 +147,7 @@ suite('what comes back', () => {
     await node.write(LOG, records(6))
     consumer.finish(LOG, 2)
     taker.room = 0
-    consumer.handBack(LOG, [4, 2, 0])
+    consumer.requeue(LOG, [4, 2, 0])
     await node.write(LOG, records(2))
     taker.got.length = 0
     taker.room = Number.POSITIVE_INFINITY
@@ -160,7 +160,7 @@ suite('what comes back', () => {
     const { node, taker, consumer } = await open()
     await node.write(LOG, records(3))
     taker.got.length = 0
-    consumer.handBack(LOG, [0, 1, 2])
+    consumer.requeue(LOG, [0, 1, 2])
     consumer.finish(LOG, 1)
     await settled()
     assert.deepEqual(taker.got, [0, 2])
@@ -173,7 +173,7 @@ suite('what comes back', () => {
     const consumer = await node.engine.openShare('t', taker, [])
     await node.write(memory, records(2))
     for (let count = 0; count < 40; count++) await node.write(memory, [{ topic: 'other', payload: 'y'.repeat(200) }])
-    consumer.handBack(memory, [0, 1])
+    consumer.requeue(memory, [0, 1])
     await settled()
     assert.deepEqual(
       [taker.got, taker.lost],
@@ -200,7 +200,7 @@ suite('progress', () => {
 
   test('a member that leaves in the middle of a batch takes nothing of the rest with it', async () => {
     const { node, taker, consumer } = await open()
-    const leave = (): void => consumer.handBack(LOG, [0])
+    const leave = (): void => consumer.requeue(LOG, [0])
     taker.during = (position) => {
       if (position === 1 && !taker.got.includes(1)) leave()
     }
@@ -214,7 +214,7 @@ suite('progress', () => {
     await node.write(LOG, records(8))
     const taker = new Taker()
     const consumer = await node.engine.openShare('t', taker, [{ log: LOG, next: 4, open: [1, 2] }])
-    consumer.handBack(LOG, [1])
+    consumer.requeue(LOG, [1])
     await settled()
     assert.deepEqual(taker.got, [1, 4, 5, 6, 7])
     assert.deepEqual(progressIn(consumer), { log: LOG, next: 8, open: [1, 2, 4, 5, 6, 7] })
@@ -259,7 +259,7 @@ test('Q17 whatever happens, every record is handed out once, and once more each 
         else {
           for (const position of some) isWith.delete(position)
           if (kind === 'back') for (const position of some) returns.set(position, (returns.get(position) ?? 0) + 1)
-          if (kind === 'back') consumer.handBack(LOG, some)
+          if (kind === 'back') consumer.requeue(LOG, some)
           else for (const position of some) consumer.finish(LOG, position)
         }
       }

@@ -15,16 +15,16 @@ it('offers each requeued, unfinished position once, in ascending order', () => {
   for (let step = 0; step < 5_000; step++) {
     const position = random.range(0, 99)
     if (random.chance(0.5)) {
-      cursor.handBack([position, position])
+      cursor.requeue([position, position])
       if (cursor.isOpen(position)) model.add(position)
     } else {
       if (random.chance(0.05)) cursor.finish(position)
-      else cursor.took(new Set([position]))
+      else cursor.dequeue(new Set([position]))
       model.delete(position)
     }
     const count = random.range(1, 20)
-    assert.deepEqual(cursor.returned(count), [...model].sort((a, b) => a - b).slice(0, count))
-    assert.equal(cursor.hasReturned, model.size > 0)
+    assert.deepEqual(cursor.requeued(count), [...model].sort((a, b) => a - b).slice(0, count))
+    assert.equal(cursor.hasRequeued, model.size > 0)
   }
 })
 
@@ -32,7 +32,7 @@ it('takes two heap insertions for a record, however long the backlog is', (conte
   const push = context.mock.method(Heap.prototype, 'push')
   const positions = upTo(2_000)
   const cursor = new ShareCursor(positions.length, positions, false)
-  for (const position of positions.toReversed()) cursor.handBack([position])
-  while (cursor.hasReturned) cursor.took(new Set(cursor.returned(10)))
+  for (const position of positions.toReversed()) cursor.requeue([position])
+  while (cursor.hasRequeued) cursor.dequeue(new Set(cursor.requeued(10)))
   assert.equal(push.mock.callCount(), 2 * positions.length)
 })

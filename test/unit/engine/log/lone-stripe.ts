@@ -7,7 +7,7 @@ import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
 import { EntryCache } from '../../../../src/engine/log/store/entry-cache.ts'
 import { ReferenceBuilder } from '../../../../src/engine/log/store/reference-builder.ts'
 import { Stripe } from '../../../../src/engine/log/stripe.ts'
-import type { CommitListener, StripeShare } from '../../../../src/engine/log/stripe-machine.ts'
+import type { CommitListener, StripeDeps } from '../../../../src/engine/log/stripe-machine.ts'
 import { TailBudget } from '../../../../src/engine/log/tail.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { FakeMeta, ManualClock } from '../engine-node.ts'
@@ -16,7 +16,7 @@ import { JsonFormat } from '../packed-samples.ts'
 
 export interface LoneStripeOptions {
   readonly storage: StorageType
-  readonly kv?: StripeShare['ports']['kv']
+  readonly kv?: StripeDeps['ports']['kv']
   readonly clock?: ManualClock
   readonly meta?: FakeMeta
   readonly listener?: CommitListener
@@ -25,13 +25,13 @@ export interface LoneStripeOptions {
   readonly tailBytes?: number
   /** For one of several. */
   readonly node?: number
-  readonly tableTypes?: StripeShare['tableTypes']
+  readonly tableTypes?: StripeDeps['tableTypes']
 }
 
 const COUNTER = { add: () => {} }
 const HISTOGRAM = { observe: () => {} }
 
-export const METRICS: StripeShare['metrics'] = {
+export const METRICS: StripeDeps['metrics'] = {
   appendedRecords: COUNTER,
   appendedBytes: COUNTER,
   appendSeconds: HISTOGRAM,

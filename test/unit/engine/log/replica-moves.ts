@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { FilterSet } from '../../../../src/engine/log/read/filter-set.ts'
 import { positionAt } from '../../../../src/engine/log/read/time-index.ts'
-import { Filling, type WholeReplica } from '../../../../src/engine/log/replica/filling.ts'
+import { Backfill, type FullReplica } from '../../../../src/engine/log/replica/filling.ts'
 import { GROUP, type Replica, type StripeCluster } from './stripe-cluster.ts'
 
 export async function order(cluster: StripeCluster, holding: 'newest' | 'filling', node = 4): Promise<void> {
@@ -17,20 +17,20 @@ export async function order(cluster: StripeCluster, holding: 'newest' | 'filling
 
 export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500): Promise<void> {
   const { machine } = replica.stripe
-  if (machine.entries !== undefined) await passing(cluster, replica.host.homes.move(GROUP, 'retained'))
-  const others: WholeReplica = {
+  if (machine.entries !== undefined) await passing(cluster, replica.host.locations.move(GROUP, 'retained'))
+  const others: FullReplica = {
     readAll: async (_log, from, bytesMax) =>
       (await cluster.led()).stripe.machine.catchUp.readMatching(new FilterSet('all'), from, Math.min(bytesMax, pageBytes)),
     positionAt: async (_log, timeMs) => positionAt((await cluster.led()).stripe.machine, timeMs),
   }
-  const filling = new Filling(machine)
+  const filling = new Backfill(machine)
   for (let steps = 0; ; steps++) {
     assert.ok(steps < 200, 'filling comes to an end')
     const { own } = machine.tables.holdings
     assert.ok(own)
     const step = await passing(cluster, filling.step(others))
     if (step !== 'whole') continue
-    await passing(cluster, replica.stripe.tellWhole(own))
+    await passing(cluster, replica.stripe.completeBackfill(own))
     return
   }
 }

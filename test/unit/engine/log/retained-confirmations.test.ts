@@ -4,14 +4,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { RetainedView } from '../../../../src/engine/log/retained-view.ts'
-import { retainedForOthers } from '../../../../src/engine/service/log-reader.ts'
+import { awaitRetainedForPeer } from '../../../../src/engine/service/log-reader.ts'
 import { batchOf, FakeMeta, ManualClock, settled } from '../engine-node.ts'
 
 /** Of a log whose replica begins with `end` records, of which those before `watermark` are known to be in the metadata. */
 function follower(watermark = 0, end = 0) {
   const ports = { clock: new ManualClock(), logger: { log: () => {}, scope: () => assert.fail('a scope') }, crash: assert.ifError }
   const view = new RetainedView(1, new FakeMeta(), ports as never, () => assert.fail('a follower reads nothing again'))
-  view.begin(watermark, end)
+  view.restore(watermark, end)
   const asked: { position: number; answer: (isConfirmed: boolean | Promise<boolean>) => void }[] = []
   const ask = (position: number): Promise<boolean> => new Promise((answer) => asked.push({ position, answer }))
   let logEnd = end
@@ -79,7 +79,7 @@ test('records that the replica began with, or does not have yet, may be retained
 test('the mark that the leader writes into the log is an answer too', async () => {
   const { view, apply, subscribe, positions } = follower()
   apply(3, true)
-  view.told(3)
+  view.applyMark(3)
   await subscribe().done
   assert.deepEqual(positions(), [])
 })
@@ -99,8 +99,8 @@ test('a leader that was asked in vain, or has failed, is asked again by the next
 
 test('a leader confirms nothing of records that it has not applied yet', async () => {
   const { view } = follower(5, 5)
-  view.lead(5)
+  view.onLeader(5)
   const leader = { leading: true, isHeld: false, machine: { log: 1, end: 5, retained: view } } as never
-  await retainedForOthers(leader, 5)
-  await assert.rejects(retainedForOthers(leader, 6), { code: ERROR_CODES.notReady })
+  await awaitRetainedForPeer(leader, 5)
+  await assert.rejects(awaitRetainedForPeer(leader, 6), { code: ERROR_CODES.notReady })
 })

@@ -60,7 +60,7 @@ export class Replica {
     this.host = new RaftHost(ports, stores, { nodeId: id, tickMs: TICK_MS, trailingBytes: 0 }, wire.transport(id))
     const kind = storage === 'segment' ? 'retained' : 'durable'
     this.group = this.host.createGroup({ id: GROUP, machine: this.stripe.machine, store: kind, voters: [1, 2, 3] })
-    this.stripe.connect(this.group, this.host.homes.reader(this.group), true)
+    this.stripe.connect(this.group, this.host.locations.reader(this.group), true)
     this.host.start().catch(() => {})
   }
 

@@ -28,7 +28,7 @@ export class TestLane {
     if (replica === undefined || (replica === this.#target?.replica && replica.group.term === this.#target.term && !this.lane.isHeld))
       return
     this.#target = { replica, term: replica.group.term }
-    this.lane.begin()
+    this.lane.resume()
   }
 }
 

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { Consumer, type Outlet } from '../../../../src/messaging/consumer/consumer.ts'
+import { Consumer, type ConsumerSink } from '../../../../src/messaging/consumer/consumer.ts'
 import { Delivery } from '../../../../src/messaging/delivery/delivery.ts'
-import { FanOutTurns } from '../../../../src/messaging/delivery/fan-out-turns.ts'
+import { FanOutScheduler } from '../../../../src/messaging/delivery/fan-out-turns.ts'
 import { type Subscriber, SubscriptionTable, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { batchOf, DURABLE, FakeShardStore, payloadOf, settled } from '../shard-store-fake.ts'
 
 /** Takes as many records as it has room for. */
-class Receiver implements Outlet, Subscriber {
+class Receiver implements ConsumerSink, Subscriber {
   readonly uid = 1
   readonly consumer: Consumer
   readonly received: string[] = []
@@ -32,7 +32,7 @@ class Receiver implements Outlet, Subscriber {
     const table = new SubscriptionTable()
     table.add(this, { filter, qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
     const clock = new HandClock()
-    const fanOut = new FanOutTurns(
+    const fanOut = new FanOutScheduler(
       clock,
       () => 1,
       () => undefined,
@@ -53,7 +53,7 @@ class Receiver implements Outlet, Subscriber {
     return this.manyFilters ?? [this.#filter]
   }
 
-  claim(_topic: string, _log: LogId, position: number): Target | undefined {
+  targetFor(_topic: string, _log: LogId, position: number): Target | undefined {
     if (position < this.since) return undefined
     const claim = { qos: 1, retainAsPublished: false, identifiers: [] }
     return { ...claim, subscriber: this, own: claim }
@@ -66,11 +66,11 @@ class Receiver implements Outlet, Subscriber {
     return true
   }
 
-  appetiteBytes(): number {
+  creditBytes(): number {
     return 1000
   }
 
-  get appetite(): number {
+  get credit(): number {
     return this.room
   }
 

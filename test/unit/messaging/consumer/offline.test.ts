@@ -8,7 +8,7 @@ import { type BacklogOwner, measureBacklog, type OfflineLimits } from '../../../
 import { batchOf, DURABLE, FakeShardStore } from '../shard-store-fake.ts'
 
 const NONE = Number.POSITIVE_INFINITY
-const OWNER: BacklogOwner = { filters: () => ['#'], owes: () => true, closed: () => false }
+const OWNER: BacklogOwner = { filters: () => ['#'], isDeliverable: () => true, closed: () => false }
 
 /** What is left of each record, by its payload: undefined, or the reason for which it is dropped. */
 async function outcomes(
@@ -48,7 +48,7 @@ describe('Q20 limits of what a client that comes back gets', () => {
   })
 
   it('what is not owed takes no place among the newest', async () => {
-    const owner: BacklogOwner = { ...OWNER, owes: (topic) => topic === 'mine' }
+    const owner: BacklogOwner = { ...OWNER, isDeliverable: (topic) => topic === 'mine' }
     const found = await outcomes({ maxMessages: 2 }, ['mine', 'mine', 'other', 'other', 'other'], owner)
     assert.deepEqual(found.slice(0, 2), [undefined, undefined])
   })

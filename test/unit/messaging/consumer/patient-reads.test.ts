@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import { PatientReads } from '../../../../src/messaging/consumer/patient-reads.ts'
+import { RetryingReads } from '../../../../src/messaging/consumer/patient-reads.ts'
 import { ManualClock, settled } from '../../engine/engine-node.ts'
 
 const REQUEST = { log: 0, from: 7, filters: ['#'], bytesMax: 1 }
 
-function failing(code: ErrorCode, clock: ManualClock): PatientReads {
+function failing(code: ErrorCode, clock: ManualClock): RetryingReads {
   const fail = (): Promise<never> => Promise.reject(new PlatformError(code, 'no'))
-  return new PatientReads({ read: fail, fetch: fail, extent: () => ({ first: 0, end: 9 }), describe: () => undefined }, clock)
+  return new RetryingReads({ read: fail, fetch: fail, extent: () => ({ first: 0, end: 9 }), describe: () => undefined }, clock)
 }
 
 test('a read that may work later comes back where it began, and only after a pause', async () => {

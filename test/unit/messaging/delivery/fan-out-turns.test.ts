@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { Backpressure } from '../../../../src/broker/network/backpressure.ts'
-import { Consumer, type Outlet } from '../../../../src/messaging/consumer/consumer.ts'
+import { Consumer, type ConsumerSink } from '../../../../src/messaging/consumer/consumer.ts'
 import { Delivery } from '../../../../src/messaging/delivery/delivery.ts'
-import { FanOutTurns } from '../../../../src/messaging/delivery/fan-out-turns.ts'
+import { FanOutScheduler } from '../../../../src/messaging/delivery/fan-out-turns.ts'
 import { type Subscriber, SubscriptionTable, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { batchOf, DURABLE, FakeShardStore, PASSING, payloadOf, settled } from '../shard-store-fake.ts'
@@ -21,7 +21,7 @@ function setUp(crowd = 10, waitingBytesMax = Number.POSITIVE_INFINITY) {
   const store = new FakeShardStore()
   const table = new SubscriptionTable()
   let writes = 0
-  const late = new FanOutTurns(
+  const late = new FanOutScheduler(
     clock,
     () => WIDTH,
     () => void writes++,
@@ -56,14 +56,14 @@ class Listener implements Subscriber {
 }
 
 /** As a session does it: what it has no room for is read from the log. */
-class Reader extends Listener implements Outlet {
+class Reader extends Listener implements ConsumerSink {
   readonly storesQos0 = false
-  readonly appetite = 100
+  readonly credit = 100
   readonly consumer: Consumer
-  readonly #late: FanOutTurns
+  readonly #late: FanOutScheduler
   room = Number.POSITIVE_INFINITY
 
-  constructor(uid: number, store: FakeShardStore, late: FanOutTurns) {
+  constructor(uid: number, store: FakeShardStore, late: FanOutScheduler) {
     super(uid)
     this.#late = late
     this.consumer = new Consumer(store, this)
@@ -74,9 +74,9 @@ class Reader extends Listener implements Outlet {
   }
 
   filters = (): readonly string[] => ['crowd']
-  waitsFrom = (log: LogId) => this.#late.placeIn(log, this)
-  appetiteBytes = (): number => 1000
-  claim = (): Target => ({ qos: 1, retainAsPublished: false, identifiers: [], subscriber: this, own: undefined })
+  queuedFrom = (log: LogId) => this.#late.positionIn(log, this)
+  creditBytes = (): number => 1000
+  targetFor = (): Target => ({ qos: 1, retainAsPublished: false, identifiers: [], subscriber: this, own: undefined })
   missed = (): void => assert.fail('nothing is missed')
   failed = (error: unknown): void => assert.fail(String(error))
 
@@ -107,7 +107,7 @@ function setUpTimed(eachMs: number) {
   const clock = new HandClock()
   const store = new FakeShardStore()
   const table = new SubscriptionTable()
-  const late = new FanOutTurns(
+  const late = new FanOutScheduler(
     clock,
     () => 256,
     () => undefined,
@@ -181,7 +181,7 @@ test('a publisher that is faster than the fan-out rests while too much waits, ot
       const batch = batchOf('crowd', [payload], 0)
       store.store(PASSING, batch)
       sent.push(payload)
-      assert.ok(late.waitingBytes <= bytesMax + batch.bytes.length, 'one batch more than the bound at most')
+      assert.ok(late.queuedBytes <= bytesMax + batch.bytes.length, 'one batch more than the bound at most')
       assert.equal(backpressure.holds(PUBLISHER + 1), false)
       if (!backpressure.holds(PUBLISHER)) continue
       isHeld = true
@@ -224,7 +224,7 @@ test('who subscribes while a burst is under way gets what is published from then
   store.store(PASSING, batchOf('crowd', ['a'], 0))
   const newcomer = join(99, 'crowd')
   const last = listeners.at(-1) as Listener
-  late.settle(last)
+  late.drain(last)
   assert.deepEqual(last.heard, ['a'])
   store.store(PASSING, batchOf('crowd', ['b'], 0))
   endTurns()
@@ -237,7 +237,7 @@ test('who leaves while a burst is under way is delivered nothing more, and knows
   const readers = [1, 2].map((uid) => new Reader(uid, store, late)) as [Reader, Reader]
   for (const reader of readers)
     table.add(reader, { filter: 'crowd', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
-  for (const { consumer } of readers) consumer.follow(DURABLE)
+  for (const { consumer } of readers) consumer.track(DURABLE)
   store.store(DURABLE, batchOf('crowd', ['a', 'b']))
   endTurns()
   store.store(DURABLE, batchOf('crowd', ['c', 'd']))

@@ -20,7 +20,7 @@ function setUp(file: Config, kept: readonly TopicEntry[] = []) {
   const logger: Logger = { log: (_level, message) => void logged.push(message), scope: () => logger }
   let follower: (entries: readonly TopicEntry[]) => void = () => undefined
   const client = {
-    follow: async (follow: typeof follower) => {
+    watch: async (follow: typeof follower) => {
       follower = follow
       follow(kept)
     },

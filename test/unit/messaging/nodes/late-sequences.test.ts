@@ -6,7 +6,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import { PROVISIONAL_LOGS } from '#contract/client/engine-client'
-import { handoverService, LateSequences, SEQUENCE_SERVICE, SequenceHandover } from '#messaging'
+import { DeferredReleases, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
 import { RpcMesh } from '../../meta/rpc-mesh.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 import { settled } from '../shard-store-fake.ts'
@@ -17,7 +17,7 @@ function setUp(isAlone = false) {
   const clock = new ManualClock()
   const mesh = new RpcMesh()
   const released: string[] = []
-  const brokerOf = (node: number): LateSequences => {
+  const brokerOf = (node: number): DeferredReleases => {
     const { client, server } = mesh.endpoint(node)
     const store = {
       release: async (publisher: number, sequence: number, log?: number) =>
@@ -25,10 +25,10 @@ function setUp(isAlone = false) {
       forget: async (publishers: readonly number[]) => void released.push(...publishers.map((one) => `node ${node}: all of ${one}`)),
     }
     const others = () => [3, 2, 1].filter((other) => other !== node)
-    const sequences = new LateSequences(store, new SequenceHandover({ client, others, isAlone: () => isAlone }), clock, SILENT)
+    const sequences = new DeferredReleases(store, new SequenceTransfer({ client, others, isAlone: () => isAlone }), clock, SILENT)
     server.register(
       SEQUENCE_SERVICE,
-      handoverService((releases) => sequences.takeOver(releases)),
+      sequenceTransferService((releases) => sequences.takeOver(releases)),
     )
     return sequences
   }
@@ -91,9 +91,9 @@ test('a broker that stops waits for three answers at most, and asks nobody when 
     asked.push(node)
     throw new PlatformError(ERROR_CODES.outcomeUnknown, 'no answer')
   }
-  const handover = new SequenceHandover({ client: { unary }, others: () => [1, 2, 3, 4, 5], isAlone: () => false })
-  await handover.handOver([])
-  assert.deepEqual(await handover.handOver([{ publisher: 1 }]), { left: [{ publisher: 1 }], othersMayPublish: true })
+  const handover = new SequenceTransfer({ client: { unary }, others: () => [1, 2, 3, 4, 5], isAlone: () => false })
+  await handover.transfer([])
+  assert.deepEqual(await handover.transfer([{ publisher: 1 }]), { left: [{ publisher: 1 }], othersMayPublish: true })
   assert.deepEqual(asked, [1, 2, 3])
 })
 

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity, Session } from '#contract/record/session'
-import { SESSION_SERVICE, SessionYields, yieldService } from '#messaging'
+import { SESSION_SERVICE, SessionTakeovers, takeoverService } from '#messaging'
 import { RpcMesh } from '../../meta/rpc-mesh.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 import { settled } from '../shard-store-fake.ts'
@@ -28,9 +28,9 @@ function setUp() {
   const mesh = new RpcMesh()
   const given: string[] = []
   const fenced: BrokerIdentity[] = []
-  const service = yieldService(async ({ clientId }, epoch) => void given.push(`${clientId} ${epoch}`))
+  const service = takeoverService(async ({ clientId }, epoch) => void given.push(`${clientId} ${epoch}`))
   mesh.endpoint(1).server.register(SESSION_SERVICE, service)
-  const yields = new SessionYields(mesh.endpoint(2).client, clock, { isFenced: (life) => fenced.includes(life) })
+  const yields = new SessionTakeovers(mesh.endpoint(2).client, clock, { isFenced: (life) => fenced.includes(life) })
   const displace = (clientId: string, epoch: number) => yields.displace(sessionOf(clientId, epoch - 1), sessionOf(clientId, epoch))
   const pass = async (seconds: number): Promise<void> => {
     for (let left = seconds; left > 0; left--) {

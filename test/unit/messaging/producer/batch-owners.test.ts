@@ -10,7 +10,7 @@ it('each message is told once and in its order, whether or not its tag follows t
   const [a, b] = [ownerOf('a'), ownerOf('b')]
   const owners = new BatchOwners()
   for (const [name, tag] of messages) owners.add(name === 'a' ? a : b, Number(tag))
-  owners.tell({ kind: 'unknown' })
+  owners.notify({ kind: 'unknown' })
   assert.equal(owners.count, messages.length)
   assert.deepEqual(
     told,

@@ -4,14 +4,14 @@ import { test } from 'node:test'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { ShardRouter } from '#messaging'
-import { Laggards } from '../../../../src/messaging/producer/laggards.ts'
+import { LagTracker } from '../../../../src/messaging/producer/laggards.ts'
 import type { OutgoingMessage } from '../../../../src/messaging/producer/outgoing-message.ts'
 import { Publisher } from '../../../../src/messaging/producer/publish.ts'
 import { DURABLE, FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
 
 const EMPTY = Buffer.alloc(0)
 
-function setUp(laggards = new Laggards()) {
+function setUp(laggards = new LagTracker()) {
   const store = new FakeShardStore()
   const turns: (() => void)[] = []
   const clock = {
@@ -24,7 +24,7 @@ function setUp(laggards = new Laggards()) {
   const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [
     { filter: 'own/#', model: 'independent' },
   ])
-  const publisher = new Publisher(store, clock, () => router.placeAgain(), undefined, laggards)
+  const publisher = new Publisher(store, clock, () => router.invalidate(), undefined, laggards)
   const settled: string[] = []
   const publish = (text: string, options: Partial<OutgoingMessage> = {}): void => {
     const message = {
@@ -177,7 +177,7 @@ test('while a client is behind in a log, messages at QoS 0 go there too, if thei
 })
 
 test('with clients on other nodes, a topic that has had stored messages keeps its log for those at QoS 0', () => {
-  const { store, publish, endTurn } = setUp(new Laggards(true))
+  const { store, publish, endTurn } = setUp(new LagTracker(true))
   const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
   publish('before', { qos: 0 })
   endTurn()
@@ -193,13 +193,13 @@ test('with clients on other nodes, a topic that has had stored messages keeps it
 })
 
 test('in a cluster the batch with the first stored message of a topic says that it follows passed ones, until one is stored', () => {
-  const { store, publish, endTurn } = setUp(new Laggards(true))
+  const { store, publish, endTurn } = setUp(new LagTracker(true))
   const send = (text: string, options: Partial<OutgoingMessage>, outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }) => {
     publish(text, options)
     endTurn()
     const [append] = store.appends.splice(0)
     append?.done(outcome)
-    return [append?.log, append?.batch.followsPassed]
+    return [append?.log, append?.batch.followsForwarded]
   }
   assert.deepEqual(send('never passed', { topic: 'u' }), [DURABLE, false])
   assert.deepEqual(send('passed', { qos: 0 }), [PASSING, false])

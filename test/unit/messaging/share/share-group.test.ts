@@ -8,7 +8,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Session, Subscription } from '#contract/record/session'
 import type { CursorSaver, CursorSource } from '../../../../src/messaging/consumer/cursor-saver.ts'
-import { mergeClaims, type Subscriber, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
+import { mergeSubscriptions, type Subscriber, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
 import { parseShared, type SharedFilter } from '../../../../src/messaging/share/share-filter.ts'
 import { ShareGroup, type ShareMember } from '../../../../src/messaging/share/share-group.ts'
 import { createSharePolicy } from '../../../../src/messaging/share/share-policy.ts'
@@ -25,7 +25,7 @@ class NotingConsumer implements ShareConsumer {
     this.finished.push(position)
   }
 
-  handBack(_log: LogId, positions: readonly Position[]): void {
+  requeue(_log: LogId, positions: readonly Position[]): void {
     this.returned.push(...positions)
   }
 
@@ -47,7 +47,7 @@ class NotingConsumer implements ShareConsumer {
 class Member implements ShareMember, Subscriber {
   readonly uid: number
   readonly persistent: boolean
-  readonly appetiteBytes = 1000
+  readonly creditBytes = 1000
   readonly got: Position[] = []
   hasRoom = true
 
@@ -65,7 +65,7 @@ class Member implements ShareMember, Subscriber {
 
   target(qos: number): Target {
     const subscription: Subscription = { filter: '$share/g/t', qos, noLocal: false, retainAsPublished: false, identifier: 0, since: [] }
-    return mergeClaims(this, [subscription])
+    return mergeSubscriptions(this, [subscription])
   }
 }
 
@@ -94,7 +94,7 @@ function createGroup() {
         droppedExpired: counting('expired'),
       },
       events: { isOn: () => true, tell: (_kind, _client, { share, reason, count }) => void told.push(`${share} ${reason} ${count}`) },
-      seats: { count: 0 },
+      connectedMembers: { count: 0 },
       saver: { mark: (source: CursorSource) => marked.push(source), forget: () => {} } as unknown as CursorSaver,
       durableLogs: new Set([LOG]),
     },
@@ -142,7 +142,7 @@ suite('offering', () => {
   test('a member without room is passed over, in its turn', () => {
     const { group, offer } = createGroup()
     const [a, b, c] = [new Member(1), new Member(2), new Member(3)]
-    for (const member of [a, b, c]) group.seat(member, member.target(1))
+    for (const member of [a, b, c]) group.addMember(member, member.target(1))
     b.hasRoom = false
     for (let count = 0; count < 4; count++) assert.ok(offer(1))
     assert.deepEqual([a.got, b.got, c.got], [[0, 2], [], [1, 3]])
@@ -151,23 +151,23 @@ suite('offering', () => {
   test('when nobody has room the record waits; a member that comes makes the group go on', () => {
     const { group, consumer, offer } = createGroup()
     const a = new Member(1)
-    group.seat(a, a.target(1))
+    group.addMember(a, a.target(1))
     a.hasRoom = false
     assert.equal(offer(1), false)
     const before = consumer.resumed
     const b = new Member(2)
-    group.seat(b, b.target(1))
+    group.addMember(b, b.target(1))
     assert.equal(consumer.resumed, before + 1)
   })
 
   test('a group whose members are all away waits; one that was only granted QoS 0 drops, and counts', () => {
     const { group, counts, offer } = createGroup()
     const a = new Member(1, true)
-    group.seat(a, a.target(1))
-    group.seatAway(1, 1)
+    group.addMember(a, a.target(1))
+    group.markOffline(1, 1)
     assert.equal(offer(1), false)
     assert.ok(offer(0), 'QoS 0 does not wait')
-    group.seatAway(1, 0)
+    group.markOffline(1, 0)
     assert.ok(offer(1))
     assert.equal(counts.queueFull, 2)
   })
@@ -175,8 +175,8 @@ suite('offering', () => {
   test('what is sent at QoS 0 is done with at once', () => {
     const { group, consumer, offer } = createGroup()
     const [low, high] = [new Member(1), new Member(2)]
-    group.seat(low, low.target(0))
-    group.seat(high, high.target(2))
+    group.addMember(low, low.target(0))
+    group.addMember(high, high.target(2))
     offer(1)
     offer(1)
     assert.deepEqual(consumer.finished, [0])
@@ -185,12 +185,12 @@ suite('offering', () => {
   test('MQTT-4.8.2-5 QoS 2 to a session that ends with its connection is never given back', () => {
     const { group, consumer, offer } = createGroup()
     const [passing, lasting] = [new Member(1, false), new Member(2, true)]
-    group.seat(passing, passing.target(2))
-    group.seat(lasting, lasting.target(2))
+    group.addMember(passing, passing.target(2))
+    group.addMember(lasting, lasting.target(2))
     offer(2)
     offer(2)
     assert.deepEqual(consumer.finished, [0])
-    group.giveUp([
+    group.abandon([
       { log: LOG, position: 1, qos: 2 },
       { log: LOG, position: 4, qos: 1 },
       { log: LOG, position: 2, qos: 1 },
@@ -207,7 +207,7 @@ suite('offering', () => {
   test('MQTT-3.3.2-5 a message whose time ran out is nobody’s', () => {
     const { group, consumer, clock, offer } = createGroup()
     const a = new Member(1)
-    group.seat(a, a.target(1))
+    group.addMember(a, a.target(1))
     assert.ok(offer(1, clock.nowMs))
     assert.deepEqual([a.got, consumer.finished], [[], [0]])
   })
@@ -215,9 +215,9 @@ suite('offering', () => {
   test('a subscription that is changed keeps its place among the members', () => {
     const { group, offer } = createGroup()
     const [a, b] = [new Member(1), new Member(2)]
-    group.seat(a, a.target(1))
-    group.seat(b, b.target(1))
-    group.seat(a, a.target(2))
+    group.addMember(a, a.target(1))
+    group.addMember(b, b.target(1))
+    group.addMember(a, a.target(2))
     assert.equal(group.memberCount, 2)
     offer(1)
     assert.deepEqual(a.got, [0])
@@ -240,10 +240,10 @@ suite('clients that are away', () => {
   test('a client that is away counts as a member, and as one whose session lasts', () => {
     const { group } = createGroup()
     const a = new Member(1, true)
-    group.seat(a, a.target(1))
-    group.seatAway(1, 1)
+    group.addMember(a, a.target(1))
+    group.markOffline(1, 1)
     assert.deepEqual([group.memberCount, group.persistentCount], [1, 1])
-    group.unseat(1)
+    group.removeMember(1)
     assert.deepEqual([group.memberCount, group.persistentCount], [0, 0])
   })
 })
@@ -270,7 +270,7 @@ suite('what is saved', () => {
     group.record = RECORD
     const first = group.unsaved()
     const a = new Member(1)
-    group.seat(a, a.target(1))
+    group.addMember(a, a.target(1))
     offer(1)
     group.saved(first.mark)
     assert.deepEqual(
@@ -286,7 +286,7 @@ suite('what is saved', () => {
   test('only a group with a record is saved', () => {
     const { group, marked, offer } = createGroup()
     const a = new Member(1)
-    group.seat(a, a.target(1))
+    group.addMember(a, a.target(1))
     offer(1)
     assert.deepEqual([group.stored, marked.length], [false, 0])
     group.record = RECORD

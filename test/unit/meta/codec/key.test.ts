@@ -6,9 +6,9 @@ import fc from 'fast-check'
 import { isValidFilter, matches } from '#base/topic-filter'
 import {
   compareSuffix,
-  dueOf,
+  expiryEntryOf,
   GroupKeys,
-  isOfOneCluster,
+  isClusterSpecificKey,
   rangeOf,
   sessionKeyOf,
   topicOfKey,
@@ -59,7 +59,7 @@ describe('keys', () => {
     fc.assert(
       fc.property(topic, fc.maxSafeNat(), (name, number) => {
         assert.equal(topicOfKey(keys.retainedHead(TENANT, name), TENANT.length), name)
-        assert.deepEqual(dueOf(keys.retainedDue(number, TENANT, name)), { dueMs: number, tenant: TENANT, topic: name })
+        assert.deepEqual(expiryEntryOf(keys.retainedDue(number, TENANT, name)), { dueMs: number, tenant: TENANT, topic: name })
         assert.deepEqual(sessionKeyOf(keys.session(client(name))), client(name))
         assert.equal(uidOfHolder(keys.cursorHolder(number)), number)
       }),
@@ -75,7 +75,7 @@ describe('keys', () => {
 
   it('of a cluster that must not go on in a backup of it are the addresses of members, and what ids of records begin with', () => {
     const pairs = ['connector-ids', 'connector-ids2', 'connector/a'].map((name) => keys.kvPair(Buffer.from(name)))
-    assert.deepEqual([...pairs, keys.kvEvents(1)].map(isOfOneCluster), [true, false, false, false])
+    assert.deepEqual([...pairs, keys.kvEvents(1)].map(isClusterSpecificKey), [true, false, false, false])
   })
 
   it('of dues sort by time', () => {

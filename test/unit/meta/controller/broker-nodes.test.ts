@@ -7,7 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTable } from '#contract/client/cluster/cluster-table'
 import { type AdmittedNode, BrokerNodes } from '../../../../src/meta/controller/broker-nodes.ts'
-import { NOTHING_KNOWN } from '../../../../src/raft/raft-group.ts'
+import { INITIAL_STATUS } from '../../../../src/raft/raft-group.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 /** What the cluster has; a node knows of it once it has followed the table. */
@@ -26,7 +26,7 @@ class Stored {
       put: async (name, entry) => void entries.set(name, entry),
       remove: async (name) => entries.delete(name),
       refresh: async () => undefined,
-      follow: async (follower) => {
+      watch: async (follower) => {
         await null
         known = entries
         follower([...entries.keys()])
@@ -38,13 +38,13 @@ class Stored {
 function nodeOf(stored: Stored, clock = new HandClock(), answering: ReadonlySet<number> = new Set()): BrokerNodes {
   const logger = { log: () => undefined, scope: () => logger }
   const addresses = { setAddress: async () => undefined, removeAddress: async () => undefined }
-  const lives = { lives: async () => [], isFenced: () => false }
+  const lives = { incarnations: async () => [], isFenced: () => false }
   const tables = { table: () => stored.table() } as never
   const probe = async (node: number): Promise<object> => {
     if (!answering.has(node)) throw new PlatformError(ERROR_CODES.unreachable, 'no answer')
     return {}
   }
-  const metadata = { leads: true, status: () => ({ id: 0, ...NOTHING_KNOWN }), changeMembers: async () => undefined }
+  const metadata = { isLeader: true, status: () => ({ id: 0, ...INITIAL_STATUS }), changeMembers: async () => undefined }
   return new BrokerNodes({ clock, logger }, 1, tables, addresses, lives, probe, [metadata])
 }
 

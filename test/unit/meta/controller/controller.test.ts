@@ -34,10 +34,10 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
       confirm: async () => {
         if (mesh.cut.has(node)) throw new PlatformError(ERROR_CODES.notLeader, 'no majority')
       },
-      lives: () => service.members.lives(),
+      incarnations: () => service.members.incarnations(),
     }
     const registration = {
-      get life() {
+      get incarnation() {
         return life
       },
       register: async () => {
@@ -46,7 +46,7 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
       },
     }
     const controller = new Controller({ clock, logger: SILENT, crash }, service.tables, mesh.endpoint(node), view, registration, options)
-    controller.follow({ fenced: () => told.fenced++, cutOff: () => told.cutOff++ })
+    controller.watch({ fenced: () => told.fenced++, cutOff: () => told.cutOff++ })
     await controller.start()
     return { controller, service, told }
   }
@@ -81,21 +81,21 @@ async function createCluster(options = { disconnectWithoutQuorum: true }) {
 it('a broker that was silent for six seconds is fenced, and every node is told; the others are not', async () => {
   const { on, pass, kill, stop } = await createCluster()
   await pass(10)
-  const dead = on(3).controller.life
+  const dead = on(3).controller.incarnation
   await kill(3)
   await pass(5)
   assert.equal(on(2).controller.isFenced(dead), false)
   await pass(2)
   for (const node of [1, 2]) assert.deepEqual([on(node).controller.isFenced(dead), on(node).told.fenced], [true, 1])
   await pass(20)
-  for (const node of [1, 2]) assert.equal(on(1).controller.isFenced(on(node).controller.life), false)
+  for (const node of [1, 2]) assert.equal(on(1).controller.isFenced(on(node).controller.incarnation), false)
   await stop()
 })
 
 it('a leader that dies is judged by the next one, which gives everybody six seconds to be heard', async () => {
   const { state, on, pass, kill, stop } = await createCluster()
   await pass(10)
-  const dead = on(1).controller.life
+  const dead = on(1).controller.incarnation
   await kill(1)
   await pass(3)
   state.leader = 2
@@ -103,7 +103,7 @@ it('a leader that dies is judged by the next one, which gives everybody six seco
   assert.equal(on(3).controller.isFenced(dead), false)
   await pass(2)
   assert.equal(on(3).controller.isFenced(dead), true)
-  assert.equal(on(3).controller.isFenced(on(2).controller.life) || on(2).controller.isFenced(on(3).controller.life), false)
+  assert.equal(on(3).controller.isFenced(on(2).controller.incarnation) || on(2).controller.isFenced(on(3).controller.incarnation), false)
   await stop()
 })
 
@@ -112,19 +112,19 @@ it('a leader that was held up itself judges nobody by the silence that it slept 
   await pass(10)
   clock.advance(60_000)
   await pass(3)
-  for (const node of NODES) assert.equal(on(1).controller.isFenced(on(node).controller.life), false)
+  for (const node of NODES) assert.equal(on(1).controller.isFenced(on(node).controller.incarnation), false)
   await stop()
 })
 
 it('a node that starts again has ended its earlier life by that', async () => {
   const { on, pass, kill, restart, stop } = await createCluster()
   await pass(1)
-  const earlier = on(2).controller.life
+  const earlier = on(2).controller.incarnation
   await kill(2)
   await restart(2)
   await pass(2)
   assert.equal(on(3).controller.isFenced(earlier), true)
-  assert.equal(on(3).controller.isFenced(on(2).controller.life), false)
+  assert.equal(on(3).controller.isFenced(on(2).controller.incarnation), false)
   await stop()
 })
 
@@ -132,7 +132,7 @@ it('a broker that was fenced and is back begins another life, which counts', asy
   const { mesh, on, pass, stop } = await createCluster()
   await pass(2)
   const { controller, told } = on(3)
-  const life = controller.life
+  const life = controller.incarnation
   mesh.cut.add(3)
   await pass(8)
   mesh.cut.delete(3)

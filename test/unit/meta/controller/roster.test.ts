@@ -19,7 +19,7 @@ async function started() {
   const entries = new Map<string, number>()
   const table = {
     entries,
-    follow: async () => {},
+    watch: async () => {},
     put: async (name: string, epoch: number) => entries.set(name, epoch),
     remove: async (name: string) => entries.delete(name),
   }
@@ -28,20 +28,20 @@ async function started() {
   /** Nodes whose first incarnation is fenced. */
   const fenced = new Set<number>()
   const nodes = [...members].map((self) => {
-    const life = { node: self, bootEpoch: 1 }
+    const incarnation = { node: self, bootEpoch: 1 }
     const roster = new Roster(clock, { table: () => table } as never, {
       self,
-      standing: { life, isFenced: ({ node, bootEpoch }) => bootEpoch === 1 && fenced.has(node) },
+      liveness: { incarnation, isFenced: ({ node, bootEpoch }) => bootEpoch === 1 && fenced.has(node) },
       members: () => [...members],
       rolesOf: (node) => ROLES.get(node) ?? [],
       leads: () => self === 1,
     })
-    return { self, life, roster }
+    return { self, life: incarnation, roster }
   })
   for (const { self, roster } of nodes) if (self !== 9) await roster.start()
   /** The distinct sets of nodes that have a group's duties under this leader. */
   const assignees = (leader: number): readonly string[] => {
-    const of = (id: number) => nodes.filter(({ self, roster }) => roster.hasDutiesOf({ id, leader, leads: self === leader }))
+    const of = (id: number) => nodes.filter(({ self, roster }) => roster.hasDutiesOf({ id, leader, isLeader: self === leader }))
     return [
       ...new Set(
         GROUPS.map((id) =>

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import { StripeBootstrap } from '#meta'
-import { NOTHING_KNOWN } from '../../../../src/raft/raft-group.ts'
+import { INITIAL_STATUS } from '../../../../src/raft/raft-group.ts'
 
 const STRIPE = 4096
 const SILENT = { log: () => undefined, scope: () => SILENT }
@@ -38,10 +38,10 @@ async function bootstrapped({
   const serialTable: ClusterTables['serialTable'] = (_, read) => {
     const entry = read(record)
     const entries = new Map(entry === undefined ? [] : [[String(STRIPE), entry]])
-    return { entries, isComplete: true, follow: async () => {}, upToDate: async () => {}, commit: async () => !losesRace }
+    return { entries, isComplete: true, watch: async () => {}, upToDate: async () => {}, commit: async () => !losesRace }
   }
-  const status = { ...NOTHING_KNOWN, id: STRIPE, conf: { ...NOTHING_KNOWN.conf, voters } }
-  const empty = { ...NOTHING_KNOWN, voters: [], learners: [], votesMax: 0, partial: [] }
+  const status = { ...INITIAL_STATUS, id: STRIPE, conf: { ...INITIAL_STATUS.conf, voters } }
+  const empty = { ...INITIAL_STATUS, voters: [], learners: [], votesMax: 0, partial: [] }
   await new StripeBootstrap(
     { clock: { after }, logger: SILENT },
     { serialTable },
@@ -50,7 +50,7 @@ async function bootstrapped({
       stripes: [
         {
           id: STRIPE,
-          leads: false,
+          isLeader: false,
           canBootstrap: true,
           status: () => status,
           bootstrap: (chosen) => {

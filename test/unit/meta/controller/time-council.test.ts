@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Logger } from '#base/port/logger'
-import { ClusterClock, TimeCouncil } from '#meta'
+import { ClockSync, ClusterClock } from '#meta'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 import { RpcMesh } from '../rpc-mesh.ts'
 
@@ -20,7 +20,7 @@ function createNodes(errors: readonly number[]) {
     machine.set(NOON_MS + (errors[at] ?? 0))
     const clock = new ClusterClock(machine)
     const others = (): readonly number[] => NODES.filter((other) => other !== self)
-    return { machine, clock, council: new TimeCouncil(clock, SILENT, mesh.endpoint(self), { self, leader: () => 1, others }) }
+    return { machine, clock, council: new ClockSync(clock, SILENT, mesh.endpoint(self), { self, leader: () => 1, others }) }
   })
   const pass = async (seconds: number): Promise<void> => {
     for (let at = 0; at < seconds * 10; at++) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { CataloguedLog, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
+import type { CataloguedLog, CatalogueListener, LogDirectory, LogEntry } from '#contract/client/cluster/log-catalogue'
 import { GroupKeys } from '../../../../src/meta/codec/key.ts'
 import { encodeCatalogueLog } from '../../../../src/meta/codec/log-codec.ts'
 import { createMetaNode, NOW_MS } from '../meta-node.ts'
@@ -26,7 +26,7 @@ const log = (id: number, topic: string): CataloguedLog => ({
   replication: REPLICATION,
 })
 
-class Notes implements LogFollower {
+class Notes implements CatalogueListener {
   told: string[] = []
 
   added(logs: readonly CataloguedLog[]): void {
@@ -40,7 +40,7 @@ class Notes implements LogFollower {
 
 async function followed(directory: LogDirectory): Promise<Notes> {
   const notes = new Notes()
-  await directory.follow(notes)
+  await directory.watch(notes)
   return notes
 }
 
@@ -48,7 +48,7 @@ test('a log gets its number when it is entered, and all who ask for a topic get 
   const node = await createMetaNode({ program: PROGRAM })
   const other = node.another(() => false)
   const { logDirectory: directory } = node.service
-  await Promise.all([directory.enter(entry('a')), other.logDirectory.enter(entry('b')), other.logDirectory.enter(entry('a'))])
+  await Promise.all([directory.addLog(entry('a')), other.logDirectory.addLog(entry('b')), other.logDirectory.addLog(entry('a'))])
   assert.deepEqual(await node.service.logs(), { logs: [log(12, 'a'), log(13, 'b')], nextId: 14 })
 })
 
@@ -56,21 +56,21 @@ test('whoever follows is told what others create and remove, before those have t
   const node = await createMetaNode({ program: PROGRAM })
   const other = node.another(() => false)
   const { logDirectory: directory } = node.service
-  await directory.enter(entry('early'))
+  await directory.addLog(entry('early'))
   const notes = new Notes()
-  assert.deepEqual(await other.logDirectory.follow(notes), { logs: [log(12, 'early')], nextId: 13 })
-  await directory.enter(entry('a'))
-  await directory.enter(entry('a'))
+  assert.deepEqual(await other.logDirectory.watch(notes), { logs: [log(12, 'early')], nextId: 13 })
+  await directory.addLog(entry('a'))
+  await directory.addLog(entry('a'))
   assert.deepEqual(notes.told, ['+ 13 a'])
-  await directory.strike(log(12, 'early'))
-  await directory.enter(entry('early'))
+  await directory.removeLog(log(12, 'early'))
+  await directory.addLog(entry('early'))
   assert.deepEqual(notes.told.slice(1), ['- 12', '+ 14 early'])
 })
 
 test('what a snapshot has brought is told as a difference', async () => {
   const node = await createMetaNode({ program: PROGRAM })
   const { logDirectory: directory } = node.service
-  for (const topic of ['a', 'b']) await directory.enter(entry(topic))
+  for (const topic of ['a', 'b']) await directory.addLog(entry(topic))
   const notes = await followed(directory)
   const keys = new GroupKeys(node.metadata.id)
   const { id, createdAtMs, replication } = log(20, 'c')

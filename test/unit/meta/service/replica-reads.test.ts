@@ -70,7 +70,7 @@ it('R41: a read that a snapshot has overtaken is made again', async () => {
   const { snapshot, open } = await heldSnapshot(5)
   open()
   let times = 0
-  const found = await reads.whole(async (kv) => {
+  const found = await reads.stableRead(async (kv) => {
     times++
     const page = await kv.scan(KEYS.sessions())
     if (times === 1) await machine.install?.(snapshot)
@@ -82,7 +82,7 @@ it('R41: a read that a snapshot has overtaken is made again', async () => {
 it('R41: entries that are applied meanwhile do not make a read wait, nor repeat it', async () => {
   const { machine, reads } = await replica(1)
   let times = 0
-  await reads.whole(async (kv) => {
+  await reads.stableRead(async (kv) => {
     times++
     await machine.apply([normalEntry(2, encodeEntry([openSession(opening('other'))]))])
     return kv.scan(KEYS.sessions())

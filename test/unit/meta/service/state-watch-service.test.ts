@@ -2,12 +2,12 @@
 // What the nodes of a cluster are told of sessions that other brokers open, close and end.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import type { StateFollower } from '#contract/client/cluster/state-watch'
+import type { StateListener } from '#contract/client/cluster/state-watch'
 import type { Session, SessionKey } from '#contract/record/session'
 import { A, B, client, createMetaNode, NOW_MS, opening, will } from '../meta-node.ts'
 
 /** Keeps what it is told, as a broker does. */
-class Mirror implements StateFollower<SessionKey, Session> {
+class Mirror implements StateListener<SessionKey, Session> {
   readonly sessions = new Map<string, Session>()
   completed = 0
   readonly #groupOf: (key: SessionKey) => number
@@ -35,7 +35,7 @@ it('tells of what there is, and then of every change, whoever makes it', async (
   const opened = await Promise.all(['a', 'b', 'c', 'd'].map((id) => node.service.openSession(opening(id, { will: will(id, 9) }))))
   const other = node.another(() => false)
   const mirror = new Mirror((key) => other.sessionWatch.groupOf(key))
-  await other.sessionWatch.follow(mirror)
+  await other.sessionWatch.watch(mirror)
   assert.deepEqual([...mirror.sessions.keys()].sort(), ['a', 'b', 'c', 'd'])
   assert.deepEqual(mirror.sessions.get('b'), opened[1]?.session)
   const [a, b] = opened as [(typeof opened)[0], (typeof opened)[0]]
@@ -50,7 +50,7 @@ it('a change that comes while the sessions are read is not undone by what the re
   const node = await createMetaNode()
   const sessions = await Promise.all(Array.from({ length: 1200 }, (_, at) => node.service.openSession(opening(`client-${at}`))))
   const mirror = new Mirror(() => 0)
-  const following = node.another(() => true).sessionWatch.follow(mirror)
+  const following = node.another(() => true).sessionWatch.watch(mirror)
   await Promise.all(sessions.slice(600).map(({ session }) => node.service.endSession(session, session.uid, session.epoch)))
   await following
   assert.equal(mirror.sessions.size, 600)
@@ -61,7 +61,7 @@ it('when a snapshot has replaced the state of a group, its sessions are told ane
   for (const id of ['a', 'b', 'c', 'd', 'e', 'f']) await node.service.openSession(opening(id, { owner: A }))
   const { sessionWatch } = node.another(() => true)
   const mirror = new Mirror((key) => sessionWatch.groupOf(key))
-  await sessionWatch.follow(mirror)
+  await sessionWatch.watch(mirror)
   const [signal] = node.dataSignals
   const lost = ['a', 'b', 'c', 'd', 'e', 'f'].filter((id) => sessionWatch.groupOf(client(id)) === 0)
   assert.ok(lost.length > 0 && lost.length < 6)
@@ -76,7 +76,7 @@ it('when a snapshot has replaced the state of a group, its sessions are told ane
   await node.idle()
   assert.equal(mirror.sessions.size, 6 - lost.length + 1)
   assert.equal(mirror.completed, 1)
-  sessionWatch.retell()
+  sessionWatch.replay()
   await node.idle()
   assert.equal(mirror.sessions.size, 6 - lost.length + 1)
 })

@@ -68,7 +68,7 @@ describe('topic settings', () => {
     const { topicSettings } = (await createMetaNode()).service
     await topicSettings.set(entry('a', 'a'))
     const told: string[] = []
-    await topicSettings.follow((entries) => told.push(names(entries)))
+    await topicSettings.watch((entries) => told.push(names(entries)))
     assert.deepEqual(told, ['a'])
     await topicSettings.set(entry('b', 'b'))
     assert.equal(told.at(-1), 'a b')
@@ -84,8 +84,8 @@ describe('topic settings', () => {
     let heard = (): void => undefined
     const others: string[] = []
     await Promise.all([
-      topicSettings.follow((entries) => others.push(names(entries))),
-      topicSettings.follow((entries) => {
+      topicSettings.watch((entries) => others.push(names(entries))),
+      topicSettings.watch((entries) => {
         told.push(names(entries))
         heard()
       }),

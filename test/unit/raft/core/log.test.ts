@@ -22,13 +22,13 @@ test('an entry is given out to be written once', () => {
   log.append(1, 'normal', DATA)
   log.append(1, 'normal', DATA)
   assert.deepEqual(
-    log.handOut().map(({ index }) => index),
+    log.takeUnsubmitted().map(({ index }) => index),
     [1, 2],
   )
-  assert.equal(log.hasUnhanded, false)
+  assert.equal(log.hasUnsubmitted, false)
   log.append(1, 'normal', DATA)
   assert.deepEqual(
-    log.handOut().map(({ index }) => index),
+    log.takeUnsubmitted().map(({ index }) => index),
     [3],
   )
 })
@@ -46,7 +46,7 @@ test('terms are those of memory above and of the store below, and unknown outsid
 test('a committed entry is not given to the state machine before it is durable here (R6)', () => {
   const log = openLog()
   log.append(1, 'normal', DATA)
-  log.handOut()
+  log.takeUnsubmitted()
   log.commitTo(1)
   assert.equal(log.nextCommitted(1000), undefined)
   log.stableTo(1, 1)
@@ -56,7 +56,7 @@ test('a committed entry is not given to the state machine before it is durable h
 test('an acknowledgement of an entry that has another term now says nothing (R7)', () => {
   const log = openLog()
   log.append(2, 'normal', DATA)
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(1, 1)
   assert.equal(log.stableIndex, 0)
   log.stableTo(1, 2)
@@ -67,7 +67,7 @@ test('entries leave memory when they are durable and applied, not before', () =>
   const log = openLog()
   log.append(1, 'normal', DATA)
   log.append(1, 'normal', DATA)
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(2, 1)
   log.commitTo(2)
   assert.equal(log.windowBytes, 2 * entryCostBytes(DATA))
@@ -80,7 +80,7 @@ test('entries leave memory when they are durable and applied, not before', () =>
 test('a follower whose state machine is behind lets go of what it can read again, and of nothing else (R9)', () => {
   const log = openLog()
   for (let count = 0; count < 4; count++) log.append(1, 'normal', DATA)
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(3, 1)
   log.commitTo(2)
   log.shrink(0)
@@ -97,14 +97,14 @@ test('a follower that is a little behind is served from memory, up to a bound (R
   const log = openLog()
   log.keepTrailing(2 * entryCostBytes(DATA))
   for (let count = 0; count < 4; count++) log.append(1, 'normal', DATA)
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(4, 1)
   log.commitTo(4)
   log.appliedTo(4)
-  assert.deepEqual([log.heldFrom, log.windowBytes], [3, 0])
-  assert.equal(log.heldEntries(3, 1000).length, 2)
+  assert.deepEqual([log.firstInMemory, log.windowBytes], [3, 0])
+  assert.equal(log.entriesInMemory(3, 1000).length, 2)
   log.keepTrailing(0)
-  assert.equal(log.heldFrom, 5)
+  assert.equal(log.firstInMemory, 5)
 })
 
 test('entries of a leader that has lost are replaced from where they differ, and not before (R22)', () => {
@@ -114,7 +114,7 @@ test('entries of a leader that has lost are replaced from where they differ, and
   assert.equal(log.accept([entry(2, 1), entry(3, 2), entry(4, 2)]), 3)
   assert.deepEqual([log.term(2), log.term(3), log.term(4), log.stableIndex], [1, 2, 2, 2])
   assert.deepEqual(
-    log.handOut().map(({ index }) => index),
+    log.takeUnsubmitted().map(({ index }) => index),
     [3, 4],
   )
   assert.throws(() => log.accept([entry(1, 2)]), /what is committed is never replaced/)
@@ -124,7 +124,7 @@ test('only what is above the commit index counts as uncommitted (R9)', () => {
   const log = openLog()
   log.append(1, 'normal', DATA)
   log.append(1, 'normal', Buffer.alloc(100))
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(2, 1)
   log.commitTo(1)
   assert.equal(log.uncommittedBytes, entryCostBytes(Buffer.alloc(100)))
@@ -133,7 +133,7 @@ test('only what is above the commit index counts as uncommitted (R9)', () => {
 test('entries of an earlier life come from the store, later ones from memory', () => {
   const log = openLog({ lastIndex: 3, commit: 2, applied: 1 })
   log.append(2, 'empty', Buffer.alloc(0))
-  log.handOut()
+  log.takeUnsubmitted()
   assert.deepEqual(log.nextCommitted(1000), { kind: 'stored', from: 2, to: 3 })
   log.stableTo(4, 2)
   log.commitTo(4)
@@ -146,7 +146,7 @@ test('entries of an earlier life come from the store, later ones from memory', (
 test('a page has at least one entry and then at most its bytes (R9)', () => {
   const log = openLog()
   for (let count = 0; count < 4; count++) log.append(1, 'normal', DATA)
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(4, 1)
   log.commitTo(4)
   const pageLength = (bytesMax: number): number => {

@@ -159,7 +159,7 @@ test('random interleavings of work, crashes and later terms lose nothing that wa
 
 test('a leader at rest sends fewer heartbeats, and all of them again while an entry is not committed', () => {
   const conf = { ...ONE_VOTER, learners: [2] }
-  const core = coreOf(conf, { timing: { electionTicks: 100, heartbeatTicks: 1, restingHeartbeatTicks: () => 4 } })
+  const core = coreOf(conf, { timing: { electionTicks: 100, heartbeatTicks: 1, idleHeartbeatTicks: () => 4 } })
   const heartbeatsIn = (ticks: number): number => {
     for (let tick = 0; tick < ticks; tick++) core.tick()
     return core.takeOutput().messages.filter(({ kind }) => kind === 'heartbeatRequest').length

@@ -42,11 +42,11 @@ test('a new term of leadership knows nothing of what was acknowledged in the one
 test('D-203: what is applied stays in memory until the last member has acknowledged it', () => {
   const { log, replication } = lead()
   const heldFrom = (): number => {
-    log.keepTrailing(1000, replication.firstLacked)
-    return log.heldFrom
+    log.keepTrailing(1000, replication.firstUnacknowledged)
+    return log.firstInMemory
   }
   assert.equal(heldFrom(), 3)
-  log.handOut()
+  log.takeUnsubmitted()
   log.stableTo(3, 4)
   for (const node of [1, 2]) replication.acknowledge(node, 3)
   log.appliedTo(3)
@@ -108,17 +108,17 @@ test('a full window still owes a word to a replica that is heard: what it holds 
   progress.replicate()
   progress.sent(2, 100, 0)
   progress.sent(1, 100, 0)
-  assert.equal(progress.owesNews(0), false)
+  assert.equal(progress.needsEmptyAppend(0), false)
   progress.resume(3)
-  assert.equal(progress.owesNews(0), true)
+  assert.equal(progress.needsEmptyAppend(0), true)
 })
 
 test('only a refusal of what was sent after an acknowledgement accuses of having forgotten it (R46)', () => {
   const progress = new Progress(1)
   progress.acknowledge(5, 7)
-  assert.equal(progress.isAmnesia(2, 7), false, 'the request was on its way when the entries were stored')
-  assert.equal(progress.isAmnesia(5, 8), false)
-  assert.equal(progress.isAmnesia(4, 8), true)
+  assert.equal(progress.provesLogLoss(2, 7), false, 'the request was on its way when the entries were stored')
+  assert.equal(progress.provesLogLoss(5, 8), false)
+  assert.equal(progress.provesLogLoss(4, 8), true)
 })
 
 test('a broker node gets an entry together with its commit, unless much is uncommitted', () => {

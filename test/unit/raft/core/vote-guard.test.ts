@@ -27,7 +27,7 @@ function grants(member: Member, from: number, lastIndex: number, kind: 'preVoteR
 function catchUp(member: Member): void {
   const request = { previousIndex: 1, previousTerm: 1, entries: [entry(2)], commit: 2, sequence: 1 }
   member.step({ kind: 'appendRequest', from: 2, to: 1, term: 1, ...request })
-  member.up.gone(2)
+  member.up.peerExited(2)
 }
 
 test('after a torn tail the vote waits for all voters, and goes to the most complete log', () => {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { FileLogStore, PatientDisk } from '#raft'
+import { FileLogStore, RetryingDisk } from '#raft'
 import { SimDisk } from '../../../sim/port/disk.ts'
 import { settled } from '../../engine/engine-node.ts'
 import { entry } from './log-model.ts'
@@ -16,7 +16,7 @@ test('a write that finds no room is done when there is some, and lies where it w
   const disk = new SimDisk()
   const clock = new ManualClock()
   let told = 0
-  const patient = new PatientDisk(disk, clock, async () => void told++)
+  const patient = new RetryingDisk(disk, clock, async () => void told++)
   const store = new FileLogStore(patient, clock, { directory: 'wal' })
   await store.open()
   await store.write(batchOf(1), { sync: true })
@@ -44,7 +44,7 @@ test('a write that finds no room is done when there is some, and lies where it w
 
 test('a sync that fails is not tried again, also not for want of room (R48)', async () => {
   const disk = new SimDisk()
-  const file = await new PatientDisk(disk, new ManualClock(), () => assert.fail('this is not waited for')).open('file', 'create')
+  const file = await new RetryingDisk(disk, new ManualClock(), () => assert.fail('this is not waited for')).open('file', 'create')
   disk.fail('sync')
   await assert.rejects(file.sync(), (error) => isPlatformError(error, ERROR_CODES.diskFailed))
 })

@@ -2,7 +2,7 @@
 // Writes to the store pause before the disk is full.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PatientKv } from '#raft'
+import { SpaceGuardedKv } from '#raft'
 import { settled } from '../../engine/engine-node.ts'
 import { ModelKv } from '../../engine/model-kv.ts'
 import { ManualClock } from './manual-clock.ts'
@@ -14,7 +14,7 @@ test('writes wait in their order while the disk is full, and reads go on', async
   const store = new ModelKv()
   let freeBytes = SIZE
   let told = 0
-  const kv = new PatientKv(store, { space: async () => ({ freeBytes, sizeBytes: SIZE }) }, clock, async () => void told++)
+  const kv = new SpaceGuardedKv(store, { space: async () => ({ freeBytes, sizeBytes: SIZE }) }, clock, async () => void told++)
   const key = Buffer.from('key')
   const write = (value: string): Promise<void> => kv.write([{ key, value: Buffer.from(value) }], { sync: true })
   await write('first')

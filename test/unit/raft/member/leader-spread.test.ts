@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RaftGroup } from '../../../../src/raft/index.ts'
-import { inTurn, type LeaderPlaces, LeaderSpread } from '../../../../src/raft/member/leader-spread.ts'
+import { LeaderBalancer, type LeaderPolicy, roundRobin } from '../../../../src/raft/member/leader-spread.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -17,20 +17,23 @@ async function setUp(ids: readonly number[], voters: readonly number[], refusing
   const groups = ids.map((id) => {
     const group = {
       id,
-      leads: true,
+      isLeader: true,
       status: () => ({ id, conf: { voters: cluster.voters, outgoing: [] }, absent: cluster.absent }),
       transferLeadership: async (to: number) => {
         tried.push(id)
         if (refusing.includes(id)) throw new PlatformError(ERROR_CODES.outcomeUnknown, 'it is behind')
         moves.push(`${id} to ${to}`)
-        group.leads = false
+        group.isLeader = false
       },
     }
     return group
   })
   const logger = { log: () => undefined, scope: () => logger, level: 'info' }
-  const places: LeaderPlaces = { orderOf: ({ id, conf }) => inTurn(conf.voters, id), mayLead: (node) => !cluster.drained.includes(node) }
-  const spread = new LeaderSpread({ clock, logger } as never, 1, () => groups as unknown as RaftGroup[], places)
+  const places: LeaderPolicy = {
+    orderOf: ({ id, conf }) => roundRobin(conf.voters, id),
+    mayLead: (node) => !cluster.drained.includes(node),
+  }
+  const spread = new LeaderBalancer({ clock, logger } as never, 1, () => groups as unknown as RaftGroup[], places)
   await spread.start()
   const pass = async (seconds: number): Promise<void> => {
     for (let second = 0; second < seconds; second++) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CatchUpPace } from '../../../../src/raft/peer/catch-up-pace.ts'
+import { CatchUpThrottle } from '../../../../src/raft/peer/catch-up-pace.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const MIB = 1024 * 1024
@@ -10,7 +10,7 @@ function openPace() {
   const clock = new HandClock()
   const load = { lateMs: 0 }
   const after = (delayMs: number, fire: () => void) => clock.after(delayMs + load.lateMs, fire)
-  const pace = new CatchUpPace({ monotonic: () => clock.monotonic(), after })
+  const pace = new CatchUpThrottle({ monotonic: () => clock.monotonic(), after })
   const sentMiB = new Map<number, number>()
   /** A group that has its next piece as soon as one is sent. */
   const feed = (to: number, senders: number): void => {

@@ -33,7 +33,7 @@ async function replicaOn(node: number) {
     machine,
     link: hub.link(1, machine),
     ...waiters,
-    answerTicks: 3,
+    responseTicks: 3,
     requestsMax: 9,
     random: () => 1,
   })

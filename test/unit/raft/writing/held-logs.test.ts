@@ -6,7 +6,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { FileLogStore } from '#raft'
 import type { LogCopy, LogStore } from '../../../../src/raft/log-store.ts'
-import { copyAtOnce } from '../../../../src/raft/writing/held-logs.ts'
+import { copyConsistently } from '../../../../src/raft/writing/held-logs.ts'
 import { SimDisk } from '../../../sim/port/disk.ts'
 import { dumpStore, entries, hardState, LogModel, start } from '../log/log-model.ts'
 import { ManualClock } from '../log/manual-clock.ts'
@@ -45,7 +45,7 @@ test('a copy is what the log was, whatever it has written and freed since', asyn
     model.write([write])
     await store.write([write], SYNC)
   }
-  const { logs } = await copyAtOnce(
+  const { logs } = await copyConsistently(
     clock,
     () => [store],
     () => undefined,
@@ -67,7 +67,7 @@ test('nothing is written between the logs and the view, and all goes on afterwar
     await store.write([{ group: 1, start: start(0, 0), entries: entries(1, 1, 1) }], SYNC)
     done.push(name)
   }
-  const copying = copyAtOnce(
+  const copying = copyConsistently(
     clock,
     () => stores,
     () => done.push('view'),
@@ -85,7 +85,7 @@ test('a log that cannot be held keeps the others up for two seconds only', async
   const slowClock = new ManualClock()
   const store = await openStore(new SimDisk())
   const stuck = { hold: () => new Promise(() => undefined) } as unknown as LogStore
-  const copying = copyAtOnce(
+  const copying = copyConsistently(
     slowClock,
     () => [store, stuck],
     () => undefined,

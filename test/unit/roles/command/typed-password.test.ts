@@ -2,7 +2,7 @@
 // A password that is typed: not shown, asked for twice, corrected by the usual keys.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { askPassword } from '../../../../roles/command/typed-password.ts'
+import { promptForPassword } from '../../../../roles/command/typed-password.ts'
 
 async function type(...keys: readonly string[]) {
   const raw: boolean[] = []
@@ -11,7 +11,7 @@ async function type(...keys: readonly string[]) {
     for (const key of keys) yield Buffer.from(key)
   }
   const input = Object.assign(chunks(), { setRawMode: (isRaw: boolean) => raw.push(isRaw) })
-  const password = await askPassword(input, (text) => {
+  const password = await promptForPassword(input, (text) => {
     shown += text
   })
   assert.deepEqual(raw, [true, false], 'the terminal is as before')

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { NodeFileReader } from '#runtime'
 import { encodeIdentity } from '../../../../roles/cluster/identity.ts'
 import { checkFiles } from '../../../../roles/configuration/check-files.ts'
@@ -17,7 +17,7 @@ after(() => rmSync(directory, { recursive: true }))
 
 function check(...settings: readonly string[]): Promise<readonly string[]> {
   const outcome = loadConfig({ settings: [`data_path=${directory}/data`, ...settings] })
-  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : '')
+  assert.ok(outcome.kind === 'loaded', outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : '')
   return checkFiles(new NodeFileReader(), outcome.config)
 }
 

@@ -6,8 +6,8 @@ import { parse } from 'smol-toml'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
 import { planReload } from '#base/config/reload'
 import { renderEffective } from '#base/config/text/render'
-import { ConfigAssembly, piecesOf } from '../../../../roles/configuration/config-pieces.ts'
-import type { ConfigReading } from '../../../../roles/configuration/configuration.ts'
+import { ConfigAssembler, configChunks } from '../../../../roles/configuration/config-pieces.ts'
+import type { ConfigResult } from '../../../../roles/configuration/configuration.ts'
 
 const usersOf = (names: readonly string[]): string =>
   names.map((name) => `[[security.users]]\nuser_name = "${name}"\npassword = "x"\n`).join('')
@@ -18,9 +18,9 @@ function load(text: string): { readonly kind: 'loaded' } & LoadedConfig {
   return outcome
 }
 
-function sent(reading: ConfigReading, running: LoadedConfig): ConfigReading {
-  const assembly = new ConfigAssembly(running)
-  for (const piece of piecesOf(reading)) assembly.take(structuredClone(piece))
+function sent(reading: ConfigResult, running: LoadedConfig): ConfigResult {
+  const assembly = new ConfigAssembler(running)
+  for (const piece of configChunks(reading)) assembly.add(structuredClone(piece))
   return assembly.finish()
 }
 
@@ -38,7 +38,7 @@ describe('a configuration in pieces', () => {
   })
 
   it('has no piece with more than 50 tables', () => {
-    for (const piece of piecesOf(RUNNING)) {
+    for (const piece of configChunks(RUNNING)) {
       if (piece.kind === 'rows') assert.ok(piece.rows.length <= 50)
       if (piece.kind === 'setting') assert.ok(!Array.isArray(piece.setting.value) || piece.setting.value.length <= 50, piece.path)
     }

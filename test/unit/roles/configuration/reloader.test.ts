@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
-import type { ConfigReading } from '../../../../roles/configuration/configuration.ts'
+import type { ConfigResult } from '../../../../roles/configuration/configuration.ts'
 import { Reloader } from '../../../../roles/configuration/reloader.ts'
 
 const settled = (): Promise<void> => new Promise(setImmediate)
@@ -23,8 +23,8 @@ function stage(running: LoadedConfig = load()) {
     scope: () => logger,
   }
   const given: Config[] = []
-  const state = { next: running as ConfigReading, reload: async (): Promise<readonly string[]> => [] }
-  const reading: ConfigReading = { ...running, kind: 'loaded' }
+  const state = { next: running as ConfigResult, reload: async (): Promise<readonly string[]> => [] }
+  const reading: ConfigResult = { ...running, kind: 'loaded' }
   state.next = reading
   const target = {
     reload: (config: Config) => {

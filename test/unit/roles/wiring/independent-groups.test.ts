@@ -104,7 +104,7 @@ class Process {
     this.host = new RaftHost(
       ports,
       { durable: store('wal'), retained: segments, ephemeral: new MemoryLogStore() },
-      { nodeId: 1, lateGroupsFrom: FIRST },
+      { nodeId: 1, dynamicGroupsFrom: FIRST },
     )
     const meta: EngineMeta = {
       retain: async () => {},

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopWrites } from '../../../../src/runtime/file/loop-writes.ts'
+import { InlineWritePolicy } from '../../../../src/runtime/file/loop-writes.ts'
 import { NodeFile } from '../../../../src/runtime/file/node-file.ts'
 
 /** Each look at the clock takes `stepMs`: so long lasts a sync or a write. */
@@ -26,7 +26,7 @@ async function openFile(context: TestContext, flags = 'w+') {
     return time.nowMs
   }
   const inPool = context.mock.method(handle, 'writev').mock
-  const file = new NodeFile('log', path, handle, new LoopWrites(now))
+  const file = new NodeFile('log', path, handle, new InlineWritePolicy(now))
   const placeOfWrite = async (offset = 0, ...buffers: Buffer[]): Promise<'loop' | 'pool'> => {
     const before = inPool.callCount()
     await file.write(offset, buffers.length > 0 ? buffers : [Buffer.from('entry')])

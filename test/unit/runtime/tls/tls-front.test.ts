@@ -11,7 +11,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { ListenOptions, VerifyClient } from '#base/port/network'
 import { HANDSHAKE_MS_MAX } from '../../../../src/runtime/socket/socket.ts'
-import { TlsFront } from '../../../../src/runtime/tls/tls-front.ts'
+import { TlsAcceptor } from '../../../../src/runtime/tls/tls-front.ts'
 import { readPair, withoutOpenssl } from '../../../cluster/certificates.ts'
 import { authority, Bench, pem, pemPair } from '../channel-bench.ts'
 
@@ -205,7 +205,7 @@ describe('TLS', { skip: withoutOpenssl }, () => {
     const errors: unknown[] = []
     const logger: Logger = { log: (_level, _message, fields) => void errors.push(fields?.['error']), scope: () => logger }
     const tls = { pair: pemPair(own.issue('server')), others: [], ca: undefined }
-    const front = new TlsFront({ tls, verifyClient: 'none', alpn: ['mqtt'] }, logger)
+    const front = new TlsAcceptor({ tls, verifyClient: 'none', alpn: ['mqtt'] }, logger)
     const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1')
     await once(server, 'listening')
     const client = connectPlain((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined)

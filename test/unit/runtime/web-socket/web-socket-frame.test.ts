@@ -18,7 +18,7 @@ class Recorder implements FrameHandler {
     this.events.push(`ping ${payload.toString('hex')}`)
   }
 
-  onGoodbye(payload: Buffer): void {
+  onCloseFrame(payload: Buffer): void {
     this.events.push(`goodbye ${payload.toString('hex')}`)
   }
 

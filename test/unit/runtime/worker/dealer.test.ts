@@ -2,14 +2,14 @@
 // Which worker gets a connection.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Dealer } from '../../../../src/runtime/worker/dealer.ts'
+import { ConnectionBalancer } from '../../../../src/runtime/worker/dealer.ts'
 
 class Client {
   closes = 0
-  isHere = true
+  isLocal = true
 
-  passed(): void {
-    this.isHere = false
+  onTransferred(): void {
+    this.isLocal = false
   }
 
   onClose(): void {
@@ -31,7 +31,7 @@ class Hand {
 }
 
 function stage() {
-  const dealer = new Dealer<Client>()
+  const dealer = new ConnectionBalancer<Client>()
   const clients = Array.from({ length: 6 }, () => new Client())
   const [first, second] = [new Hand(), new Hand()]
   return { dealer, clients, first, second }
@@ -43,11 +43,11 @@ describe('dealing connections out to workers', () => {
     dealer.add(first)
     dealer.add(second)
     dealer.open()
-    for (const client of clients.slice(0, 4)) dealer.deal(client)
+    for (const client of clients.slice(0, 4)) dealer.assign(client)
     assert.deepEqual(dealer.counts, [2, 2])
     dealer.left(second, second.ids)
     assert.deepEqual(dealer.counts, [2, 0])
-    for (const client of clients.slice(4)) dealer.deal(client)
+    for (const client of clients.slice(4)) dealer.assign(client)
     assert.deepEqual(dealer.counts, [2, 2])
     assert.deepEqual(
       clients.map(({ closes }) => closes),
@@ -58,7 +58,7 @@ describe('dealing connections out to workers', () => {
   it('what comes before all workers are there waits, so that the first does not get it all', () => {
     const { dealer, clients, first, second } = stage()
     dealer.add(first)
-    for (const client of clients) dealer.deal(client)
+    for (const client of clients) dealer.assign(client)
     assert.deepEqual(dealer.counts, [0])
     dealer.add(second)
     dealer.open()
@@ -70,13 +70,13 @@ describe('dealing connections out to workers', () => {
     const [lost, unsent, waiting] = clients as [Client, Client, Client]
     dealer.open()
     dealer.add(first)
-    dealer.deal(lost)
+    dealer.assign(lost)
     dealer.taken(first, first.ids)
-    dealer.deal(unsent)
+    dealer.assign(unsent)
     dealer.remove(first)
     dealer.left(first, first.ids)
     assert.equal(lost.closes, 1)
-    dealer.deal(waiting)
+    dealer.assign(waiting)
     dealer.add(second)
     assert.deepEqual([...second.clients.values()], [unsent, waiting])
     assert.deepEqual([unsent.closes, waiting.closes], [0, 0])
@@ -86,10 +86,10 @@ describe('dealing connections out to workers', () => {
     const { dealer, clients, first } = stage()
     dealer.open()
     const [waiting, late] = clients as [Client, Client]
-    dealer.deal(waiting)
+    dealer.assign(waiting)
     assert.deepEqual(dealer.close(), [waiting])
     dealer.add(first)
-    dealer.deal(late)
+    dealer.assign(late)
     assert.deepEqual(dealer.counts, [0])
   })
 })

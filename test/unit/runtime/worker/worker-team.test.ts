@@ -4,34 +4,34 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Dealer } from '../../../../src/runtime/worker/dealer.ts'
+import { ConnectionBalancer } from '../../../../src/runtime/worker/dealer.ts'
 import type { FromWorker, ToWorker } from '../../../../src/runtime/worker/messages.ts'
-import type { WorkerFollower } from '../../../../src/runtime/worker/worker-process.ts'
-import { pauseMs, type Worker, WorkerTeam } from '../../../../src/runtime/worker/worker-team.ts'
+import type { WorkerHandler } from '../../../../src/runtime/worker/worker-process.ts'
+import { restartDelayMs, type Worker, WorkerSupervisor } from '../../../../src/runtime/worker/worker-team.ts'
 import { HandClock } from '../../hand-clock.ts'
 
 const LOGGER = { log: () => undefined, scope: () => LOGGER }
-const client = { isHere: false, passed: () => undefined, onClose: () => undefined }
+const client = { isLocal: false, onTransferred: () => undefined, onClose: () => undefined }
 
 /** A process that does what the test says. */
 class FakeWorker implements Worker<typeof client> {
   readonly told: ToWorker['kind'][] = []
-  readonly #follower: WorkerFollower
+  readonly #follower: WorkerHandler
   taken = 0
 
-  constructor(follower: WorkerFollower) {
+  constructor(follower: WorkerHandler) {
     this.#follower = follower
   }
 
   say(message: FromWorker): void {
-    this.#follower.told(message)
+    this.#follower.onMessage(message)
   }
 
   end(how = 'SIGKILL'): void {
-    this.#follower.ended(how)
+    this.#follower.onExit(how)
   }
 
-  tell({ kind }: ToWorker): void {
+  send({ kind }: ToWorker): void {
     this.told.push(kind)
   }
 
@@ -48,19 +48,19 @@ function stage(count = 2) {
   const clock = new HandClock()
   const begun: FakeWorker[] = []
   const events: string[] = []
-  const dealer = new Dealer<typeof client>()
-  const team = new WorkerTeam<typeof client, FakeWorker>({ clock, logger: LOGGER }, dealer, {
+  const dealer = new ConnectionBalancer<typeof client>()
+  const team = new WorkerSupervisor<typeof client, FakeWorker>({ clock, logger: LOGGER }, dealer, {
     count,
     isAlone: true,
-    begin: (follower) => {
+    spawn: (follower) => {
       const worker = new FakeWorker(follower)
       begun.push(worker)
       return worker
     },
     configure: async (number) => void events.push(`configured ${number}`),
-    bury: async (node) => void events.push(`buried ${node}`),
+    deregister: async (node) => void events.push(`buried ${node}`),
     close: async () => void events.push('closed'),
-    told: () => undefined,
+    onMessage: () => undefined,
   })
   return { clock, begun, events, dealer, team }
 }
@@ -72,13 +72,13 @@ describe('the workers of a node', () => {
     const { begun, dealer, team } = stage()
     const starting = team.start()
     const [first, second] = begun as [FakeWorker, FakeWorker]
-    dealer.deal(client)
+    dealer.assign(client)
     first.say({ kind: 'ready' })
     await turn()
     assert.equal(first.taken, 0)
     second.say({ kind: 'ready' })
     await starting
-    dealer.deal(client)
+    dealer.assign(client)
     assert.deepEqual([first.taken, second.taken], [1, 1])
     assert.equal(team.unready(), undefined)
     assert.deepEqual(team.warnings(), [])
@@ -108,7 +108,7 @@ describe('the workers of a node', () => {
   })
 
   it('one that keeps ending waits longer each time, and not for ever', () => {
-    assert.deepEqual([0, 1, 2, 3, 4, 8, 1000].map(pauseMs), [0, 0, 500, 1000, 2000, 30_000, 30_000])
+    assert.deepEqual([0, 1, 2, 3, 4, 8, 1000].map(restartDelayMs), [0, 0, 500, 1000, 2000, 30_000, 30_000])
   })
 
   it('the start fails when no worker can, and goes on when one can', async () => {

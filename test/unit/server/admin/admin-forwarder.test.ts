@@ -22,7 +22,7 @@ async function forwardingTo(context: TestContext, handler: Handler): Promise<Hon
       clock: new NodeClock(),
       roster: { serving: () => [2, 3] },
       destinationOf: () => ({ roles: ['broker'], hasLocalFallback: false }),
-      forOtherNodes: (authorization) => authorization,
+      forwardedAuthorization: (authorization) => authorization,
       addressOf: () => '192.0.2.7',
     })
   appOf(serving, new Hono().all('*', handler))

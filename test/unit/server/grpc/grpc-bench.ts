@@ -15,7 +15,7 @@ import {
   type KnownPeers,
   refusalText,
 } from '#server'
-import { NEVER_MET, type PeerRecord, UNKNOWN_LINEAGE } from '../../../../src/server/grpc/trust/disk-evidence.ts'
+import { type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from '../../../../src/server/grpc/trust/disk-evidence.ts'
 
 /** Remembers disks but no incarnations, so that a test can restart a node without carrying its memory over. */
 export class RememberedPeers implements KnownPeers {
@@ -25,7 +25,7 @@ export class RememberedPeers implements KnownPeers {
   readonly disks = new Map<NodeId, string>()
 
   get(node: NodeId): PeerRecord {
-    return { ...NEVER_MET, disk: this.disks.get(node) ?? '' }
+    return { ...UNKNOWN_PEER, disk: this.disks.get(node) ?? '' }
   }
 
   remember(node: NodeId, { disk }: PeerRecord): Promise<void> {

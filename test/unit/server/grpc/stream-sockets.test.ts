@@ -11,7 +11,7 @@ import { asOneBuffer } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { directSocket, NodeClock } from '#runtime'
-import { ElementReader, encodeElement, encodeGreeting, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
+import { ElementReader, encodeElement, encodePreface, HEADER_BYTES, KIND, MARK } from '../../../../src/server/grpc/wire/socket-codec.ts'
 import { SocketWire } from '../../../../src/server/grpc/wire/socket-wire.ts'
 import { BenchNode, pair, SOCKET_STREAMS, WITHOUT_SOCKETS } from './grpc-bench.ts'
 
@@ -83,7 +83,7 @@ it('a ticket that was shown before, a made-up one and half a greeting are refuse
   const [one, two] = await throughProxy(context, (first) => first[0] !== MARK || greetings.push(first) > 0)
   await sendBothClasses(one, two)
   assert.equal(greetings.length, 2)
-  for (const bytes of [...greetings, encodeGreeting(Buffer.alloc(32), 'Peer/Frames'), Buffer.of(MARK, 1, 2), Buffer.alloc(0)])
+  for (const bytes of [...greetings, encodePreface(Buffer.alloc(32), 'Peer/Frames'), Buffer.of(MARK, 1, 2), Buffer.alloc(0)])
     assert.equal((await answerTo(two, bytes)).length, 0)
   await sendBothClasses(one, two)
   assert.equal(two.counts.get(SOCKET_STREAMS), 2)

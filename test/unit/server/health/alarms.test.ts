@@ -9,7 +9,7 @@ import { Alarms } from '#base/alarms'
 import { loadConfig } from '#base/config/load'
 import type { Logger } from '#base/port/logger'
 import { NodeHttp, PrometheusMetrics } from '#runtime'
-import { AlarmWebhook, HealthWatch, lookAtClocks, lookAtOpenFiles, lookAtReplicas, lookAtStalls } from '#server'
+import { AlarmWebhook, clockSkewCheck, HealthMonitor, openFilesCheck, replicationCheck, stallCheck } from '#server'
 import { HandClock } from '../../hand-clock.ts'
 import { NodeHub } from '../nodes/node-hub.ts'
 
@@ -26,9 +26,9 @@ const names = ({ raised }: Alarms): readonly string[] => raised.map(({ name }) =
 it('an alarm is raised and cleared once its state has lasted, is logged once, and its last ones are remembered', async () => {
   const { clock, lines, metrics, alarms } = setUp()
   const seen: string[] = []
-  alarms.follow(({ name, clearedMs }) => seen.push(`${name} ${clearedMs === undefined ? 'raised' : 'cleared'}`))
+  alarms.watch(({ name, clearedMs }) => seen.push(`${name} ${clearedMs === undefined ? 'raised' : 'cleared'}`))
   const tell = (problem: string | undefined, passMs: number): void => {
-    alarms.tell('replicas', problem)
+    alarms.report('replicas', problem)
     clock.pass(passMs)
   }
   tell('node 2 is away', 9_999)
@@ -41,7 +41,7 @@ it('an alarm is raised and cleared once its state has lasted, is logged once, an
   tell('node 2 and 3 are away', 1)
   assert.equal(alarms.raised[0]?.message, 'node 2 and 3 are away')
   tell(undefined, 2_999)
-  alarms.tell('disk', 'full')
+  alarms.report('disk', 'full')
   tell(undefined, 1)
   assert.deepEqual(names(alarms), ['disk', 'replicas'])
   tell(undefined, 0)
@@ -58,9 +58,9 @@ it('a process that stands still, files that run out and copies that are missing 
     { kind: 'log' as const, leader: 1, absent },
     { kind: 'metadata' as const, leader: 2, absent: [] },
   ]
-  const files = lookAtOpenFiles(alarms, () => [{ used, max: 1000 }])
-  const stalls = lookAtStalls(alarms)
-  const watch = new HealthWatch(clock, alarms, [stalls, files, lookAtReplicas(alarms, groups)])
+  const files = openFilesCheck(alarms, () => [{ used, max: 1000 }])
+  const stalls = stallCheck(alarms)
+  const watch = new HealthMonitor(clock, alarms, [stalls, files, replicationCheck(alarms, groups)])
   await watch.start()
   clock.pass(20_000)
   assert.deepEqual(watch.warnings(), [])
@@ -86,8 +86,8 @@ it('clocks that disagree are told by every node, until they are together again',
   const { alarms, clock } = setUp()
   const hub = new NodeHub()
   const other = new HandClock(clock.nowMs + 2_500)
-  lookAtClocks(alarms, hub.add(2, other), other)
-  const look = lookAtClocks(alarms, hub.add(1, clock), clock)
+  clockSkewCheck(alarms, hub.add(2, other), other)
+  const look = clockSkewCheck(alarms, hub.add(1, clock), clock)
   const compared = async (): Promise<string | undefined> => {
     for (let count = 0; count < 10; count++) look(0)
     await new Promise(setImmediate)
@@ -127,7 +127,7 @@ it('the webhook is told of each alarm, again when the server fails, and only of 
   const outcome = loadConfig({ settings: [`alarm.webhook=${url}`] })
   assert.equal(outcome.kind, 'loaded')
   const webhook = new AlarmWebhook({ clock, logger, metrics, http: new NodeHttp() }, outcome.config, alarms)
-  alarms.tell('disk', 'the disk is full')
+  alarms.report('disk', 'the disk is full')
   await until(1)
   while (clock.timerCount === 0) await new Promise(setImmediate)
   clock.pass(1_000)
@@ -143,7 +143,7 @@ it('the webhook is told of each alarm, again when the server fails, and only of 
     node: 1,
     raisedAt: '1970-01-01T00:16:40.000Z',
   })
-  alarms.tell('disk', undefined)
+  alarms.report('disk', undefined)
   await until(3)
   assert.deepEqual([bodies[2]?.['state'], bodies[2]?.['clearedAt']], ['cleared', '1970-01-01T00:16:41.000Z'])
   while (lines.length === 0) await new Promise(setImmediate)

@@ -2,28 +2,28 @@
 // The disk cache: a few append-only files, evicted whole in LRU order (D-932). The index is in memory only, so nothing is synced and
 // startup deletes the files. Disk errors surface as cache misses.
 import { ignoreFailure, isPlatformError } from '#base/error'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
-import { Exclusive } from '../../../log/care/exclusive.ts'
+import { Mutex } from '../../../log/care/exclusive.ts'
 
 /** The owner of a byte range in a cache file. */
-export interface Tenant {
+export interface CacheEntry {
   /** A pinned entry keeps its file from eviction, unless the whole cache is dropped. */
   isPinned(): boolean
   /** Reports where the bytes were written, or undefined when their file is evicted. */
-  moved(place: FilePlace | undefined): void
+  moved(location: FileLocation | undefined): void
 }
 
-export interface FilePlace {
+export interface FileLocation {
   readonly file: CacheFile
   readonly offset: number
 }
 
 interface CacheFile {
   readonly handle: DiskFile
-  readonly tenants: Tenant[]
+  readonly entries: CacheEntry[]
   readonly reads: Set<Promise<unknown>>
   bytes: number
   /** Size charged against the cache limit. */
@@ -32,13 +32,13 @@ interface CacheFile {
 
 interface Write {
   readonly bytes: Buffer
-  readonly tenant: Tenant
+  readonly entry: CacheEntry
 }
 
 const DIRECTORY = 'archive-cache'
 const FILE_COUNT = 32
 /** Minimum charge per entry, so that the byte limit also bounds the in-memory index. */
-const TENANT_BYTES_MIN = 16 * 1024
+const ENTRY_BYTES_MIN = 16 * 1024
 /** Two reads and one write leave one of Node's four pool threads to the logs. */
 const READS_MAX = 2
 /** Writes beyond this backlog are dropped. */
@@ -53,10 +53,10 @@ export class CacheFiles {
   readonly #limitBytes: () => number
   /** The least recently used first. */
   readonly #files = new Set<CacheFile>()
-  readonly #changes = new Exclusive()
-  readonly #reads = new Slots(READS_MAX)
+  readonly #changes = new Mutex()
+  readonly #reads = new Semaphore(READS_MAX)
   readonly #waiting: Write[] = []
-  #filling: CacheFile | undefined
+  #activeFile: CacheFile | undefined
   #nextNumber = 0
   #backlogBytes = 0
   #pausedUntilMs = Number.POSITIVE_INFINITY
@@ -98,16 +98,16 @@ export class CacheFiles {
   }
 
   /** Best effort. Calls `entry.moved` if the bytes were cached. */
-  async write(bytes: Buffer, tenant: Tenant): Promise<void> {
+  async write(bytes: Buffer, entry: CacheEntry): Promise<void> {
     if (this.#backlogBytes > BACKLOG_BYTES_MAX) return
     this.#backlogBytes += bytes.length
-    this.#waiting.push({ bytes, tenant })
+    this.#waiting.push({ bytes, entry })
     await this.#changes.run(() => this.#writeWaiting().catch((error: unknown) => this.#failed(error)))
     this.#backlogBytes -= bytes.length
   }
 
   /** Resolves with undefined on a miss or an error. The caller verifies the checksum. */
-  async read({ file, offset }: FilePlace, skipped: number, length: number): Promise<Buffer | undefined> {
+  async read({ file, offset }: FileLocation, skipped: number, length: number): Promise<Buffer | undefined> {
     const read = this.#reads
       .run(async () => (this.#files.has(file) ? await file.handle.read(offset + skipped, length) : undefined))
       .catch(ignoreFailure)
@@ -126,26 +126,26 @@ export class CacheFiles {
     const capacity = this.capacityBytes
     let [count, weight] = [0, 0]
     for (const { bytes } of this.#waiting) {
-      const more = Math.max(TENANT_BYTES_MIN, bytes.length)
+      const more = Math.max(ENTRY_BYTES_MIN, bytes.length)
       if (count > 0 && weight + more > capacity / FILE_COUNT) break
       count++
       weight += more
     }
     if (count === 0) return
     const writes = this.#waiting.splice(0, count)
-    const isWanted = weight <= capacity / 2
+    const isCacheable = weight <= capacity / 2
     // Shrink even if these bytes are not cached: the limit may have been lowered.
-    if (!(await this.#shrinkTo(isWanted ? capacity - weight : capacity)) || !isWanted) return
-    if (this.#filling === undefined || this.#filling.weightBytes >= capacity / FILE_COUNT) this.#filling = await this.#create()
-    const file = this.#filling
+    if (!(await this.#shrinkTo(isCacheable ? capacity - weight : capacity)) || !isCacheable) return
+    if (this.#activeFile === undefined || this.#activeFile.weightBytes >= capacity / FILE_COUNT) this.#activeFile = await this.#create()
+    const file = this.#activeFile
     file.weightBytes += weight
     this.touch(file)
     const buffers = writes.map(({ bytes }) => bytes)
     await file.handle.write(file.bytes, buffers)
     this.#hasWarned = false
-    for (const { bytes, tenant } of writes) {
-      file.tenants.push(tenant)
-      tenant.moved({ file, offset: file.bytes })
+    for (const { bytes, entry } of writes) {
+      file.entries.push(entry)
+      entry.moved({ file, offset: file.bytes })
       file.bytes += bytes.length
     }
   }
@@ -155,7 +155,7 @@ export class CacheFiles {
     let excess = [...this.#files].reduce((sum, file) => sum + file.weightBytes, -weightBytes)
     for (const file of [...this.#files]) {
       if (excess <= 0) break
-      if (file.reads.size > 0 || file.tenants.some((tenant) => tenant.isPinned())) continue
+      if (file.reads.size > 0 || file.entries.some((entry) => entry.isPinned())) continue
       excess -= file.weightBytes
       await this.#close(file)
       await this.#disk.remove(file.handle.path)
@@ -166,15 +166,15 @@ export class CacheFiles {
   async #create(): Promise<CacheFile> {
     if (this.#files.size === 0) await this.#disk.makeDirectory(DIRECTORY)
     const handle = await this.#disk.open(`${DIRECTORY}/${this.#nextNumber++}.cache`, 'create')
-    const file: CacheFile = { handle, tenants: [], reads: new Set(), bytes: 0, weightBytes: 0 }
+    const file: CacheFile = { handle, entries: [], reads: new Set(), bytes: 0, weightBytes: 0 }
     this.#files.add(file)
     return file
   }
 
   async #close(file: CacheFile): Promise<void> {
     this.#files.delete(file)
-    if (this.#filling === file) this.#filling = undefined
-    for (const tenant of file.tenants) tenant.moved(undefined)
+    if (this.#activeFile === file) this.#activeFile = undefined
+    for (const entry of file.entries) entry.moved(undefined)
     await Promise.all(file.reads)
     await file.handle.close().catch(ignoreFailure)
   }

@@ -7,7 +7,7 @@ import type { Clock } from '#base/port/clock'
 import type { ByteRange } from '#contract/client/pack-store'
 import type { PackDirectory, Piece } from '../format/pack-directory.ts'
 import type { PieceOrigin } from '../pack-metrics.ts'
-import type { CacheFiles, FilePlace, Tenant } from './cache-files.ts'
+import type { CacheEntry, CacheFiles, FileLocation } from './cache-files.ts'
 import { Lru } from './lru.ts'
 import type { StoreLane } from './store-lane.ts'
 
@@ -23,11 +23,11 @@ interface Extent extends ByteRange {
   readonly keys: readonly number[]
   /** Groups of pieces that are read from disk together. */
   readonly spans: readonly ByteRange[]
-  underWay: Promise<Buffer> | undefined
+  inFlight: Promise<Buffer> | undefined
   /** Stays set until a pending disk write finishes. */
   memory: Buffer | undefined
   isBeingWritten: boolean
-  place: FilePlace | undefined
+  location: FileLocation | undefined
   /** Prefetched bytes that no reader has consumed. They pin the extent until `pinnedUntilMs`. */
   unreadBytes: number
   pinnedUntilMs: number
@@ -52,9 +52,9 @@ const REQUEST_BYTES_MAX = 4 * KIB * KIB
  * for every band.
  */
 const GAP_BYTES_MAX = 128 * KIB
-const GAP_BYTES_MAX_WITHOUT_ROOM = 8 * KIB
+const GAP_BYTES_MAX_WHEN_FULL = 8 * KIB
 /** Fraction of the cache available for prefetching. */
-const AHEAD_PART = 3 / 4
+const PREFETCH_FRACTION = 3 / 4
 /** Prefetched data is unpinned after this long without a read. */
 const PIN_MS = 30_000
 
@@ -65,7 +65,7 @@ export class ExtentCache {
   readonly #inMemory = new Lru<Extent, Extent>(
     MEMORY_BYTES,
     (extent) => EXTENT_BYTES + extent.length,
-    (extent) => this.#settle(extent),
+    (extent) => this.#releaseIfEvicted(extent),
   )
   readonly #spans = new Lru<ByteRange, SpanRead>(SPANS_MEMORY_BYTES, ({ length }) => EXTENT_BYTES + length)
   /** Extents with unread bytes, in the order in which their pins end. */
@@ -82,13 +82,13 @@ export class ExtentCache {
   }
 
   /** Bytes that can be prefetched without evicting data that other readers are about to need. `fraction` scales the total budget. */
-  roomAhead(part = 1): number {
+  prefetchBudget(fraction = 1): number {
     for (const extent of this.#pinned) {
       if (extent.pinnedUntilMs > this.#clock.monotonic()) break
       this.#setUnread(extent, 0)
     }
     const diskBytes = this.#files === undefined || this.#files.isBehind ? 0 : this.#files.capacityBytes
-    return Math.max(0, part * AHEAD_PART * Math.max(MEMORY_BYTES, diskBytes) - this.#unreadBytes)
+    return Math.max(0, fraction * PREFETCH_FRACTION * Math.max(MEMORY_BYTES, diskBytes) - this.#unreadBytes)
   }
 
   has(source: PackSource, index: number): boolean {
@@ -99,7 +99,7 @@ export class ExtentCache {
   async request(source: PackSource, directory: PackDirectory, pieces: readonly Piece[]): Promise<void> {
     const missing = pieces.filter(({ index }) => !this.has(source, index)).sort((a, b) => a.offset - b.offset)
     let runs = runsOf(missing, GAP_BYTES_MAX, REQUEST_BYTES_MAX)
-    if (bytesOf(runs.map(rangeOf)) > this.roomAhead()) runs = runsOf(missing, GAP_BYTES_MAX_WITHOUT_ROOM, REQUEST_BYTES_MAX)
+    if (bytesOf(runs.map(rangeOf)) > this.prefetchBudget()) runs = runsOf(missing, GAP_BYTES_MAX_WHEN_FULL, REQUEST_BYTES_MAX)
     await Promise.all(runs.map((run) => this.#fetch(source, directory.piecesBetween(run[0] as Piece, run.at(-1) as Piece), bytesOf(run))))
   }
 
@@ -108,12 +108,12 @@ export class ExtentCache {
     const key = source.keyBase + piece.index
     if (!this.#byPiece.has(key)) void this.#fetch(source, [piece], piece.length)
     const extent = this.#byPiece.get(key) as Extent
-    const { memory, underWay, place } = extent
+    const { memory, inFlight, location } = extent
     this.#setUnread(extent, Math.max(0, extent.unreadBytes - piece.length))
     this.#inMemory.get(extent)
-    if (place !== undefined) this.#files?.touch(place.file)
+    if (location !== undefined) this.#files?.touch(location.file)
     if (memory !== undefined) return { bytes: partOf(memory, extent, piece), from: 'memory' }
-    if (underWay !== undefined) return { bytes: partOf(await underWay, extent, piece), from: 'archive' }
+    if (inFlight !== undefined) return { bytes: partOf(await inFlight, extent, piece), from: 'archive' }
     const span = extent.spans.findLast(({ offset }) => offset <= piece.offset) as ByteRange
     const bytes = await this.#readSpan(extent, span)
     return { bytes: bytes && partOf(bytes, span, piece), from: 'disk' }
@@ -129,11 +129,11 @@ export class ExtentCache {
     this.#spans.clear()
   }
 
-  #readSpan({ place, offset }: Extent, span: ByteRange): Promise<Buffer | undefined> {
+  #readSpan({ location, offset }: Extent, span: ByteRange): Promise<Buffer | undefined> {
     const known = this.#spans.get(span)
     if (known !== undefined) return known.bytes
-    assert(place !== undefined && this.#files !== undefined, 'an extent that is neither in flight nor in memory is on the disk')
-    const bytes = this.#files.read(place, span.offset - offset, span.length)
+    assert(location !== undefined && this.#files !== undefined, 'an extent that is neither in flight nor in memory is on the disk')
+    const bytes = this.#files.read(location, span.offset - offset, span.length)
     // A longer span is one piece, and pieces are kept once they are decoded.
     if (span.length <= SPAN_BYTES) this.#spans.set(span, { length: span.length, bytes })
     return bytes
@@ -142,24 +142,24 @@ export class ExtentCache {
   /** The pieces of `run` must be contiguous. */
   async #fetch(source: PackSource, run: readonly Piece[], wantedBytes: number): Promise<void> {
     const range = rangeOf(run)
-    const underWay = source.lane.request(source.name, range)
+    const inFlight = source.lane.request(source.name, range)
     const keys = run.map(({ index }) => source.keyBase + index).filter((key) => !this.#byPiece.has(key))
     const extent: Extent = {
       ...range,
       keys,
       spans: runsOf(run, 0, SPAN_BYTES).map(rangeOf),
-      underWay,
+      inFlight,
       memory: undefined,
       isBeingWritten: false,
-      place: undefined,
+      location: undefined,
       unreadBytes: 0,
       pinnedUntilMs: 0,
     }
     for (const key of keys) this.#byPiece.set(key, extent)
     this.#setUnread(extent, wantedBytes)
-    const bytes = await underWay.catch(ignoreFailure)
-    extent.underWay = undefined
-    if (bytes === undefined) return this.#settle(extent)
+    const bytes = await inFlight.catch(ignoreFailure)
+    extent.inFlight = undefined
+    if (bytes === undefined) return this.#releaseIfEvicted(extent)
     extent.memory = bytes
     if (this.#files !== undefined) void this.#write(this.#files, extent, bytes)
     this.#inMemory.set(extent, extent)
@@ -167,26 +167,26 @@ export class ExtentCache {
 
   async #write(files: CacheFiles, extent: Extent, bytes: Buffer): Promise<void> {
     extent.isBeingWritten = true
-    await files.write(bytes, this.#tenantOf(extent))
+    await files.write(bytes, this.#entryOf(extent))
     extent.isBeingWritten = false
-    this.#settle(extent)
+    this.#releaseIfEvicted(extent)
   }
 
-  #tenantOf(extent: Extent): Tenant {
+  #entryOf(extent: Extent): CacheEntry {
     return {
       isPinned: () => extent.pinnedUntilMs > this.#clock.monotonic(),
-      moved: (place) => {
-        extent.place = place
-        this.#settle(extent)
+      moved: (location) => {
+        extent.location = location
+        this.#releaseIfEvicted(extent)
       },
     }
   }
 
   /** Releases the memory of an evicted extent, and removes it from the index unless it is on disk. */
-  #settle(extent: Extent): void {
+  #releaseIfEvicted(extent: Extent): void {
     if (extent.isBeingWritten || this.#inMemory.has(extent)) return
     extent.memory = undefined
-    if (extent.place !== undefined) return
+    if (extent.location !== undefined) return
     this.#setUnread(extent, 0)
     for (const key of extent.keys) if (this.#byPiece.get(key) === extent) this.#byPiece.delete(key)
   }

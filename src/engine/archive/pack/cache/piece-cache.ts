@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A shared cache of verified, decoded pieces. Concurrent requests for a piece share one load.
 import type { LoopShare } from '#base/pace/loop-share'
-import { damagedPack, type Piece } from '../format/pack-directory.ts'
+import { corruptPack, type Piece } from '../format/pack-directory.ts'
 import type { Decoded } from '../format/piece-codec.ts'
 import type { PackMetrics } from '../pack-metrics.ts'
 import { checksumOf, copyInSteps, runSteps, type Steps } from '../steps.ts'
@@ -15,7 +15,7 @@ export class PieceCache {
   readonly #metrics: PackMetrics
   readonly #extents: ExtentCache
   readonly #decoded: Lru<number, Decoded>
-  readonly #underWay = new Map<number, Promise<Decoded>>()
+  readonly #inFlight = new Map<number, Promise<Decoded>>()
 
   constructor(share: LoopShare, metrics: PackMetrics, extents: ExtentCache, bytesMax: number) {
     this.#share = share
@@ -30,19 +30,19 @@ export class PieceCache {
 
   /** Whether the piece is cached or loading. */
   has(source: PackSource, index: number): boolean {
-    return this.#decoded.has(source.keyBase + index) || this.#underWay.has(source.keyBase + index)
+    return this.#decoded.has(source.keyBase + index) || this.#inFlight.has(source.keyBase + index)
   }
 
   /** Callers must always pass the same `decode` for a piece. Rejects like `PackStore.read`. */
   get<T extends Decoded>(source: PackSource, piece: Piece, decode: Decode<T>): T | Promise<T> {
     const key = source.keyBase + piece.index
-    const known = this.#decoded.get(key) ?? this.#underWay.get(key)
-    if (known !== undefined) {
+    const cached = this.#decoded.get(key) ?? this.#inFlight.get(key)
+    if (cached !== undefined) {
       this.#metrics.pieces.memory.add(1)
-      return known as T | Promise<T>
+      return cached as T | Promise<T>
     }
-    const loading = this.#load(source, piece, decode).finally(() => this.#underWay.delete(key))
-    this.#underWay.set(key, loading)
+    const loading = this.#load(source, piece, decode).finally(() => this.#inFlight.delete(key))
+    this.#inFlight.set(key, loading)
     return loading
   }
 
@@ -61,7 +61,7 @@ export class PieceCache {
       }
       // Makes the retry, and later readers, fetch from the archive again.
       this.#extents.discard(source, piece)
-      if (from !== 'disk') throw damagedPack(source.name, `the CRC of ${piece.length} bytes at ${piece.offset} does not match`)
+      if (from !== 'disk') throw corruptPack(source.name, `the CRC of ${piece.length} bytes at ${piece.offset} does not match`)
       this.#metrics.cacheFaults.add(1)
     }
   }
@@ -71,7 +71,7 @@ function* checkAndDecode<T>(bytes: Buffer, { crc }: Piece, decode: Decode<T>): S
   if ((yield* checksumOf(bytes)) !== crc) return undefined
   if (bytes.length === bytes.buffer.byteLength) return yield* decode(bytes)
   // Copy, because a decoded piece may retain its bytes and would keep the whole extent alive.
-  const own = Buffer.allocUnsafeSlow(bytes.length)
-  yield* copyInSteps(bytes, own, 0)
-  return yield* decode(own)
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  yield* copyInSteps(bytes, copy, 0)
+  return yield* decode(copy)
 }

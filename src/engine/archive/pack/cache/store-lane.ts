@@ -2,29 +2,29 @@
 // Concurrency limits for one archive store. Limits are per store, so a hung store blocks no other.
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import type { ByteRange, PackStore } from '#contract/client/pack-store'
 import type { PackMetrics } from '../pack-metrics.ts'
 
 const MIB = 1024 * 1024
 /** A session has at most one queued read. */
 const READS_WAITING_MAX = 100_000
-const EXPECTED_WAITING_MAX = 1024
+const PREFETCHES_WAITING_MAX = 1024
 /** Limits concurrent large prefetches. Demand reads queue behind them, and a reader may want only its first page. */
-const LARGE_GUESSES_MAX = 2
+const LARGE_PREFETCHES_MAX = 2
 const LARGE_BYTES = 2 * MIB
 
 export class StoreLane {
   readonly #store: PackStore
   readonly #metrics: PackMetrics
-  readonly #requests = new Slots(24, { bytesMax: 24 * MIB })
+  readonly #requests = new Semaphore(24, { bytesMax: 24 * MIB })
   /** A separate queue, because freeing local disk space depends on confirmations. */
-  readonly #confirmations = new Slots(4)
+  readonly #confirmations = new Semaphore(4)
   /** Reads, weighted by the size of their cells. */
-  readonly #reads = new Slots(64, { bytesMax: 32 * MIB })
+  readonly #reads = new Semaphore(64, { bytesMax: 32 * MIB })
   /** Prefetches of packs that a reader will reach soon. */
-  readonly #expected = new Slots(16)
-  #largeGuessCount = 0
+  readonly #prefetches = new Semaphore(16)
+  #largePrefetchCount = 0
   #closedBy: Error | undefined
 
   constructor(store: PackStore, metrics: PackMetrics) {
@@ -34,15 +34,15 @@ export class StoreLane {
 
   /** Requests are queueing, so nothing should be prefetched. */
   get isBusy(): boolean {
-    return this.#reads.waitingCount > 0 || this.#expected.waitingCount >= EXPECTED_WAITING_MAX
+    return this.#reads.waitingCount > 0 || this.#prefetches.waitingCount >= PREFETCHES_WAITING_MAX
   }
 
   request(name: string, range: ByteRange): Promise<Buffer> {
-    return this.#requests.run(() => this.#ask(name, range), { bytes: range.length })
+    return this.#requests.run(() => this.#fetch(name, range), { bytes: range.length })
   }
 
   requestUrgently(name: string, range: ByteRange): Promise<Buffer> {
-    return this.#confirmations.run(() => this.#ask(name, range))
+    return this.#confirmations.run(() => this.#fetch(name, range))
   }
 
   async admitRead<T>(bytes: number, read: () => Promise<T>): Promise<T> {
@@ -51,17 +51,17 @@ export class StoreLane {
     return await this.#reads.run(read, { bytes })
   }
 
-  admitExpected(fetch: () => Promise<void>): Promise<void> {
-    return this.#expected.run(fetch)
+  admitPrefetch(fetch: () => Promise<void>): Promise<void> {
+    return this.#prefetches.run(fetch)
   }
 
   /** Runs a speculative fetch of `bytes`. Returns false without fetching if there is more urgent work. */
-  async guess(bytes: number, fetch: () => Promise<void>): Promise<boolean> {
+  async tryPrefetch(bytes: number, fetch: () => Promise<void>): Promise<boolean> {
     const large = bytes >= LARGE_BYTES ? 1 : 0
-    if (this.isBusy || this.#largeGuessCount + large > LARGE_GUESSES_MAX) return false
-    this.#largeGuessCount += large
+    if (this.isBusy || this.#largePrefetchCount + large > LARGE_PREFETCHES_MAX) return false
+    this.#largePrefetchCount += large
     await fetch().finally(() => {
-      this.#largeGuessCount -= large
+      this.#largePrefetchCount -= large
     })
     return true
   }
@@ -73,10 +73,10 @@ export class StoreLane {
   }
 
   #refuseWaiting(error: Error): void {
-    for (const slots of [this.#requests, this.#confirmations, this.#reads, this.#expected]) slots.refuseWaiting(error)
+    for (const slots of [this.#requests, this.#confirmations, this.#reads, this.#prefetches]) slots.refuseWaiting(error)
   }
 
-  async #ask(name: string, { offset, length }: ByteRange): Promise<Buffer> {
+  async #fetch(name: string, { offset, length }: ByteRange): Promise<Buffer> {
     if (this.#closedBy !== undefined) throw this.#closedBy
     this.#metrics.requests.add(1)
     try {

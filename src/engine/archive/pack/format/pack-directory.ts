@@ -66,7 +66,7 @@ export const BOUND_LENGTH_MAX = 256
 
 export const boundOf = (topic: string): string => topic.slice(0, BOUND_LENGTH_MAX)
 
-export const damagedPack = (name: string, what: string): PlatformError =>
+export const corruptPack = (name: string, what: string): PlatformError =>
   new PlatformError(ERROR_CODES.dataDamaged, `the pack ${name} is damaged: ${what}`, { detail: { object: name } })
 
 /** Maps columns and bands to piece indexes. */
@@ -179,7 +179,7 @@ export class PackDirectory {
     const version = bytes.readUInt32BE(trailerAt + 4)
     if (version !== VERSION)
       throw new PlatformError(ERROR_CODES.dataVersion, `the pack ${name} has format ${version}, which only a later version reads`)
-    const from = new ByteReader(bytes, (reason) => damagedPack(name, `its directory ${reason}`))
+    const from = new ByteReader(bytes, (reason) => corruptPack(name, `its directory ${reason}`))
     const bound = (): string => JSON.parse(from.utf8(from.varint()))
     const bands = from.list(from.varint(), () => ({ position: from.varint(), timeMs: from.varint(), newestMs: from.varint() }))
     const columns = from.list(from.varint(), () => ({ first: bound(), last: bound() }))
@@ -200,6 +200,6 @@ export class PackDirectory {
 /** Parses the trailer. The result is untrusted until the directory's CRC has been verified. */
 export function readTrailer(name: string, end: Buffer): { readonly directoryBytes: number; readonly directoryCrc: number } {
   const at = end.length - TRAILER_BYTES
-  if (at < 0 || end.readUInt32BE(at + 8) !== MAGIC) throw damagedPack(name, 'it does not end as a pack does')
+  if (at < 0 || end.readUInt32BE(at + 8) !== MAGIC) throw corruptPack(name, 'it does not end as a pack does')
   return { directoryBytes: end.readUInt32BE(at), directoryCrc: end.readUInt32BE(at + 12) }
 }

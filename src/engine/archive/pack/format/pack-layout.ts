@@ -19,9 +19,9 @@ export interface PackShape {
   readonly columnBytesMin: number
 }
 
-export const USUAL_SHAPE: PackShape = { bandBytes: 2 * 1024 * 1024, bandRecords: 32_768, columnCount: 128, columnBytesMin: 64 * 1024 }
+export const DEFAULT_SHAPE: PackShape = { bandBytes: 2 * 1024 * 1024, bandRecords: 32_768, columnCount: 128, columnBytesMin: 64 * 1024 }
 
-export interface TopicPlace {
+export interface TopicSlot {
   /** Size of the topic's name and records. */
   bytes: number
   column: number
@@ -30,11 +30,11 @@ export interface TopicPlace {
 }
 
 /** Result of the first pass over a pack's records. Per-record arrays are indexed across all batches. */
-export interface Survey {
+export interface RecordScan {
   readonly bands: readonly BandPlan[]
-  readonly topics: ReadonlyMap<string, TopicPlace>
+  readonly topics: ReadonlyMap<string, TopicSlot>
   readonly sorted: SortedKeys
-  readonly topicOf: readonly TopicPlace[]
+  readonly topicOf: readonly TopicSlot[]
   /** Encoded size of each record in its cell. */
   readonly bytesOf: Uint32Array
   readonly deltaOf: Uint32Array
@@ -86,18 +86,18 @@ export class BandPlan {
   }
 }
 
-export function* survey(batches: readonly RecordBatch[], shape: PackShape): Steps<Survey> {
+export function* scanRecords(batches: readonly RecordBatch[], shape: PackShape): Steps<RecordScan> {
   const countMax = yield* recordCountMax(batches)
   const [bytesOf, deltaOf] = [new Uint32Array(countMax), new Uint32Array(countMax)]
-  const [topics, sorted, cursor] = [new Map<string, TopicPlace>(), new SortedKeys(), new RecordCursor()]
-  const topicOf: TopicPlace[] = []
+  const [topics, sorted, cursor] = [new Map<string, TopicSlot>(), new SortedKeys(), new RecordCursor()]
+  const topicOf: TopicSlot[] = []
   const bands: BandPlan[] = []
   let band: BandPlan | undefined
   let newestPackedMs: number | undefined
   let [bytes, positionCount, end, oldestMs] = [0, 0, 0, Number.POSITIVE_INFINITY]
   for (const batch of batches) {
     const timeMs = batch.appendTimeMs
-    const places = new Array<TopicPlace | undefined>(batch.topics.length)
+    const slots = new Array<TopicSlot | undefined>(batch.topics.length)
     oldestMs = Math.min(oldestMs, timeMs)
     for (cursor.reset(batch); cursor.next(); ) {
       assert(cursor.position >= end, 'the records of a pack ascend')
@@ -107,23 +107,23 @@ export function* survey(batches: readonly RecordBatch[], shape: PackShape): Step
         bands.push(band)
       }
       const name = batch.topics[cursor.topic] as string
-      let place = places[cursor.topic] ?? topics.get(name)
-      if (place === undefined) {
-        place = { bytes: name.length, column: 0, index: 0 }
+      let slot = slots[cursor.topic] ?? topics.get(name)
+      if (slot === undefined) {
+        slot = { bytes: name.length, column: 0, index: 0 }
         bytes += name.length
-        topics.set(name, place)
+        topics.set(name, slot)
         sorted.add(name)
       }
-      places[cursor.topic] = place
-      const taken = band.add(cursor, timeMs)
-      place.bytes += taken
-      bytes += taken
+      slots[cursor.topic] = slot
+      const recordBytes = band.add(cursor, timeMs)
+      slot.bytes += recordBytes
+      bytes += recordBytes
       positionCount += cursor.count
       const packed = cursor.packed
       if (packed !== undefined) newestPackedMs = Math.max(newestPackedMs ?? 0, packed.newestMs)
-      bytesOf[topicOf.length] = taken
+      bytesOf[topicOf.length] = recordBytes
       deltaOf[topicOf.length] = cursor.position - (bands[0] as BandPlan).position
-      if (topicOf.push(place) % STEP_ITEMS === 0) yield
+      if (topicOf.push(slot) % STEP_ITEMS === 0) yield
     }
   }
   assert(bands[0] !== undefined && end - bands[0].position < 2 ** 32, 'a pack has records, and their positions span less than 2^32')
@@ -141,24 +141,24 @@ function* recordCountMax(batches: readonly RecordBatch[]): Steps<number> {
 }
 
 /** Assigns topics to columns. A large topic gets its own column, so that its neighbours stay cheap to read. */
-export function* cutColumns({ topics, sorted, bytes }: Survey, shape: PackShape): Steps<{ columns: string[][]; bloom: TopicBloom }> {
+export function* assignColumns({ topics, sorted, bytes }: RecordScan, shape: PackShape): Steps<{ columns: string[][]; bloom: TopicBloom }> {
   const bytesMax = Math.max(shape.columnBytesMin, bytes / shape.columnCount)
   const bloom = TopicBloom.sizedFor(topics.size)
   let column: string[] = []
   let columnBytes = 0
   const columns = [column]
   for (const name of sorted.after(undefined)) {
-    const place = topics.get(name) as TopicPlace
-    if (column.length > 0 && (columnBytes + place.bytes > bytesMax || column.length === COLUMN_TOPICS_MAX)) {
+    const slot = topics.get(name) as TopicSlot
+    if (column.length > 0 && (columnBytes + slot.bytes > bytesMax || column.length === COLUMN_TOPICS_MAX)) {
       column = []
       columnBytes = 0
       columns.push(column)
     }
-    place.column = columns.length - 1
-    place.index = column.push(name) - 1
-    columnBytes += place.bytes
+    slot.column = columns.length - 1
+    slot.index = column.push(name) - 1
+    columnBytes += slot.bytes
     bloom.add(name)
-    if (place.index % STEP_ITEMS === 0) yield
+    if (slot.index % STEP_ITEMS === 0) yield
   }
   return { columns, bloom }
 }

@@ -22,7 +22,7 @@ export const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
 ])
 
 /** A subscriber's assignment under construction. */
-interface Share {
+interface Allocation {
   readonly subscriber: Subscriber
   /** By topic; no list is empty. */
   readonly partitions: Map<string, string[]>
@@ -33,12 +33,12 @@ interface Share {
 function assignRanges(subscribers: readonly Subscriber[], partitionCounts: ReadonlyMap<string, number>): readonly PartitionSet[] {
   const shares = subscribers.map(emptyShare)
   const byName = shares.toSorted((one, other) => (one.subscriber.name < other.subscriber.name ? -1 : 1))
-  for (const [topicId, takers] of takersByTopic(byName)) {
+  for (const [topicId, eligible] of eligibleByTopic(byName)) {
     const count = partitionCounts.get(topicId) ?? 0
     let partition = 0
-    for (const [at, share] of takers.entries()) {
-      const end = partition + Math.ceil((count - partition) / (takers.length - at))
-      while (partition < end) give(share, topicId, partitionKey(topicId, partition++))
+    for (const [at, share] of eligible.entries()) {
+      const end = partition + Math.ceil((count - partition) / (eligible.length - at))
+      while (partition < end) assign(share, topicId, partitionKey(topicId, partition++))
     }
   }
   return shares.map(setOf)
@@ -47,23 +47,23 @@ function assignRanges(subscribers: readonly Subscriber[], partitionCounts: Reado
 /** Sticky assignor: moves a partition only when its owner has at least two more than another eligible member. */
 function assignUniformly(subscribers: readonly Subscriber[], partitionCounts: ReadonlyMap<string, number>): readonly PartitionSet[] {
   const shares = subscribers.map(emptyShare)
-  const takers = takersByTopic(shares)
-  const former = new Map<string, Share>()
+  const eligible = eligibleByTopic(shares)
+  const former = new Map<string, Allocation>()
   for (const share of shares) for (const key of share.subscriber.target) former.set(key, share)
-  const free: { readonly topicId: string; readonly key: string; readonly candidates: readonly Share[] }[] = []
-  for (const [topicId, candidates] of takers) {
+  const free: { readonly topicId: string; readonly key: string; readonly candidates: readonly Allocation[] }[] = []
+  for (const [topicId, candidates] of eligible) {
     const subscribed = new Set(candidates)
     for (let partition = 0; partition < (partitionCounts.get(topicId) ?? 0); partition++) {
       const key = partitionKey(topicId, partition)
       const owner = former.get(key)
-      if (owner !== undefined && subscribed.has(owner)) give(owner, topicId, key)
+      if (owner !== undefined && subscribed.has(owner)) assign(owner, topicId, key)
       else free.push({ topicId, key, candidates })
     }
   }
   // Partitions with few candidates first: the others can make up for them.
   free.sort((one, other) => one.candidates.length - other.candidates.length)
-  for (const { topicId, key, candidates } of free) give(poorest(candidates), topicId, key)
-  for (let hasMoved = true; hasMoved; ) hasMoved = level(shares, takers)
+  for (const { topicId, key, candidates } of free) assign(leastLoaded(candidates), topicId, key)
+  for (let hasMoved = true; hasMoved; ) hasMoved = balance(shares, eligible)
   return shares.map(setOf)
 }
 
@@ -71,39 +71,39 @@ function assignUniformly(subscribers: readonly Subscriber[], partitionCounts: Re
  * Moves partitions off the most loaded members and returns whether any moved. Terminates because each move lowers the sum of squared
  * counts.
  */
-function level(shares: readonly Share[], takers: ReadonlyMap<string, readonly Share[]>): boolean {
-  const givers = new Set(shares)
+function balance(shares: readonly Allocation[], eligible: ReadonlyMap<string, readonly Allocation[]>): boolean {
+  const donors = new Set(shares)
   let hasMoved = false
-  while (givers.size > 0) {
-    const giver = [...givers].reduce((richest, share) => (share.count > richest.count ? share : richest))
-    if (giver.count - poorest(shares).count < 2) break
-    if (giveAway(giver, takers)) hasMoved = true
-    else givers.delete(giver)
+  while (donors.size > 0) {
+    const donor = [...donors].reduce((mostLoaded, share) => (share.count > mostLoaded.count ? share : mostLoaded))
+    if (donor.count - leastLoaded(shares).count < 2) break
+    if (moveOne(donor, eligible)) hasMoved = true
+    else donors.delete(donor)
   }
   return hasMoved
 }
 
-function giveAway(giver: Share, takers: ReadonlyMap<string, readonly Share[]>): boolean {
-  for (const [topicId, keys] of giver.partitions) {
-    const taker = poorest(must(takers.get(topicId), 'an assigned topic has subscribers'))
-    if (giver.count - taker.count < 2) continue
-    give(taker, topicId, must(keys.pop(), 'no list is empty'))
-    giver.count--
+function moveOne(donor: Allocation, eligible: ReadonlyMap<string, readonly Allocation[]>): boolean {
+  for (const [topicId, keys] of donor.partitions) {
+    const recipient = leastLoaded(must(eligible.get(topicId), 'an assigned topic has subscribers'))
+    if (donor.count - recipient.count < 2) continue
+    assign(recipient, topicId, must(keys.pop(), 'no list is empty'))
+    donor.count--
     // The next partition is of another topic, so that a busy topic is spread too.
-    giver.partitions.delete(topicId)
-    if (keys.length > 0) giver.partitions.set(topicId, keys)
+    donor.partitions.delete(topicId)
+    if (keys.length > 0) donor.partitions.set(topicId, keys)
     return true
   }
   return false
 }
 
-function takersByTopic(shares: readonly Share[]): ReadonlyMap<string, readonly Share[]> {
-  const takers = new Map<string, Share[]>()
-  for (const share of shares) for (const topicId of share.subscriber.topicIds) append(takers, topicId, share)
-  return takers
+function eligibleByTopic(shares: readonly Allocation[]): ReadonlyMap<string, readonly Allocation[]> {
+  const eligible = new Map<string, Allocation[]>()
+  for (const share of shares) for (const topicId of share.subscriber.topicIds) append(eligible, topicId, share)
+  return eligible
 }
 
-function give(share: Share, topicId: string, key: string): void {
+function assign(share: Allocation, topicId: string, key: string): void {
   append(share.partitions, topicId, key)
   share.count++
 }
@@ -114,8 +114,9 @@ function append<T>(lists: Map<string, T[]>, key: string, value: T): void {
   else list.push(value)
 }
 
-const emptyShare = (subscriber: Subscriber): Share => ({ subscriber, partitions: new Map(), count: 0 })
+const emptyShare = (subscriber: Subscriber): Allocation => ({ subscriber, partitions: new Map(), count: 0 })
 
-const poorest = (shares: readonly Share[]): Share => shares.reduce((least, share) => (share.count < least.count ? share : least))
+const leastLoaded = (shares: readonly Allocation[]): Allocation =>
+  shares.reduce((least, share) => (share.count < least.count ? share : least))
 
-const setOf = ({ partitions }: Share): PartitionSet => new Set([...partitions.values()].flat())
+const setOf = ({ partitions }: Allocation): PartitionSet => new Set([...partitions.values()].flat())

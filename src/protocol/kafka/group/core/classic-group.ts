@@ -8,24 +8,24 @@
 import { must } from '#base/assert'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import {
-  bytesOfOffer,
   type ClassicMember,
   classicMember,
   electProtocol,
+  failPending,
   type Join,
-  type JoinAnswer,
-  joinRefusal,
-  type MemberOffer,
+  type JoinResult,
+  joinError,
+  type MemberMetadata,
+  metadataBytes,
   NO_BYTES,
   offersSameProtocols,
-  refuseWaiting,
   type Sync,
-  type SyncAnswer,
-  syncRefusal,
+  type SyncResult,
+  syncError,
 } from './classic-member.ts'
 import { CONSUMER_PROTOCOL_TYPE, decodeSubscription } from './consumer-protocol.ts'
 import { type GroupLimits, type GroupState, MEMBER_BYTES, type Membership, type Sender } from './membership.ts'
-import { hurryPredecessor } from './predecessor.ts'
+import { shortenPredecessorSession } from './predecessor.ts'
 
 export interface JoinRules extends GroupLimits {
   /** Kafka's group.initial.rebalance.delay.ms, restarted by each new member. */
@@ -47,7 +47,7 @@ export interface ClassicSnapshot {
 
 const NEVER = Number.POSITIVE_INFINITY
 /** Estimated memory of a pending member id. */
-const PROMISED_BYTES = 2 * MEMBER_BYTES
+const PENDING_ID_BYTES = 2 * MEMBER_BYTES
 
 export class ClassicGroup implements Membership {
   readonly type = 'classic'
@@ -61,12 +61,12 @@ export class ClassicGroup implements Membership {
   readonly #members = new Map<string, ClassicMember>()
   readonly #byInstance = new Map<string, ClassicMember>()
   /** Pending member ids (MEMBER_ID_REQUIRED) and their deadlines. They do not delay a rebalance. */
-  readonly #promised = new Map<string, number>()
+  readonly #pendingIds = new Map<string, number>()
   #memberBytes = 0
   /** Deadline of the current join or sync phase. */
   #phaseEndsMs = NEVER
   /** End of the initial rebalance delay, while it runs. */
-  #gathersUntilMs: number | undefined
+  #initialDelayEndsMs: number | undefined
   /** The generation in which the leader has joined again without a rebalance. */
   #rejoinedGeneration: number | undefined
 
@@ -94,7 +94,7 @@ export class ClassicGroup implements Membership {
   }
 
   get bytes(): number {
-    return this.#memberBytes + this.#promised.size * PROMISED_BYTES
+    return this.#memberBytes + this.#pendingIds.size * PENDING_ID_BYTES
   }
 
   get members(): readonly Readonly<ClassicMember>[] {
@@ -115,11 +115,11 @@ export class ClassicGroup implements Membership {
     }
   }
 
-  join(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+  join(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinResult) => void): void {
     const { memberId, offer } = join
     const known = memberId === '' && offer.instanceId !== null ? this.#byInstance.get(offer.instanceId) : this.#members.get(memberId)
     const error = this.#checkJoin(join, known, rules)
-    if (error !== KAFKA_ERROR.none) reply(joinRefusal(error, memberId))
+    if (error !== KAFKA_ERROR.none) reply(joinError(error, memberId))
     else if (known === undefined) this.#joinNew(join, rules, nowMs, reply)
     else if (memberId === '') this.#replaceStatic(known, join, nowMs, reply)
     else this.#rejoin(known, join, rules, nowMs, reply)
@@ -127,60 +127,60 @@ export class ClassicGroup implements Membership {
   }
 
   /** The connection of a waiting JoinGroup has ended. A new member is forgotten: it would be given partitions that nobody reads. */
-  withdraw(reply: (answer: JoinAnswer) => void, nowMs: number): void {
+  withdraw(reply: (answer: JoinResult) => void, nowMs: number): void {
     const member = this.members.find(({ joining }) => joining === reply)
     if (member?.isNew === true) this.leave({ memberId: member.id, instanceId: null }, nowMs)
   }
 
-  sync(sync: Sync, limits: GroupLimits, nowMs: number, reply: (answer: SyncAnswer) => void): void {
+  sync(sync: Sync, limits: GroupLimits, nowMs: number, reply: (answer: SyncResult) => void): void {
     const error = this.#checkSync(sync, limits)
     if (error !== KAFKA_ERROR.none) {
-      reply(syncRefusal(error))
+      reply(syncError(error))
       return
     }
     const member = must(this.#members.get(sync.memberId), 'the sender was checked')
-    refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
+    failPending(member, KAFKA_ERROR.rebalanceInProgress)
     member.owesSync = false
     member.syncing = reply
-    if (this.state === 'Stable' && this.#assignsAnew(sync)) this.#prepare(nowMs)
+    if (this.state === 'Stable' && this.#changesAssignment(sync)) this.#prepareRebalance(nowMs)
     else if (this.state === 'Stable') this.#answerSync(member, nowMs)
     else if (member.id === this.#leader) this.#assign(sync, nowMs)
   }
 
   heartbeat(sender: Sender, nowMs: number): KafkaError {
-    const error = this.#hear(sender, nowMs)
+    const error = this.#checkAndRenew(sender, nowMs)
     return error === KAFKA_ERROR.none && this.state === 'PreparingRebalance' ? KAFKA_ERROR.rebalanceInProgress : error
   }
 
   /** Tools remove a static member by its instance id alone. */
   leave({ memberId, instanceId }: Omit<Sender, 'generation'>, nowMs: number): KafkaError {
-    if (this.#promised.delete(memberId)) return KAFKA_ERROR.none
+    if (this.#pendingIds.delete(memberId)) return KAFKA_ERROR.none
     const id = memberId === '' && instanceId !== null ? (this.#byInstance.get(instanceId)?.id ?? '') : memberId
     const error = this.#checkMember(id, instanceId)
-    if (error === KAFKA_ERROR.none) this.#expel([must(this.#members.get(id), 'the member was checked')], nowMs)
+    if (error === KAFKA_ERROR.none) this.#evict([must(this.#members.get(id), 'the member was checked')], nowMs)
     return error
   }
 
   /** Commits are allowed during PreparingRebalance, when members revoke their partitions. */
   checkCommit(sender: Sender, nowMs: number): KafkaError {
     if (sender.generation < 0 && this.state === 'Empty') return KAFKA_ERROR.none
-    const error = this.#hear(sender, nowMs)
+    const error = this.#checkAndRenew(sender, nowMs)
     if (error !== KAFKA_ERROR.none || this.state !== 'CompletingRebalance') return error
     this.#noteOvertaken(sender)
     return KAFKA_ERROR.rebalanceInProgress
   }
 
   tick(nowMs: number): readonly string[] {
-    for (const [id, untilMs] of this.#promised) if (untilMs <= nowMs) this.#promised.delete(id)
+    for (const [id, untilMs] of this.#pendingIds) if (untilMs <= nowMs) this.#pendingIds.delete(id)
     const isPhaseOver = this.#phaseEndsMs <= nowMs
     const late = this.members.filter(
-      (member) => (isPhaseOver && this.#holdsUp(member)) || (!isWaiting(member) && member.expiresMs <= nowMs),
+      (member) => (isPhaseOver && this.#blocksPhase(member)) || (!isWaiting(member) && member.expiresMs <= nowMs),
     )
     if (isPhaseOver && this.state !== 'PreparingRebalance') this.#phaseEndsMs = NEVER
-    if (late.length > 0) this.#expel(late, nowMs)
+    if (late.length > 0) this.#evict(late, nowMs)
     else this.#completeJoin(nowMs)
-    this.dueMs = Math.min(this.#phaseEndsMs, this.#gathersUntilMs ?? NEVER)
-    for (const untilMs of this.#promised.values()) this.#wakeAt(untilMs)
+    this.dueMs = Math.min(this.#phaseEndsMs, this.#initialDelayEndsMs ?? NEVER)
+    for (const untilMs of this.#pendingIds.values()) this.#wakeAt(untilMs)
     for (const member of this.#members.values()) if (!isWaiting(member)) this.#wakeAt(member.expiresMs)
     return late.map(({ id }) => id)
   }
@@ -196,19 +196,19 @@ export class ClassicGroup implements Membership {
   }
 
   abandon(): void {
-    for (const member of this.#members.values()) refuseWaiting(member, KAFKA_ERROR.notCoordinator)
+    for (const member of this.#members.values()) failPending(member, KAFKA_ERROR.notCoordinator)
   }
 
   #checkJoin({ memberId, protocolType, offer }: Join, known: ClassicMember | undefined, limits: GroupLimits): KafkaError {
     const others = this.members.filter((member) => member !== known)
-    const isSpoken = [...offer.protocols.keys()].some((name) => others.every((other) => other.offer.protocols.has(name)))
-    if (!isSpoken || protocolType === '' || (this.size > 0 && protocolType !== this.protocolType))
+    const hasCommonProtocol = [...offer.protocols.keys()].some((name) => others.every((other) => other.offer.protocols.has(name)))
+    if (!hasCommonProtocol || protocolType === '' || (this.size > 0 && protocolType !== this.protocolType))
       return KAFKA_ERROR.inconsistentGroupProtocol
-    const isPromised = offer.instanceId === null && this.#promised.has(memberId)
-    const error = memberId === '' || isPromised ? KAFKA_ERROR.none : this.#checkMember(memberId, offer.instanceId)
+    const isPending = offer.instanceId === null && this.#pendingIds.has(memberId)
+    const error = memberId === '' || isPending ? KAFKA_ERROR.none : this.#checkMember(memberId, offer.instanceId)
     if (error !== KAFKA_ERROR.none) return error
-    const growth = bytesOfOffer(offer) - (known === undefined ? 0 : bytesOfOffer(known.offer))
-    const isFull = known === undefined && (this.size >= limits.membersMax || (!isPromised && this.#promised.size >= limits.membersMax))
+    const growth = metadataBytes(offer) - (known === undefined ? 0 : metadataBytes(known.offer))
+    const isFull = known === undefined && (this.size >= limits.membersMax || (!isPending && this.#pendingIds.size >= limits.membersMax))
     return isFull || (growth > 0 && this.bytes + growth > limits.bytesMax) ? KAFKA_ERROR.groupMaxSizeReached : KAFKA_ERROR.none
   }
 
@@ -234,7 +234,7 @@ export class ClassicGroup implements Membership {
   }
 
   /** A request of the current generation renews the session of its sender. */
-  #hear(sender: Sender, nowMs: number): KafkaError {
+  #checkAndRenew(sender: Sender, nowMs: number): KafkaError {
     const error = this.#checkSender(sender)
     if (error === KAFKA_ERROR.none) this.#renew(must(this.#members.get(sender.memberId), 'the sender was checked'), nowMs)
     else if (error === KAFKA_ERROR.illegalGeneration) this.#noteOvertaken(sender)
@@ -245,50 +245,50 @@ export class ClassicGroup implements Membership {
     must(this.#members.get(memberId), 'the sender was checked').overtakenBy = this.generation
   }
 
-  #joinNew(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+  #joinNew(join: Join, rules: JoinRules, nowMs: number, reply: (answer: JoinResult) => void): void {
     const { memberId, freshId, offer } = join
     if (memberId === '' && join.learnsIdFirst && offer.instanceId === null) {
-      this.#promised.set(freshId, nowMs + offer.sessionTimeoutMs)
+      this.#pendingIds.set(freshId, nowMs + offer.sessionTimeoutMs)
       this.#wakeAt(nowMs + offer.sessionTimeoutMs)
-      reply(joinRefusal(KAFKA_ERROR.memberIdRequired, freshId))
+      reply(joinError(KAFKA_ERROR.memberIdRequired, freshId))
       return
     }
-    this.#promised.delete(memberId)
-    const gathers = this.state === 'Empty' || this.#gathersUntilMs !== undefined
+    this.#pendingIds.delete(memberId)
+    const isInitial = this.state === 'Empty' || this.#initialDelayEndsMs !== undefined
     this.protocolType = join.protocolType
     const silent = this.members.filter((member) => !isWaiting(member))
-    this.#wakeAt(hurryPredecessor(silent, (member) => member.offer, offer))
+    this.#wakeAt(shortenPredecessorSession(silent, (member) => member.offer, offer))
     this.#add({ ...classicMember(memberId === '' ? freshId : memberId, offer, nowMs), joining: reply })
-    this.#prepare(nowMs)
-    if (!gathers) return
-    this.#gathersUntilMs = Math.min(nowMs + rules.initialDelayMs, this.#phaseEndsMs)
-    this.#wakeAt(this.#gathersUntilMs)
+    this.#prepareRebalance(nowMs)
+    if (!isInitial) return
+    this.#initialDelayEndsMs = Math.min(nowMs + rules.initialDelayMs, this.#phaseEndsMs)
+    this.#wakeAt(this.#initialDelayEndsMs)
   }
 
   /**
    * Resends the response to a member that missed it. A stable group's leader normally rejoins to reassign, but may not mean to after a
    * broker failure or a rejected pipelined request. In those cases its next assignment decides whether to rebalance (D-881, D-882).
    */
-  #rejoin(member: ClassicMember, join: Join, { isAfterLoss }: JoinRules, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+  #rejoin(member: ClassicMember, join: Join, { isAfterLoss }: JoinRules, nowMs: number, reply: (answer: JoinResult) => void): void {
     const isLeader = member.id === this.#leader
     const wantsRebalance = isLeader && !isAfterLoss && member.overtakenBy !== this.generation
     const isAnswered = this.state === 'CompletingRebalance' || (this.state === 'Stable' && !wantsRebalance)
     if (isAnswered && offersSameProtocols(member.offer, join.offer)) {
       if (isLeader && this.state === 'Stable') this.#rejoinedGeneration = this.generation
       this.#renew(member, nowMs)
-      reply(this.#joinAnswer(member))
+      reply(this.#joinResult(member))
       return
     }
-    refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
-    this.#memberBytes -= bytesOfOffer(member.offer)
+    failPending(member, KAFKA_ERROR.rebalanceInProgress)
+    this.#memberBytes -= metadataBytes(member.offer)
     member.offer = { ...join.offer, instanceId: member.offer.instanceId }
-    this.#memberBytes += bytesOfOffer(member.offer)
+    this.#memberBytes += metadataBytes(member.offer)
     member.joining = reply
-    this.#prepare(nowMs)
+    this.#prepareRebalance(nowMs)
   }
 
   /** A restarted static member gets a new id, fencing the old one, and keeps its assignment if its subscription is unchanged. */
-  #replaceStatic(former: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinAnswer) => void): void {
+  #replaceStatic(former: ClassicMember, join: Join, nowMs: number, reply: (answer: JoinResult) => void): void {
     const member = { ...classicMember(join.freshId, join.offer, nowMs), assignment: former.assignment, isNew: former.isNew }
     const leader = this.#leader
     this.#remove(former, KAFKA_ERROR.fencedInstanceId)
@@ -297,20 +297,20 @@ export class ClassicGroup implements Membership {
     const [before, after] = [former, member].map(({ offer }) => this.#topicsOf(offer)?.toSorted().join())
     if (this.state !== 'Stable' || before !== after || this.#elect() !== this.protocolName) {
       member.joining = reply
-      this.#prepare(nowMs)
+      this.#prepareRebalance(nowMs)
       return
     }
     // A new assignment would be ignored. A leader too old for SkipAssignment is told that another member leads.
-    const answer = this.#joinAnswer(member)
+    const answer = this.#joinResult(member)
     reply(join.canSkipAssignment ? { ...answer, skipsAssignment: this.#leader === member.id } : { ...answer, leader, members: [] })
   }
 
-  #prepare(nowMs: number): void {
+  #prepareRebalance(nowMs: number): void {
     if (this.state === 'PreparingRebalance') return
     this.state = 'PreparingRebalance'
     for (const member of this.#members.values()) {
       if (member.syncing === undefined) continue
-      refuseWaiting(member, KAFKA_ERROR.rebalanceInProgress)
+      failPending(member, KAFKA_ERROR.rebalanceInProgress)
       this.#renew(member, nowMs)
     }
     this.#beginPhase(nowMs)
@@ -318,8 +318,8 @@ export class ClassicGroup implements Membership {
 
   /** Begins the next generation, if it is time. A static member that is late stays in it until its session ends. */
   #completeJoin(nowMs: number): void {
-    if (this.state !== 'PreparingRebalance' || (this.size > 0 && nowMs < (this.#gathersUntilMs ?? 0))) return
-    this.#gathersUntilMs = undefined
+    if (this.state !== 'PreparingRebalance' || (this.size > 0 && nowMs < (this.#initialDelayEndsMs ?? 0))) return
+    this.#initialDelayEndsMs = undefined
     const joined = this.members.filter(({ joining }) => joining !== undefined)
     if (joined.length < this.size && nowMs < this.#phaseEndsMs) return
     if (joined.length === 0 && this.size > 0) {
@@ -337,7 +337,7 @@ export class ClassicGroup implements Membership {
       member.isNew = false
       member.owesSync = member.joining !== undefined
       if (member.joining === undefined) continue
-      member.joining(this.#joinAnswer(member))
+      member.joining(this.#joinResult(member))
       member.joining = undefined
       this.#renew(member, nowMs)
     }
@@ -354,7 +354,7 @@ export class ClassicGroup implements Membership {
   }
 
   /** Whether a leader that has joined again without a rebalance wants another assignment than the one in force. */
-  #assignsAnew({ memberId, assignments }: Sync): boolean {
+  #changesAssignment({ memberId, assignments }: Sync): boolean {
     if (memberId !== this.#leader || this.#rejoinedGeneration !== this.generation) return false
     const wanted = new Map(assignments.map((one) => [one.memberId, one.assignment]))
     return this.members.some(({ id, assignment }) => !assignment.equals(wanted.get(id) ?? NO_BYTES))
@@ -367,7 +367,7 @@ export class ClassicGroup implements Membership {
     this.#renew(member, nowMs)
   }
 
-  #joinAnswer({ id }: ClassicMember): JoinAnswer {
+  #joinResult({ id }: ClassicMember): JoinResult {
     const { generation, protocolType, protocolName } = this
     const members = (id === this.#leader ? this.members : []).map(({ id: memberId, offer }) => ({
       memberId,
@@ -386,28 +386,28 @@ export class ClassicGroup implements Membership {
     }
   }
 
-  #holdsUp(member: ClassicMember): boolean {
+  #blocksPhase(member: ClassicMember): boolean {
     return this.state === 'PreparingRebalance' ? member.joining === undefined && member.offer.instanceId === null : member.owesSync
   }
 
-  #expel(members: readonly ClassicMember[], nowMs: number): void {
+  #evict(members: readonly ClassicMember[], nowMs: number): void {
     for (const member of members) this.#remove(member, KAFKA_ERROR.unknownMemberId)
-    this.#prepare(nowMs)
+    this.#prepareRebalance(nowMs)
     this.#completeJoin(nowMs)
   }
 
   #add(member: ClassicMember): void {
     this.#members.set(member.id, member)
     if (member.offer.instanceId !== null) this.#byInstance.set(member.offer.instanceId, member)
-    this.#memberBytes += bytesOfOffer(member.offer) + member.assignment.length
+    this.#memberBytes += metadataBytes(member.offer) + member.assignment.length
     this.#wakeAt(member.expiresMs)
   }
 
   #remove(member: ClassicMember, error: KafkaError): void {
-    refuseWaiting(member, error)
+    failPending(member, error)
     this.#members.delete(member.id)
     if (member.offer.instanceId !== null) this.#byInstance.delete(member.offer.instanceId)
-    this.#memberBytes -= bytesOfOffer(member.offer) + member.assignment.length
+    this.#memberBytes -= metadataBytes(member.offer) + member.assignment.length
     this.changes++
   }
 
@@ -420,7 +420,7 @@ export class ClassicGroup implements Membership {
     return electProtocol(this.members.map(({ offer }) => offer))
   }
 
-  #topicsOf({ protocols }: MemberOffer): readonly string[] | undefined {
+  #topicsOf({ protocols }: MemberMetadata): readonly string[] | undefined {
     if (this.protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined
     return decodeSubscription(protocols.get(this.protocolName ?? '') ?? protocols.values().next().value ?? NO_BYTES)
   }
@@ -428,7 +428,7 @@ export class ClassicGroup implements Membership {
   /** A phase lasts for the longest rebalance timeout of any member. Older clients expect at least a session timeout for SyncGroup. */
   #beginPhase(nowMs: number): void {
     const isJoining = this.state === 'PreparingRebalance'
-    const timeoutOf = ({ rebalanceTimeoutMs, sessionTimeoutMs }: MemberOffer): number =>
+    const timeoutOf = ({ rebalanceTimeoutMs, sessionTimeoutMs }: MemberMetadata): number =>
       Math.max(rebalanceTimeoutMs, isJoining ? 0 : sessionTimeoutMs)
     const timeoutMs = this.members.reduce((longest, { offer }) => Math.max(longest, timeoutOf(offer)), 0)
     this.#phaseEndsMs = this.size === 0 ? NEVER : nowMs + timeoutMs

@@ -7,7 +7,7 @@ import type { StoredMember } from './predecessor.ts'
 export const NO_BYTES = Buffer.alloc(0)
 
 /** The metadata a member sends with each JoinGroup. */
-export interface MemberOffer {
+export interface MemberMetadata {
   readonly instanceId: string | null
   readonly clientId: string
   readonly host: string
@@ -23,14 +23,14 @@ export interface Join {
   /** The id that a client without one gets. */
   readonly freshId: string
   readonly protocolType: string
-  readonly offer: MemberOffer
+  readonly offer: MemberMetadata
   /** Since version 4 a client first gets its id and then rejoins, so a retried join creates no second member (KIP-394). */
   readonly learnsIdFirst: boolean
   /** From version 9 on a leader can be told that the assignment stands. */
   readonly canSkipAssignment: boolean
 }
 
-export interface JoinAnswer {
+export interface JoinResult {
   readonly error: KafkaError
   readonly memberId: string
   readonly generation: number
@@ -48,7 +48,7 @@ export interface Sync extends Sender {
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Buffer }[]
 }
 
-export interface SyncAnswer {
+export interface SyncResult {
   readonly error: KafkaError
   readonly protocolType: string | null
   readonly protocolName: string | null
@@ -57,7 +57,7 @@ export interface SyncAnswer {
 
 export interface ClassicMember extends StoredMember {
   readonly id: string
-  offer: MemberOffer
+  offer: MemberMetadata
   assignment: Buffer
   /** The member has not completed a join yet. */
   isNew: boolean
@@ -67,11 +67,11 @@ export interface ClassicMember extends StoredMember {
   overtakenBy: number | undefined
   /** Session deadline; suspended while a join or sync is pending. */
   expiresMs: number
-  joining: ((answer: JoinAnswer) => void) | undefined
-  syncing: ((answer: SyncAnswer) => void) | undefined
+  joining: ((answer: JoinResult) => void) | undefined
+  syncing: ((answer: SyncResult) => void) | undefined
 }
 
-export const classicMember = (id: string, offer: MemberOffer, nowMs: number): ClassicMember => ({
+export const classicMember = (id: string, offer: MemberMetadata, nowMs: number): ClassicMember => ({
   id,
   offer,
   assignment: NO_BYTES,
@@ -84,7 +84,7 @@ export const classicMember = (id: string, offer: MemberOffer, nowMs: number): Cl
   syncing: undefined,
 })
 
-export const joinRefusal = (error: KafkaError, memberId: string): JoinAnswer => ({
+export const joinError = (error: KafkaError, memberId: string): JoinResult => ({
   error,
   memberId,
   generation: -1,
@@ -95,22 +95,22 @@ export const joinRefusal = (error: KafkaError, memberId: string): JoinAnswer => 
   members: [],
 })
 
-export const syncRefusal = (error: KafkaError): SyncAnswer => ({ error, protocolType: null, protocolName: null, assignment: NO_BYTES })
+export const syncError = (error: KafkaError): SyncResult => ({ error, protocolType: null, protocolName: null, assignment: NO_BYTES })
 
 /** Fails the member's pending JoinGroup and SyncGroup. */
-export function refuseWaiting(member: ClassicMember, error: KafkaError): void {
-  member.joining?.(joinRefusal(error, member.id))
-  member.syncing?.(syncRefusal(error))
+export function failPending(member: ClassicMember, error: KafkaError): void {
+  member.joining?.(joinError(error, member.id))
+  member.syncing?.(syncError(error))
   member.joining = member.syncing = undefined
 }
 
-export function bytesOfOffer({ instanceId, clientId, protocols }: MemberOffer): number {
+export function metadataBytes({ instanceId, clientId, protocols }: MemberMetadata): number {
   let bytes = MEMBER_BYTES + 2 * (clientId.length + (instanceId?.length ?? 0))
   for (const [name, metadata] of protocols) bytes += name.length + metadata.length
   return bytes
 }
 
-export function offersSameProtocols(one: MemberOffer, other: MemberOffer): boolean {
+export function offersSameProtocols(one: MemberMetadata, other: MemberMetadata): boolean {
   const others = [...other.protocols]
   return (
     one.protocols.size === others.length &&
@@ -119,7 +119,7 @@ export function offersSameProtocols(one: MemberOffer, other: MemberOffer): boole
 }
 
 /** Each member votes for the first of its protocols that all speak. Undefined when they have none in common. */
-export function electProtocol(offers: readonly MemberOffer[]): string | undefined {
+export function electProtocol(offers: readonly MemberMetadata[]): string | undefined {
   const common = [...(offers[0]?.protocols.keys() ?? [])].filter((name) => offers.every(({ protocols }) => protocols.has(name)))
   const votes = new Map(common.map((name) => [name, 0]))
   for (const { protocols } of offers) {

@@ -10,24 +10,24 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { ASSIGNORS, DEFAULT_ASSIGNOR } from './assignors.ts'
 import {
   bytesOfProfile,
-  bytesOfTexts,
+  bytesOfStrings,
   type ConsumerHeartbeat,
   type ConsumerMember,
   consumerMember,
   EPOCH,
-  type HeartbeatAnswer,
+  type HeartbeatResult,
   type HeartbeatRules,
   isSameList,
+  isSameSubscription,
   type Matches,
   type MemberProfile,
   profileAfter,
-  subscribesAlike,
   type TopicCatalogue,
 } from './consumer-member.ts'
 import { CONSUMER_PROTOCOL_TYPE } from './consumer-protocol.ts'
 import type { GroupState, Membership, Sender } from './membership.ts'
 import { isSameSet, NO_PARTITIONS, type PartitionSet, without } from './partition-set.ts'
-import { hurryPredecessor, type StoredMember } from './predecessor.ts'
+import { type StoredMember, shortenPredecessorSession } from './predecessor.ts'
 
 /** The state that survives a coordinator failover. */
 export interface ConsumerSnapshot {
@@ -101,7 +101,7 @@ export class ConsumerGroup implements Membership {
 
   get state(): GroupState {
     if (this.size === 0) return 'Empty'
-    return this.members.every((member) => member.epoch === EPOCH.away || this.#hasArrived(member)) ? 'Stable' : 'Reconciling'
+    return this.members.every((member) => member.epoch === EPOCH.away || this.#isReconciled(member)) ? 'Stable' : 'Reconciling'
   }
 
   /** The assignor that most members prefer. */
@@ -123,7 +123,7 @@ export class ConsumerGroup implements Membership {
     return inForce === '' || this.#matches.get(inForce)?.version === this.#catalogue.version ? undefined : inForce
   }
 
-  heartbeat(heartbeat: ConsumerHeartbeat, rules: HeartbeatRules, nowMs: number): HeartbeatAnswer {
+  heartbeat(heartbeat: ConsumerHeartbeat, rules: HeartbeatRules, nowMs: number): HeartbeatResult {
     const { memberId, instanceId, epoch, owned } = heartbeat
     const isJoining = epoch === EPOCH.joining
     const known = this.#find(memberId, instanceId)
@@ -134,27 +134,27 @@ export class ConsumerGroup implements Membership {
     const profile = profileAfter(heartbeat, isJoining ? undefined : known?.profile)
     const growth = this.#growthBy(profile, known?.profile, heartbeat.matched)
     if (growth > 0 && this.bytes + growth > rules.bytesMax) return withoutAssignment(KAFKA_ERROR.groupMaxSizeReached, 0)
-    const isSubscribedAnew = known === undefined || !subscribesAlike(known.profile, profile)
+    const hasNewSubscription = known === undefined || !isSameSubscription(known.profile, profile)
     if (known === undefined)
       this.dueMs = Math.min(
         this.dueMs,
-        hurryPredecessor([...this.#members.values()], (other) => other.profile, profile),
+        shortenPredecessorSession([...this.#members.values()], (other) => other.profile, profile),
       )
     const member = known === undefined || isJoining ? this.#admit(memberId, profile, known) : this.#update(known, profile)
     member.expiresMs = nowMs + rules.sessionTimeoutMs
     member.missedSinceMs = undefined
     const matchesOthers = heartbeat.matched !== undefined && this.#takeMatches(heartbeat.matched)
-    if (isSubscribedAnew) this.changes++
-    if (isSubscribedAnew || matchesOthers || this.#haveTopicsChanged()) this.#retarget()
+    if (hasNewSubscription) this.changes++
+    if (hasNewSubscription || matchesOthers || this.#haveTopicsChanged()) this.#computeTargets()
 
     const before = member.assigned
     this.#reconcile(member, owned, nowMs)
     this.dueMs = Math.min(this.dueMs, deadlineOf(member))
     // A client that may have missed a response sends a full heartbeat.
-    const saysAll = heartbeat.topicNames !== null && owned !== null
-    const isKnown = !saysAll && epoch === member.epoch && member.assigned === before && member.revoking.size === 0
+    const isFullRequest = heartbeat.topicNames !== null && owned !== null
+    const isKnown = !isFullRequest && epoch === member.epoch && member.assigned === before && member.revoking.size === 0
     const assignment = isKnown && (owned === null || isSameSet(owned, before)) ? undefined : member.assigned
-    return { error, epoch: member.epoch, assignment, isWaiting: member.revoking.size === 0 && !this.#hasArrived(member) }
+    return { error, epoch: member.epoch, assignment, isWaiting: member.revoking.size === 0 && !this.#isReconciled(member) }
   }
 
   leave({ memberId, instanceId }: Omit<Sender, 'generation'>): KafkaError {
@@ -162,7 +162,7 @@ export class ConsumerGroup implements Membership {
     if (member === undefined) return KAFKA_ERROR.unknownMemberId
     if (memberId !== '' && memberId !== member.id) return KAFKA_ERROR.fencedInstanceId
     this.#remove(member)
-    this.#retarget()
+    this.#computeTargets()
     return KAFKA_ERROR.none
   }
 
@@ -176,7 +176,7 @@ export class ConsumerGroup implements Membership {
   tick(nowMs: number): readonly string[] {
     const late = this.members.filter((member) => deadlineOf(member) <= nowMs)
     for (const member of late) this.#remove(member)
-    if (late.length > 0) this.#retarget()
+    if (late.length > 0) this.#computeTargets()
     this.dueMs = this.members.reduce((first, member) => Math.min(first, deadlineOf(member)), NEVER)
     return late.map(({ id }) => id)
   }
@@ -196,8 +196,8 @@ export class ConsumerGroup implements Membership {
   abandon(): void {}
 
   #find(memberId: string, instanceId: string | null): ConsumerMember | undefined {
-    const namesake = instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
-    return namesake ?? this.#members.get(memberId)
+    const staticMember = instanceId === null ? undefined : this.members.find(({ profile }) => profile.instanceId === instanceId)
+    return staticMember ?? this.#members.get(memberId)
   }
 
   #checkJoin(memberId: string, known: ConsumerMember | undefined, rules: HeartbeatRules): KafkaError {
@@ -209,11 +209,11 @@ export class ConsumerGroup implements Membership {
   #growthBy(profile: MemberProfile, before: MemberProfile | undefined, matched: Matches | undefined): number {
     const { regex } = profile
     const names = regex === null || regex === before?.regex ? [] : ((matched ?? this.#matches.get(regex))?.names ?? [])
-    return bytesOfProfile(profile) + bytesOfTexts(names) - (before === undefined ? 0 : bytesOfProfile(before))
+    return bytesOfProfile(profile) + bytesOfStrings(names) - (before === undefined ? 0 : bytesOfProfile(before))
   }
 
   #weighMatches(): void {
-    const sizes = new Map([...this.#matches].map(([regex, { names }]) => [regex, bytesOfTexts(names)]))
+    const sizes = new Map([...this.#matches].map(([regex, { names }]) => [regex, bytesOfStrings(names)]))
     this.#matchedBytes = this.members.reduce((sum, { profile }) => sum + (sizes.get(profile.regex ?? '') ?? 0), 0)
   }
 
@@ -231,11 +231,11 @@ export class ConsumerGroup implements Membership {
     return member
   }
 
-  #leave(member: ConsumerMember, epoch: number, expiresMs: number): HeartbeatAnswer {
+  #leave(member: ConsumerMember, epoch: number, expiresMs: number): HeartbeatResult {
     this.#remove(member)
     if (epoch === EPOCH.away && member.profile.instanceId !== null)
       this.#add({ ...consumerMember(member.id, member.profile), epoch, target: member.target, expiresMs })
-    else this.#retarget()
+    else this.#computeTargets()
     return withoutAssignment(KAFKA_ERROR.none, epoch)
   }
 
@@ -249,7 +249,7 @@ export class ConsumerGroup implements Membership {
       member.commitEpochMin = member.epoch
       this.changes++
     }
-    if (this.#hasArrived(member)) return
+    if (this.#isReconciled(member)) return
     const surplus = without(member.assigned, member.target)
     if (surplus.size > 0) {
       member.assigned = without(member.assigned, surplus)
@@ -272,7 +272,7 @@ export class ConsumerGroup implements Membership {
   }
 
   /** Comparing sizes suffices: at the group epoch, `assigned` is a subset of `target`. */
-  #hasArrived({ epoch, assigned, target }: ConsumerMember): boolean {
+  #isReconciled({ epoch, assigned, target }: ConsumerMember): boolean {
     return epoch === this.generation && assigned.size === target.size
   }
 
@@ -296,7 +296,7 @@ export class ConsumerGroup implements Membership {
     return new Map(topics.map(({ id, partitionCount }) => [id, partitionCount]))
   }
 
-  #retarget(): void {
+  #computeTargets(): void {
     const members = [...this.#members.values()]
     const expressions = new Set(members.map(({ profile }) => profile.regex))
     for (const regex of this.#matches.keys()) if (!expressions.has(regex)) this.#matches.delete(regex)
@@ -341,4 +341,4 @@ function checkHeartbeat({ memberId, epoch, owned }: ConsumerHeartbeat, known: Co
 const deadlineOf = ({ expiresMs, revoking, revokesUntilMs }: ConsumerMember): number =>
   revoking.size === 0 ? expiresMs : Math.min(expiresMs, revokesUntilMs)
 
-const withoutAssignment = (error: KafkaError, epoch: number): HeartbeatAnswer => ({ error, epoch, assignment: undefined, isWaiting: false })
+const withoutAssignment = (error: KafkaError, epoch: number): HeartbeatResult => ({ error, epoch, assignment: undefined, isWaiting: false })

@@ -66,7 +66,7 @@ export interface HeartbeatRules extends GroupLimits {
   readonly sessionTimeoutMs: number
 }
 
-export interface HeartbeatAnswer {
+export interface HeartbeatResult {
   readonly error: KafkaError
   readonly epoch: number
   /** Undefined if unchanged. */
@@ -108,10 +108,10 @@ export function profileAfter(heartbeat: ConsumerHeartbeat, before: MemberProfile
 export const isSameList = (one: readonly string[], other: readonly string[]): boolean =>
   one === other || (one.length === other.length && one.every((name, at) => name === other[at]))
 
-export const subscribesAlike = (one: MemberProfile, other: MemberProfile): boolean =>
+export const isSameSubscription = (one: MemberProfile, other: MemberProfile): boolean =>
   one.regex === other.regex && one.assignor === other.assignor && isSameList(one.topicNames, other.topicNames)
 
-export const bytesOfTexts = (texts: readonly (string | null)[]): number => texts.reduce((sum, text) => sum + (text?.length ?? 0) + 4, 0)
+export const bytesOfStrings = (texts: readonly (string | null)[]): number => texts.reduce((sum, text) => sum + (text?.length ?? 0) + 4, 0)
 
 export const bytesOfProfile = ({ instanceId, rackId, clientId, regex, topicNames }: MemberProfile): number =>
-  MEMBER_BYTES + bytesOfTexts([instanceId, rackId, clientId, regex]) + bytesOfTexts(topicNames)
+  MEMBER_BYTES + bytesOfStrings([instanceId, rackId, clientId, regex]) + bytesOfStrings(topicNames)

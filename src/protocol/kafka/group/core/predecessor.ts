@@ -15,16 +15,15 @@ export interface StoredMember {
 }
 
 /** More than the usual time between two heartbeats. */
-const SUCCEEDED_SESSION_MS = 4_000
+const PREDECESSOR_SESSION_MS = 4_000
 /** Minimum grace period after the group is loaded. */
-const AFTER_TAKING_MS_MIN = 1_500
+const GRACE_MS_MIN = 1_500
 
 /** When the silence of a newly loaded group's members starts. `lostAtMs` is when the previous coordinator was detected as failed. */
-export const missedSince = (nowMs: number, lostAtMs = nowMs): number =>
-  Math.max(lostAtMs, nowMs - (SUCCEEDED_SESSION_MS - AFTER_TAKING_MS_MIN))
+export const missedSince = (nowMs: number, lostAtMs = nowMs): number => Math.max(lostAtMs, nowMs - (PREDECESSOR_SESSION_MS - GRACE_MS_MIN))
 
 /** Returns when the shortened session ends; Infinity if no member was found. A static member keeps its session. */
-export function hurryPredecessor<Member extends StoredMember>(
+export function shortenPredecessorSession<Member extends StoredMember>(
   members: readonly Member[],
   clientOf: (member: Member) => ClientOfMember,
   successor: ClientOfMember,
@@ -32,7 +31,7 @@ export function hurryPredecessor<Member extends StoredMember>(
   for (const member of members) {
     const { instanceId, clientId, host } = clientOf(member)
     if (member.missedSinceMs === undefined || instanceId !== null || clientId !== successor.clientId || host !== successor.host) continue
-    member.expiresMs = Math.min(member.expiresMs, member.missedSinceMs + SUCCEEDED_SESSION_MS)
+    member.expiresMs = Math.min(member.expiresMs, member.missedSinceMs + PREDECESSOR_SESSION_MS)
     member.missedSinceMs = undefined
     return member.expiresMs
   }

@@ -30,7 +30,7 @@ export const OFFSET_COMMIT = api(
 )
 
 /** Null: all that the group has committed. */
-const ASKED = nullableList({ name: string, partitions: array(int32) })
+const REQUESTED = nullableList({ name: string, partitions: array(int32) })
 const FETCHED = list({
   name: string,
   partitions: list({ index: int32, offset: int64, leaderEpoch: int32.since(5, -1), metadata: nullableString, error: int16 }),
@@ -40,8 +40,8 @@ export const OFFSET_FETCH = api(
   { name: 'OffsetFetch', key: 9, versions: [1, 9], flexibleFrom: 6 },
   {
     groupId: string.until(7, ''),
-    topics: ASKED.until(7, null),
-    groups: list({ groupId: string, memberId: nullableString.since(9, null), epoch: int32.since(9, -1), topics: ASKED }).since(8, []),
+    topics: REQUESTED.until(7, null),
+    groups: list({ groupId: string, memberId: nullableString.since(9, null), epoch: int32.since(9, -1), topics: REQUESTED }).since(8, []),
     requiresStable: bool.since(7, false),
   },
   {

@@ -1,37 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster-wide GroupDirectory: merges listings from all nodes and routes single-group calls to the coordinator.
 import { compareKeys, mergePages, type PageOrder } from '#broker'
-import type { EveryNode, PartOfNodes } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { GroupDescription, GroupDirectory, GroupOffset, GroupPage, GroupSummary, OffsetReset } from '../group-directory.ts'
-import { failureOf, type OwnGroups, type OwnPage } from './own-groups.ts'
+import { failureOf, type LocalGroupPage, type LocalGroups } from './own-groups.ts'
 
 /** A node that serves no Kafka clients answers undefined. */
-type Questions = {
+type Queries = {
   coordinator(name: string): Promise<number | undefined>
-  page(after: string | undefined, limit: number, topic: string | undefined): Promise<OwnPage | undefined>
+  page(after: string | undefined, limit: number, topic: string | undefined): Promise<LocalGroupPage | undefined>
   describe(name: string): Promise<GroupDescription | undefined>
   resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[] | undefined>
   delete(name: string): Promise<true | undefined>
 }
 
 const PAGE_MS = 5_000
-const ANSWER_MS = 15_000
-const ORDER: PageOrder<GroupSummary, string> = { placeOf: ({ name }) => name, compare: compareKeys, newer: (one) => one }
+const REPLY_MS = 15_000
+const ORDER: PageOrder<GroupSummary, string> = { cursorOf: ({ name }) => name, compare: compareKeys, newer: (one) => one }
 
-export class AllGroups implements GroupDirectory {
-  readonly #nodes: PartOfNodes<Questions>
+export class ClusterGroups implements GroupDirectory {
+  readonly #nodes: ClusterQueryClient<Queries>
   /** Undefined on a node that serves no Kafka clients: it may not know who does. */
-  readonly #own: OwnGroups | undefined
+  readonly #local: LocalGroups | undefined
 
-  constructor(nodes: EveryNode, own: OwnGroups | undefined) {
-    this.#own = own
-    this.#nodes = nodes.share<Questions>('kafkaGroups', {
-      coordinator: async (name) => await own?.coordinatorOf(name),
-      page: async (after, limit, topic) => await own?.page(after, limit, topic),
-      describe: async (name) => await own?.describe(name),
-      resetOffsets: async (name, reset) => await own?.resetOffsets(name, reset),
-      delete: async (name) => await own?.delete(name).then(() => true as const),
+  constructor(nodes: ClusterQueries, local: LocalGroups | undefined) {
+    this.#local = local
+    this.#nodes = nodes.share<Queries>('kafkaGroups', {
+      coordinator: async (name) => await local?.coordinatorOf(name),
+      page: async (after, limit, topic) => await local?.page(after, limit, topic),
+      describe: async (name) => await local?.describe(name),
+      resetOffsets: async (name, reset) => await local?.resetOffsets(name, reset),
+      delete: async (name) => await local?.delete(name).then(() => true as const),
     })
   }
 
@@ -44,19 +44,19 @@ export class AllGroups implements GroupDirectory {
   }
 
   async describe(name: string): Promise<GroupDescription> {
-    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'describe', [name], ANSWER_MS))
+    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'describe', [name], REPLY_MS))
   }
 
   async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
-    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'resetOffsets', [name, reset], ANSWER_MS))
+    return found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'resetOffsets', [name, reset], REPLY_MS))
   }
 
   async delete(name: string): Promise<void> {
-    found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'delete', [name], ANSWER_MS))
+    found(name, await this.#nodes.at(await this.#coordinatorOf(name), 'delete', [name], REPLY_MS))
   }
 
   async #coordinatorOf(name: string): Promise<number> {
-    if (this.#own !== undefined) return await this.#own.coordinatorOf(name)
+    if (this.#local !== undefined) return await this.#local.coordinatorOf(name)
     const { answers } = await this.#nodes.all('coordinator', [name])
     return found(name, answers.find(({ value }) => value !== undefined)?.value)
   }

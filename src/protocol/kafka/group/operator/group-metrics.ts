@@ -3,11 +3,11 @@
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { LoopShare } from '#base/pace/loop-share'
-import { Rounds } from '#base/pace/rounds'
+import { PeriodicTask } from '#base/pace/rounds'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { Coordinator } from '../coordinator.ts'
-import type { LagSurvey } from './lag.ts'
+import type { LagCalculator } from './lag.ts'
 
 const PAUSE_MS = 5_000
 /** Clients choose the names of groups, so the series are bounded: those with the most lag are shown. */
@@ -16,17 +16,17 @@ const LAG_SERIES_MAX = 1000
 export class GroupMetrics implements Component {
   readonly name = 'kafka group metrics'
   readonly #coordinator: Coordinator
-  readonly #survey: () => LagSurvey
+  readonly #newCalculator: () => LagCalculator
   readonly #share: LoopShare
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicTask
   #lags: readonly LabelledValue[] = []
   #lagSum = 0
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, coordinator: Coordinator, survey: () => LagSurvey) {
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, coordinator: Coordinator, calculator: () => LagCalculator) {
     this.#coordinator = coordinator
-    this.#survey = survey
+    this.#newCalculator = calculator
     this.#share = new LoopShare(clock)
-    this.#rounds = new Rounds(clock, PAUSE_MS, () => this.#measure())
+    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure())
     const { groups } = coordinator
     metrics.gauge('robustmq_kafka_groups', 'Consumer groups that this node coordinates.', () => groups.size)
     metrics.gauge('robustmq_kafka_group_members', 'Members of the consumer groups that this node coordinates.', () =>
@@ -51,12 +51,12 @@ export class GroupMetrics implements Component {
 
   /** Keeps the previous values if a log cannot be read. */
   async #measure(): Promise<void> {
-    const survey = this.#survey()
+    const calculator = this.#newCalculator()
     const lags: LabelledValue[] = []
     try {
       for (const group of this.#coordinator.groups.values()) {
         await this.#share.enter()
-        for (const [topic, value] of await survey.lagByTopic(group)) lags.push({ labels: { group: group.id, topic }, value })
+        for (const [topic, value] of await calculator.lagByTopic(group)) lags.push({ labels: { group: group.id, topic }, value })
       }
     } catch (error) {
       if (!isPlatformError(error)) throw error

@@ -2,10 +2,10 @@
 // Consumer lag.
 import type { Ends, PartitionEnds } from '../../fetch/partition-ends.ts'
 import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 
 /** Computes lag for many groups, reading each topic's offsets once. Methods reject if a log read fails. */
-export class LagSurvey {
+export class LagCalculator {
   readonly #topics: KafkaTopics
   readonly #ends: Pick<PartitionEnds, 'of' | 'count'>
   readonly #known = new Map<KafkaTopic, Promise<readonly Ends[]>>()
@@ -31,7 +31,7 @@ export class LagSurvey {
   }
 
   /** By the name of each topic for which the group has offsets. */
-  async lagByTopic({ offsets }: HeldGroup): Promise<ReadonlyMap<string, number>> {
+  async lagByTopic({ offsets }: LoadedGroup): Promise<ReadonlyMap<string, number>> {
     const lags = new Map<string, number>()
     for (const [id, partitions] of offsets.topics) {
       const topic = this.#topics.byId(id)

@@ -10,53 +10,53 @@ import { hasPartition } from '../../topic/topic.ts'
 import type { Access } from '../coordinator.ts'
 import { CONSUMER_PROTOCOL_TYPE, decodeAssignment } from '../core/consumer-protocol.ts'
 import type { GroupDescription, GroupMember, GroupOffset, GroupPage, GroupSummary, OffsetReset, ResetTarget } from '../group-directory.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 import { assignorOf, memberViews } from '../member-views.ts'
-import type { GroupSide } from '../service/group-side.ts'
-import { LagSurvey } from './lag.ts'
+import type { GroupDeps } from '../service/group-side.ts'
+import { LagCalculator } from './lag.ts'
 
-export interface PartitionLooks {
+export interface OffsetLookups {
   readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp'>
   readonly search: Pick<TimeSearch, 'firstSince'>
 }
 
 /** `isWhole`: false while some groups of the node could not be read. */
-export type OwnPage = Omit<GroupPage, 'missing'> & { readonly isWhole: boolean }
+export type LocalGroupPage = Omit<GroupPage, 'missing'> & { readonly isWhole: boolean }
 
-export class OwnGroups {
-  readonly #side: GroupSide
-  readonly #looks: PartitionLooks
+export class LocalGroups {
+  readonly #deps: GroupDeps
+  readonly #lookups: OffsetLookups
   readonly #share: LoopShare
 
-  constructor(side: GroupSide, looks: PartitionLooks) {
-    this.#side = side
-    this.#looks = looks
-    this.#share = new LoopShare(side.ports.clock)
+  constructor(deps: GroupDeps, lookups: OffsetLookups) {
+    this.#deps = deps
+    this.#lookups = lookups
+    this.#share = new LoopShare(deps.ports.clock)
   }
 
   coordinatorOf(name: string): Promise<number> {
-    return this.#side.coordinator.nodeOf(name)
+    return this.#deps.coordinator.nodeOf(name)
   }
 
-  async page(after: string | undefined, limit: number, topic: string | undefined): Promise<OwnPage> {
-    const { coordinator, topics } = this.#side
-    const isWhole = await coordinator.takeUpAll()
+  async page(after: string | undefined, limit: number, topic: string | undefined): Promise<LocalGroupPage> {
+    const { coordinator, topics } = this.#deps
+    const isWhole = await coordinator.loadAll()
     const topicId = topics.byName(topic ?? '')?.id ?? ''
     const all = [...coordinator.groups.values()].filter(({ offsets }) => topic === undefined || offsets.topics.has(topicId))
     const following = all.filter(({ id }) => after === undefined || id > after).sort((one, other) => (one.id < other.id ? -1 : 1))
-    const survey = new LagSurvey(topics, this.#looks.ends)
+    const calculator = new LagCalculator(topics, this.#lookups.ends)
     const groups: GroupSummary[] = []
     for (const group of following.slice(0, limit)) {
       await this.#share.enter()
-      groups.push(await this.#summaryOf(group, survey))
+      groups.push(await this.#summaryOf(group, calculator))
     }
     return { groups, next: following.length > limit ? groups.at(-1)?.name : undefined, total: all.length, isWhole }
   }
 
   describe(name: string): Promise<GroupDescription> {
     return this.#use(name, 'find', async (group) => {
-      const { topics } = this.#side
-      const survey = new LagSurvey(topics, this.#looks.ends)
+      const { topics } = this.#deps
+      const calculator = new LagCalculator(topics, this.#lookups.ends)
       const { generation, protocolType } = group.members
       const assignor = assignorOf(group.members)
       const members = memberViews(topics, group.members).map(({ memberId, instanceId, clientId, host, assignment }) => ({
@@ -66,21 +66,21 @@ export class OwnGroups {
         address: host.replace(/^\//, ''),
         assignment: protocolType === CONSUMER_PROTOCOL_TYPE ? decodeAssignment(assignment) : [],
       }))
-      const offsets = await this.#offsetsOf(group, members, survey)
-      return { ...(await this.#summaryOf(group, survey)), generation, assignor, members, offsets }
+      const offsets = await this.#offsetsOf(group, members, calculator)
+      return { ...(await this.#summaryOf(group, calculator)), generation, assignor, members, offsets }
     })
   }
 
   async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
-    const { ports, topics } = this.#side
+    const { ports, topics } = this.#deps
     await topics.upToDate()
     const partitions = await this.#partitionsOf(name, reset)
-    await this.#looks.ends.catchUp(partitions)
+    await this.#lookups.ends.catchUp(partitions)
     const found: (TopicPartition & { readonly offset: number; readonly end: number; readonly lag: number })[] = []
-    const survey = new LagSurvey(topics, this.#looks.ends)
+    const calculator = new LagCalculator(topics, this.#lookups.ends)
     for (const partition of partitions) {
       const { offset, end } = await this.#locate(partition, reset.to)
-      found.push({ ...partition, offset, end, lag: await survey.lagOf(partition.topic, partition.index, offset) })
+      found.push({ ...partition, offset, end, lag: await calculator.lagOf(partition.topic, partition.index, offset) })
     }
     return await this.#use(name, 'create', async (group) => {
       if (group.members.size > 0) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
@@ -103,34 +103,34 @@ export class OwnGroups {
   }
 
   async delete(name: string): Promise<void> {
-    const error = await this.#use(name, 'find', (group) => this.#side.coordinator.delete(group))
+    const error = await this.#use(name, 'find', (group) => this.#deps.coordinator.delete(group))
     if (error !== KAFKA_ERROR.none) throw failureOf(name, error)
   }
 
-  async #use<T>(name: string, access: Access, found: (group: HeldGroup) => T | Promise<T>): Promise<T> {
-    return await this.#side.coordinator.use(name, access, found, (error) => {
+  async #use<T>(name: string, access: Access, found: (group: LoadedGroup) => T | Promise<T>): Promise<T> {
+    return await this.#deps.coordinator.use(name, access, found, (error) => {
       throw failureOf(name, error)
     })
   }
 
-  async #summaryOf(group: HeldGroup, survey: LagSurvey): Promise<GroupSummary> {
+  async #summaryOf(group: LoadedGroup, calculator: LagCalculator): Promise<GroupSummary> {
     const { state, type, protocolType, size } = group.members
-    const lags = await survey.lagByTopic(group)
+    const lags = await calculator.lagByTopic(group)
     const lag = [...lags.values()].reduce((sum, each) => sum + each, 0)
     return {
       name: group.id,
       state,
       type,
       protocolType,
-      coordinator: this.#side.brokers.self,
+      coordinator: this.#deps.brokers.self,
       memberCount: size,
       topics: [...lags.keys()].sort(),
       lag,
     }
   }
 
-  async #offsetsOf({ offsets }: HeldGroup, members: readonly GroupMember[], survey: LagSurvey): Promise<readonly GroupOffset[]> {
-    const { topics } = this.#side
+  async #offsetsOf({ offsets }: LoadedGroup, members: readonly GroupMember[], calculator: LagCalculator): Promise<readonly GroupOffset[]> {
+    const { topics } = this.#deps
     const owners = new Map<string, Map<number, string>>()
     for (const { memberId, assignment } of members) {
       for (const { name, partitions } of assignment) {
@@ -141,10 +141,10 @@ export class OwnGroups {
     }
     const rows: GroupOffset[] = []
     for (const topic of topics.all().filter(({ id, name }) => offsets.topics.has(id) || owners.has(name))) {
-      for (const [partition, ends] of (await survey.endsOf(topic)).entries()) {
+      for (const [partition, ends] of (await calculator.endsOf(topic)).entries()) {
         const { offset, committedAtMs } = offsets.get(topic.id, partition) ?? {}
         const memberId = owners.get(topic.name)?.get(partition)
-        const lag = offset === undefined ? undefined : await survey.lagOf(topic, partition, offset)
+        const lag = offset === undefined ? undefined : await calculator.lagOf(topic, partition, offset)
         if (offset !== undefined || memberId !== undefined)
           rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, memberId })
       }
@@ -153,7 +153,7 @@ export class OwnGroups {
   }
 
   async #partitionsOf(name: string, reset: OffsetReset): Promise<readonly TopicPartition[]> {
-    const { topics } = this.#side
+    const { topics } = this.#deps
     const ids = reset.topic === undefined ? await this.#use(name, 'find', ({ offsets }) => new Set(offsets.topics.keys())) : undefined
     const chosen = topics.all().filter((topic) => ids?.has(topic.id) ?? topic.name === reset.topic)
     if (ids === undefined && chosen.length === 0) throw new PlatformError(ERROR_CODES.notFound, `there is no Kafka topic '${reset.topic}'`)
@@ -167,11 +167,11 @@ export class OwnGroups {
   }
 
   async #locate({ topic, index }: TopicPartition, to: ResetTarget): Promise<{ readonly offset: number; readonly end: number }> {
-    const { first, end } = await this.#looks.ends.of(topic, index)
-    const log = this.#side.topics.logOf(topic, index)
+    const { first, end } = await this.#lookups.ends.of(topic, index)
+    const log = this.#deps.topics.logOf(topic, index)
     if (to === 'earliest') return { offset: first, end }
     if (to === 'latest' || log === undefined) return { offset: end, end }
-    const wanted = 'offset' in to ? to.offset : ((await this.#looks.search.firstSince(topic, log, to.timeMs))?.offset ?? end)
+    const wanted = 'offset' in to ? to.offset : ((await this.#lookups.search.firstSince(topic, log, to.timeMs))?.offset ?? end)
     return { offset: Math.min(end, Math.max(first, wanted)), end }
   }
 }

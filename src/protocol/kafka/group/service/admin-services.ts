@@ -4,25 +4,25 @@ import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { GROUP_OPERATIONS, OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 import { assignorOf, memberViews, namedPartitions } from '../member-views.ts'
 import { CONSUMER_GROUP_DESCRIBE, DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from '../message/admin-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupSide } from './group-side.ts'
+import type { GroupDeps } from './group-side.ts'
 
 type Described = ResponseOf<typeof DESCRIBE_GROUPS>['groups'][number]
 type ConsumersDescribed = ResponseOf<typeof CONSUMER_GROUP_DESCRIBE>['groups'][number]
 
-export const adminServices = (side: GroupSide): readonly Service[] => [
-  serve(LIST_GROUPS, (request, { caller }) => listGroups(side, caller, request)),
+export const adminServices = (deps: GroupDeps): readonly Service[] => [
+  serve(LIST_GROUPS, (request, { caller }) => listGroups(deps, caller, request)),
   serve(DESCRIBE_GROUPS, async ({ groupIds, asksOperations }, { caller }) => ({
-    groups: await forEachGroup(side, groupIds, (groupId) => describe(side, caller, groupId, operationsOf(asksOperations))),
+    groups: await forEachGroup(deps, groupIds, (groupId) => describe(deps, caller, groupId, operationsOf(asksOperations))),
   })),
   serve(CONSUMER_GROUP_DESCRIBE, async ({ groupIds, asksOperations }, { caller }) => ({
-    groups: await forEachGroup(side, groupIds, (groupId) => describeConsumers(side, caller, groupId, operationsOf(asksOperations))),
+    groups: await forEachGroup(deps, groupIds, (groupId) => describeConsumers(deps, caller, groupId, operationsOf(asksOperations))),
   })),
   serve(DELETE_GROUPS, async ({ groupIds }, { caller }) => ({
-    results: await forEachGroup(side, groupIds, async (groupId) => ({ groupId, error: await deleteGroup(side, caller, groupId) })),
+    results: await forEachGroup(deps, groupIds, async (groupId) => ({ groupId, error: await deleteGroup(deps, caller, groupId) })),
   })),
 ]
 
@@ -30,15 +30,15 @@ const operationsOf = (isAsked: boolean): number => (isAsked ? GROUP_OPERATIONS :
 
 /** The groups of this node only: clients ask every broker. */
 async function listGroups(
-  { coordinator }: GroupSide,
-  { rights }: Caller,
+  { coordinator }: GroupDeps,
+  { permissions }: Caller,
   request: RequestOf<typeof LIST_GROUPS>,
 ): Promise<ResponseOf<typeof LIST_GROUPS>> {
-  if (!(await coordinator.takeUpAll())) return { error: KAFKA_ERROR.coordinatorLoadInProgress, groups: [] }
+  if (!(await coordinator.loadAll())) return { error: KAFKA_ERROR.coordinatorLoadInProgress, groups: [] }
   const [isOfStates, isOfTypes] = [filterOf(request.states), filterOf(request.types)]
   const groups = [...coordinator.groups.values()]
     .map(({ id, members: { protocolType, state, type } }) => ({ groupId: id, protocolType, state, type }))
-    .filter(({ groupId, state, type }) => isOfStates(state) && isOfTypes(type) && rights.seesGroup(groupId))
+    .filter(({ groupId, state, type }) => isOfStates(state) && isOfTypes(type) && permissions.canDescribeGroup(groupId))
   return { error: KAFKA_ERROR.none, groups }
 }
 
@@ -47,10 +47,10 @@ function filterOf(words: readonly string[]): (word: string) => boolean {
   return (word) => wanted.size === 0 || wanted.has(word.toLowerCase())
 }
 
-function describe(side: GroupSide, { rights }: Caller, groupId: string, operations: number): Described | Promise<Described> {
-  if (!rights.mayUseGroup(groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+function describe(deps: GroupDeps, { permissions }: Caller, groupId: string, operations: number): Described | Promise<Described> {
+  if (!permissions.mayUseGroup(groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
   const described = { groupId, error: KAFKA_ERROR.none, operations }
-  return side.coordinator.use<Described>(
+  return deps.coordinator.use<Described>(
     groupId,
     'find',
     ({ members }) => ({
@@ -58,7 +58,7 @@ function describe(side: GroupSide, { rights }: Caller, groupId: string, operatio
       state: members.state === 'Reconciling' ? 'CompletingRebalance' : members.state,
       protocolType: members.protocolType,
       protocolName: assignorOf(members),
-      members: memberViews(side.topics, members),
+      members: memberViews(deps.topics, members),
     }),
     (error) => (error === KAFKA_ERROR.groupIdNotFound ? { ...described, state: 'Dead' } : { groupId, error }),
   )
@@ -66,33 +66,33 @@ function describe(side: GroupSide, { rights }: Caller, groupId: string, operatio
 
 /** A classic group is not found: that makes clients ask with DescribeGroups. */
 function describeConsumers(
-  side: GroupSide,
-  { rights }: Caller,
+  deps: GroupDeps,
+  { permissions }: Caller,
   groupId: string,
   operations: number,
 ): ConsumersDescribed | Promise<ConsumersDescribed> {
-  if (!rights.mayUseGroup(groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
-  const found = ({ members: group }: HeldGroup): ConsumersDescribed => {
+  if (!permissions.mayUseGroup(groupId)) return { groupId, error: KAFKA_ERROR.groupAuthorizationFailed }
+  const found = ({ members: group }: LoadedGroup): ConsumersDescribed => {
     if (group.type !== 'consumer') return { groupId, error: KAFKA_ERROR.groupIdNotFound, message: 'it is a group of the classic protocol' }
     const members = group.members.map(({ id, profile, epoch, assigned, target }) => ({
       ...profile,
       memberId: id,
       epoch,
-      assignment: { topics: namedPartitions(side.topics, assigned) },
-      target: { topics: namedPartitions(side.topics, target) },
+      assignment: { topics: namedPartitions(deps.topics, assigned) },
+      target: { topics: namedPartitions(deps.topics, target) },
     }))
     const { state, generation, assignor } = group
     return { groupId, error: KAFKA_ERROR.none, state, epoch: generation, assignmentEpoch: generation, assignor, members, operations }
   }
-  return side.coordinator.use(groupId, 'find', found, (error) => ({ groupId, error }))
+  return deps.coordinator.use(groupId, 'find', found, (error) => ({ groupId, error }))
 }
 
 /** Deleting a group deletes its offsets, so it needs read permission on their topics, as OffsetDelete does. */
-function deleteGroup({ coordinator, topics }: GroupSide, { rights }: Caller, groupId: string): KafkaError | Promise<KafkaError> {
-  if (!rights.mayUseGroup(groupId)) return KAFKA_ERROR.groupAuthorizationFailed
+function deleteGroup({ coordinator, topics }: GroupDeps, { permissions }: Caller, groupId: string): KafkaError | Promise<KafkaError> {
+  if (!permissions.mayUseGroup(groupId)) return KAFKA_ERROR.groupAuthorizationFailed
   const mayRead = (id: string): boolean => {
     const topic = topics.byId(id)
-    return topic === undefined || rights.mayRead(topic.name, topic.filter)
+    return topic === undefined || permissions.mayRead(topic.name, topic.filter)
   }
   return coordinator.use<KafkaError>(
     groupId,

@@ -9,9 +9,9 @@ import { type Call, type Caller, type Service, serve } from '../../service.ts'
 import { ASSIGNORS } from '../core/assignors.ts'
 import { EPOCH, type Matches } from '../core/consumer-member.ts'
 import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 import { CONSUMER_GROUP_HEARTBEAT } from '../message/member-messages.ts'
-import { asMember, explain, type GroupSide, hostOfMember, randomId } from './group-side.ts'
+import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-side.ts'
 
 type Request = RequestOf<typeof CONSUMER_GROUP_HEARTBEAT>
 type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>
@@ -19,21 +19,21 @@ type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>
 /** Members awaiting partitions heartbeat sooner, since those partitions go unconsumed meanwhile. */
 const WAITING_INTERVAL_MS = 250
 
-export const consumerHeartbeatService = (side: GroupSide): Service =>
+export const consumerHeartbeatService = (deps: GroupDeps): Service =>
   serve(CONSUMER_GROUP_HEARTBEAT, (request, call) => {
     const { groupId, epoch } = request
-    const refusal = check(side, request, call)
+    const refusal = check(deps, request, call)
     if (refusal !== undefined) return refusal
     const access = epoch === EPOCH.joining ? 'create' : 'find'
     return asMember(
-      side,
+      deps,
       { caller: call.caller, groupId, access },
-      (group) => answer(side, group, request, call),
+      (group) => answer(deps, group, request, call),
       (error): Response => ({ error }),
     )
   })
 
-function check({ topics }: GroupSide, request: Request, { caller, version }: Call): Response | undefined {
+function check({ topics }: GroupDeps, request: Request, { caller, version }: Call): Response | undefined {
   const { groupId, memberId, epoch, instanceId, topicNames, regex, assignor } = request
   const refusal = (error: KafkaError, message: string): Response => ({ error, message })
   const invalid = (message: string): Response => refusal(KAFKA_ERROR.invalidRequest, message)
@@ -51,16 +51,16 @@ function check({ topics }: GroupSide, request: Request, { caller, version }: Cal
       KAFKA_ERROR.invalidRegularExpression,
       'the regular expression is malformed, too large, or uses flags, look-around or references',
     )
-  const denied = topicNames?.find((name) => !caller.rights.mayRead(name, topics.byName(name)?.filter))
+  const denied = topicNames?.find((name) => !caller.permissions.mayRead(name, topics.byName(name)?.filter))
   return denied === undefined ? undefined : refusal(KAFKA_ERROR.topicAuthorizationFailed, `the ACL rules do not allow reading '${denied}'`)
 }
 
-async function answer(side: GroupSide, group: HeldGroup, request: Request, { caller, clientId }: Call): Promise<Response> {
-  const { coordinator } = side
-  const memberId = request.memberId === '' && request.epoch === EPOCH.joining ? randomId(side) : request.memberId
+async function answer(deps: GroupDeps, group: LoadedGroup, request: Request, { caller, clientId }: Call): Promise<Response> {
+  const { coordinator } = deps
+  const memberId = request.memberId === '' && request.epoch === EPOCH.joining ? randomId(deps) : request.memberId
   const regex = group.members.type === 'consumer' ? group.members.regexToMatch(memberId, request.regex) : request.regex || undefined
-  const matched = regex === undefined || request.epoch < 0 ? undefined : await match(side, caller, regex)
-  if (coordinator.held(group.id) !== group) return { error: KAFKA_ERROR.notCoordinator }
+  const matched = regex === undefined || request.epoch < 0 ? undefined : await match(deps, caller, regex)
+  if (coordinator.loaded(group.id) !== group) return { error: KAFKA_ERROR.notCoordinator }
   if (request.epoch !== EPOCH.joining && group.members.type !== 'consumer') return { error: KAFKA_ERROR.unknownMemberId }
   const members = group.asConsumer()
   if (members === undefined)
@@ -74,7 +74,7 @@ async function answer(side: GroupSide, group: HeldGroup, request: Request, { cal
   const heartbeat = { ...request, memberId, clientId, host: hostOfMember(caller), owned, matched }
   const rules = { ...group.limits, sessionTimeoutMs: consumerSessionTimeout }
   const { error, epoch, assignment, isWaiting } = group.step((nowMs) => members.heartbeat(heartbeat, rules, nowMs))
-  explain(caller, group.id, error)
+  logRejection(caller, group.id, error)
   if (!(await group.saved())) return { error: KAFKA_ERROR.notCoordinator }
   if (error !== KAFKA_ERROR.none) return { error }
   const intervalMs = heartbeatIntervalOf(coordinator.settings)
@@ -88,7 +88,7 @@ async function answer(side: GroupSide, group: HeldGroup, request: Request, { cal
 }
 
 /** The authorized topics whose full name matches. */
-async function match({ ports, topics, coordinator }: GroupSide, { rights }: Caller, regex: string): Promise<Matches> {
+async function match({ ports, topics, coordinator }: GroupDeps, { permissions }: Caller, regex: string): Promise<Matches> {
   const version = coordinator.topicsVersion
   const compiled = compile(regex)
   const names: string[] = []
@@ -96,7 +96,7 @@ async function match({ ports, topics, coordinator }: GroupSide, { rights }: Call
   const share = new LoopShare(ports.clock)
   for (const { name, filter } of topics.all()) {
     await share.enter()
-    if (compiled?.test(name) && rights.sees(name, filter) && rights.mayRead(name, filter)) names.push(name)
+    if (compiled?.test(name) && permissions.canDescribe(name, filter) && permissions.mayRead(name, filter)) names.push(name)
   }
   return { regex, names, version }
 }

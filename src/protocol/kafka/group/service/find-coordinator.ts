@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // FindCoordinator: which node coordinates a group.
-import { namingLiveNodes } from '../../cluster/brokers.ts'
+import { withLiveBrokers } from '../../cluster/brokers.ts'
 import type { ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { FIND_COORDINATOR } from '../message/member-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupSide } from './group-side.ts'
+import type { GroupDeps } from './group-side.ts'
 
 type Found = NonNullable<ResponseOf<typeof FIND_COORDINATOR>['coordinators']>[number]
 
 const KEY_TYPE = Object.freeze({ group: 0, transaction: 1 })
 const NO_TRANSACTIONS = 'transactions are not supported yet; produce without transactional.id'
 
-export const findCoordinatorService = (side: GroupSide): Service =>
+export const findCoordinatorService = (deps: GroupDeps): Service =>
   serve(FIND_COORDINATOR, async ({ key, keyType, keys }, { caller, version }) =>
     version < 4
-      ? await find(side, caller, keyType, key)
-      : { coordinators: await forEachGroup(side, keys, (each) => find(side, caller, keyType, each)) },
+      ? await find(deps, caller, keyType, key)
+      : { coordinators: await forEachGroup(deps, keys, (each) => find(deps, caller, keyType, each)) },
   )
 
-async function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType: number, key: string): Promise<Found> {
+async function find({ coordinator, brokers }: GroupDeps, caller: Caller, keyType: number, key: string): Promise<Found> {
   const refusal = (error: KafkaError, message: string): Found => ({ key, nodeId: -1, host: '', port: -1, error, message })
   if (keyType === KEY_TYPE.transaction) {
     caller.refused(`a Kafka producer was refused: ${NO_TRANSACTIONS}`, { transactionalId: key })
@@ -28,9 +28,9 @@ async function find({ coordinator, brokers }: GroupSide, caller: Caller, keyType
     return refusal(KAFKA_ERROR.transactionalIdAuthorizationFailed, NO_TRANSACTIONS)
   }
   if (keyType !== KEY_TYPE.group) return refusal(KAFKA_ERROR.invalidRequest, `there are no coordinators of type ${keyType}`)
-  if (!caller.rights.mayUseGroup(key)) return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the ACL rules do not allow this group')
+  if (!caller.permissions.mayUseGroup(key)) return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the ACL rules do not allow this group')
   const node = coordinator.isAvailable
-    ? await namingLiveNodes(
+    ? await withLiveBrokers(
         brokers,
         () => coordinator.nodeOf(key),
         (one) => [one],

@@ -7,9 +7,9 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { Caller } from '../../service.ts'
 import type { KafkaTopics } from '../../topic/topic.ts'
 import type { Access, Coordinator } from '../coordinator.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 
-export interface GroupSide {
+export interface GroupDeps {
   readonly ports: Pick<Ports, 'clock' | 'random'>
   readonly coordinator: Coordinator
   readonly brokers: Brokers
@@ -19,15 +19,15 @@ export interface GroupSide {
 
 /** Authorizes a member's request and loads its group. An unknown group yields UNKNOWN_MEMBER_ID, so the client rejoins. */
 export function asMember<T>(
-  { coordinator }: GroupSide,
+  { coordinator }: GroupDeps,
   { caller, groupId, access }: { readonly caller: Caller; readonly groupId: string; readonly access: Access },
-  found: (group: HeldGroup) => T | Promise<T>,
+  found: (group: LoadedGroup) => T | Promise<T>,
   refused: (error: KafkaError) => T,
 ): T | Promise<T> {
-  if (!caller.rights.mayUseGroup(groupId)) return refused(KAFKA_ERROR.groupAuthorizationFailed)
+  if (!caller.permissions.mayUseGroup(groupId)) return refused(KAFKA_ERROR.groupAuthorizationFailed)
   if (groupId === '') return refused(KAFKA_ERROR.invalidGroupId)
   return coordinator.use(groupId, access, found, (error) => {
-    explain(caller, groupId, error)
+    logRejection(caller, groupId, error)
     return refused(error === KAFKA_ERROR.groupIdNotFound ? KAFKA_ERROR.unknownMemberId : error)
   })
 }
@@ -50,7 +50,7 @@ const REASONS: ReadonlyMap<KafkaError, string> = new Map([
 ])
 
 /** Logs rejections that an operator can act on, since most responses carry only a code. */
-export function explain(caller: Caller, groupId: string, error: KafkaError): void {
+export function logRejection(caller: Caller, groupId: string, error: KafkaError): void {
   const reason = REASONS.get(error)
   if (reason !== undefined) caller.refused(reason, { group: groupId })
 }
@@ -59,7 +59,7 @@ export function explain(caller: Caller, groupId: string, error: KafkaError): voi
 export const hostOfMember = ({ address }: Caller): string => `/${address}`
 
 /** In the form of a UUID: some tools find the client id by cutting that off. */
-export const randomId = ({ ports }: GroupSide): string =>
+export const randomId = ({ ports }: GroupDeps): string =>
   ports.random
     .bytes(16)
     .toString('hex')

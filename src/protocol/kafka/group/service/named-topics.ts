@@ -15,9 +15,9 @@ export const knowsAll = ({ topics }: { readonly topics: KafkaTopics }, named: re
   })
 
 /** Catches up if any partition is unknown. Resolves with false if that fails. */
-export async function learnTopics(side: { readonly topics: KafkaTopics }, named: readonly NamedTopic[]): Promise<boolean> {
+export async function refreshTopics(deps: { readonly topics: KafkaTopics }, named: readonly NamedTopic[]): Promise<boolean> {
   try {
-    if (!knowsAll(side, named)) await side.topics.upToDate()
+    if (!knowsAll(deps, named)) await deps.topics.upToDate()
     return true
   } catch (error) {
     if (!isPlatformError(error)) throw error

@@ -6,24 +6,24 @@ import { type Caller, type Service, serve } from '../../service.ts'
 import type { KafkaTopic } from '../../topic/topic.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import { OFFSET_METADATA_BYTES_MAX } from '../core/offset-table.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 import { OFFSET_COMMIT } from '../message/offset-messages.ts'
-import { explain, type GroupSide } from './group-side.ts'
-import { knowsAll, learnTopics } from './named-topics.ts'
+import { type GroupDeps, logRejection } from './group-side.ts'
+import { knowsAll, refreshTopics } from './named-topics.ts'
 
 type Request = RequestOf<typeof OFFSET_COMMIT>
 type Response = ResponseOf<typeof OFFSET_COMMIT>
 type Commit = Request['topics'][number]['partitions'][number]
 
-export function offsetCommitService(side: GroupSide): Service {
+export function offsetCommitService(deps: GroupDeps): Service {
   /** For a connection with commits that wait for their group or topics: settles when the last of them has taken effect. */
   const delayed = new Map<Caller, Promise<unknown>>()
   const answer = (request: Request, caller: Caller): Response | Promise<Response> => {
-    if (!caller.rights.mayUseGroup(request.groupId)) return refusal(request, KAFKA_ERROR.groupAuthorizationFailed)
+    if (!caller.permissions.mayUseGroup(request.groupId)) return refusal(request, KAFKA_ERROR.groupAuthorizationFailed)
     const earlier = delayed.get(caller)
-    const group = side.coordinator.held(request.groupId)
-    if (earlier === undefined && group !== undefined && knowsAll(side, request.topics)) return commit(side, group, request, caller)
-    const applied = commitAfter(earlier, side, request, caller).finally(() => {
+    const group = deps.coordinator.loaded(request.groupId)
+    if (earlier === undefined && group !== undefined && knowsAll(deps, request.topics)) return commit(deps, group, request, caller)
+    const applied = commitAfter(earlier, deps, request, caller).finally(() => {
       if (delayed.get(caller) === applied) delayed.delete(caller)
     })
     delayed.set(caller, applied)
@@ -35,34 +35,34 @@ export function offsetCommitService(side: GroupSide): Service {
 /** Resolves when the commit has taken effect, which is before it is stored. */
 async function commitAfter(
   earlier: Promise<unknown> | undefined,
-  side: GroupSide,
+  deps: GroupDeps,
   request: Request,
   caller: Caller,
 ): Promise<{ readonly response: Response | Promise<Response> }> {
   const { groupId, generation } = request
   await earlier
-  if (!(await learnTopics(side, request.topics))) return { response: refusal(request, KAFKA_ERROR.notCoordinator) }
-  return await side.coordinator.use<{ readonly response: Response | Promise<Response> }>(
+  if (!(await refreshTopics(deps, request.topics))) return { response: refusal(request, KAFKA_ERROR.notCoordinator) }
+  return await deps.coordinator.use<{ readonly response: Response | Promise<Response> }>(
     groupId,
     generation < 0 ? 'create' : 'find',
-    (group) => ({ response: commit(side, group, request, caller) }),
+    (group) => ({ response: commit(deps, group, request, caller) }),
     (error) => {
-      explain(caller, groupId, error)
+      logRejection(caller, groupId, error)
       return { response: refusal(request, error === KAFKA_ERROR.groupIdNotFound ? KAFKA_ERROR.illegalGeneration : error) }
     },
   )
 }
 
-async function commit(side: GroupSide, group: HeldGroup, request: Request, caller: Caller): Promise<Response> {
-  const committedAtMs = side.ports.clock.realtime()
-  let room = side.coordinator.room
+async function commit(deps: GroupDeps, group: LoadedGroup, request: Request, caller: Caller): Promise<Response> {
+  const committedAtMs = deps.ports.clock.realtime()
+  let room = deps.coordinator.freeBytes
   const put = (topic: KafkaTopic | undefined, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
     const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs }
     if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) return KAFKA_ERROR.offsetMetadataTooLarge
     const growth = group.offsets.growthBy(topic.id, index, committed)
     if (growth > 0 && growth > room) {
-      explain(caller, group.id, KAFKA_ERROR.invalidCommitOffsetSize)
+      logRejection(caller, group.id, KAFKA_ERROR.invalidCommitOffsetSize)
       return KAFKA_ERROR.invalidCommitOffsetSize
     }
     room -= growth
@@ -72,10 +72,10 @@ async function commit(side: GroupSide, group: HeldGroup, request: Request, calle
   const response = group.step((nowMs): Response => {
     const error = group.members.checkCommit(request, nowMs)
     if (error !== KAFKA_ERROR.none) return refusal(request, error)
-    side.commits.add(1)
+    deps.commits.add(1)
     const topics = request.topics.map(({ name, partitions }) => {
-      const topic = side.topics.byName(name)
-      const mayRead = caller.rights.mayRead(name, topic?.filter)
+      const topic = deps.topics.byName(name)
+      const mayRead = caller.permissions.mayRead(name, topic?.filter)
       return {
         name,
         partitions: partitions.map((each) => ({

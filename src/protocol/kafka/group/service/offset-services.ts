@@ -5,79 +5,87 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import type { CommittedOffset } from '../core/offset-table.ts'
-import type { HeldGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../held-group.ts'
 import { OFFSET_DELETE, OFFSET_FETCH } from '../message/offset-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupSide } from './group-side.ts'
-import { learnTopics } from './named-topics.ts'
+import type { GroupDeps } from './group-side.ts'
+import { refreshTopics } from './named-topics.ts'
 
-type Asked = RequestOf<typeof OFFSET_FETCH>['groups'][number]
+type GroupRequest = RequestOf<typeof OFFSET_FETCH>['groups'][number]
 type Fetched = NonNullable<ResponseOf<typeof OFFSET_FETCH>['groups']>[number]
 type Deleted = ResponseOf<typeof OFFSET_DELETE>
 
-export const offsetServices = (side: GroupSide): readonly Service[] => [
+export const offsetServices = (deps: GroupDeps): readonly Service[] => [
   serve(OFFSET_FETCH, async ({ groupId, topics, groups }, { caller, version }) => {
-    if (version >= 8) return { groups: await forEachGroup(side, groups, (asked) => fetchOffsets(side, caller, asked)) }
-    const fetched = await fetchOffsets(side, caller, { groupId, topics, memberId: null, epoch: -1 })
+    if (version >= 8) return { groups: await forEachGroup(deps, groups, (requested) => fetchOffsets(deps, caller, requested)) }
+    const fetched = await fetchOffsets(deps, caller, { groupId, topics, memberId: null, epoch: -1 })
     if (version >= 2 || fetched.error === KAFKA_ERROR.none) return fetched
     // Version 1 has no top-level error code.
     return {
       topics: topics?.map(({ name, partitions }) => ({
         name,
-        partitions: partitions.map((index) => told(index, undefined, fetched.error)),
+        partitions: partitions.map((index) => partitionResult(index, undefined, fetched.error)),
       })),
     }
   }),
-  serve(OFFSET_DELETE, (request, { caller }) => deleteOffsets(side, caller, request)),
+  serve(OFFSET_DELETE, (request, { caller }) => deleteOffsets(deps, caller, request)),
 ]
 
 /** Consumers resume from these offsets, so they must be persisted and come from the current coordinator. */
-async function fetchOffsets(side: GroupSide, caller: Caller, asked: Asked): Promise<Fetched> {
-  const { groupId, memberId, epoch } = asked
+async function fetchOffsets(deps: GroupDeps, caller: Caller, requested: GroupRequest): Promise<Fetched> {
+  const { groupId, memberId, epoch } = requested
   const refusal = (error: KafkaError): Fetched => ({ groupId, topics: [], error })
-  const answer = (group: HeldGroup | undefined): Fetched => ({
+  const answer = (group: LoadedGroup | undefined): Fetched => ({
     groupId,
-    topics: offsetsOf(side, caller, group, asked),
+    topics: offsetsOf(deps, caller, group, requested),
     error: KAFKA_ERROR.none,
   })
-  if (!caller.rights.mayUseGroup(groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
-  if (!(await learnTopics(side, asked.topics ?? []))) return refusal(KAFKA_ERROR.notCoordinator)
-  const found = async (group: HeldGroup): Promise<Fetched> => {
+  if (!caller.permissions.mayUseGroup(groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
+  if (!(await refreshTopics(deps, requested.topics ?? []))) return refusal(KAFKA_ERROR.notCoordinator)
+  const found = async (group: LoadedGroup): Promise<Fetched> => {
     const { members } = group
     const isOfMember = members.type === 'consumer' && epoch >= 0
     const error = isOfMember ? members.checkCommit({ memberId: memberId ?? '', instanceId: null, generation: epoch }) : KAFKA_ERROR.none
     const fetched = error === KAFKA_ERROR.none ? answer(group) : refusal(error)
     return (await group.confirmed()) ? fetched : refusal(KAFKA_ERROR.notCoordinator)
   }
-  return await side.coordinator.use(groupId, 'find', found, (error) =>
+  return await deps.coordinator.use(groupId, 'find', found, (error) =>
     error === KAFKA_ERROR.groupIdNotFound ? answer(undefined) : refusal(error),
   )
 }
 
-function offsetsOf({ topics }: GroupSide, { rights }: Caller, group: HeldGroup | undefined, asked: Asked): Fetched['topics'] {
-  if (asked.topics === null) {
+function offsetsOf(
+  { topics }: GroupDeps,
+  { permissions }: Caller,
+  group: LoadedGroup | undefined,
+  requested: GroupRequest,
+): Fetched['topics'] {
+  if (requested.topics === null) {
     return [...(group?.offsets.topics ?? [])].flatMap(([id, offsets]) => {
       const topic = topics.byId(id)
-      if (topic === undefined || !rights.sees(topic.name, topic.filter)) return []
-      return { name: topic.name, partitions: [...offsets].map(([index, offset]) => told(index, offset)).sort((a, b) => a.index - b.index) }
+      if (topic === undefined || !permissions.canDescribe(topic.name, topic.filter)) return []
+      return {
+        name: topic.name,
+        partitions: [...offsets].map(([index, offset]) => partitionResult(index, offset)).sort((a, b) => a.index - b.index),
+      }
     })
   }
   const answered = new Set<CommittedOffset>()
-  return asked.topics.map(({ name, partitions }) => {
+  return requested.topics.map(({ name, partitions }) => {
     const topic = topics.byName(name)
-    const error = rights.mayRead(name, topic?.filter) ? KAFKA_ERROR.none : KAFKA_ERROR.topicAuthorizationFailed
+    const error = permissions.mayRead(name, topic?.filter) ? KAFKA_ERROR.none : KAFKA_ERROR.topicAuthorizationFailed
     const offsets = partitions.flatMap((index) => {
       const offset = topic === undefined || error !== KAFKA_ERROR.none ? undefined : group?.offsets.get(topic.id, index)
       // Skip duplicates: offset metadata would amplify the response a thousandfold.
       if (offset !== undefined && answered.has(offset)) return []
       if (offset !== undefined) answered.add(offset)
-      return told(index, offset, error)
+      return partitionResult(index, offset, error)
     })
     return { name, partitions: offsets }
   })
 }
 
-const told = (
+const partitionResult = (
   index: number,
   committed: CommittedOffset | undefined,
   error: number = KAFKA_ERROR.none,
@@ -89,16 +97,20 @@ const told = (
   error,
 })
 
-async function deleteOffsets(side: GroupSide, { rights }: Caller, { groupId, topics }: RequestOf<typeof OFFSET_DELETE>): Promise<Deleted> {
+async function deleteOffsets(
+  deps: GroupDeps,
+  { permissions }: Caller,
+  { groupId, topics }: RequestOf<typeof OFFSET_DELETE>,
+): Promise<Deleted> {
   const refusal = (error: KafkaError): Deleted => ({ error, topics: [] })
-  if (!rights.mayUseGroup(groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
-  if (!(await learnTopics(side, topics))) return refusal(KAFKA_ERROR.notCoordinator)
-  const found = async (group: HeldGroup): Promise<Deleted> => {
+  if (!permissions.mayUseGroup(groupId)) return refusal(KAFKA_ERROR.groupAuthorizationFailed)
+  if (!(await refreshTopics(deps, topics))) return refusal(KAFKA_ERROR.notCoordinator)
+  const found = async (group: LoadedGroup): Promise<Deleted> => {
     const subscribed = group.members.subscribedTopics()
     if (subscribed === undefined) return refusal(KAFKA_ERROR.nonEmptyGroup)
     const remove = (name: string, index: number): KafkaError => {
-      const topic = side.topics.byName(name)
-      if (!rights.mayRead(name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
+      const topic = deps.topics.byName(name)
+      if (!permissions.mayRead(name, topic?.filter)) return KAFKA_ERROR.topicAuthorizationFailed
       if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
       if (subscribed.has(name)) return KAFKA_ERROR.groupSubscribedToTopic
       group.offsets.delete(topic.id, index)
@@ -109,5 +121,5 @@ async function deleteOffsets(side: GroupSide, { rights }: Caller, { groupId, top
     )
     return (await group.confirmed()) ? { error: KAFKA_ERROR.none, topics: outcomes } : refusal(KAFKA_ERROR.notCoordinator)
   }
-  return await side.coordinator.use(groupId, 'find', found, refusal)
+  return await deps.coordinator.use(groupId, 'find', found, refusal)
 }

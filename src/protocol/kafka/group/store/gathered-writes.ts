@@ -26,7 +26,7 @@ export interface GuardedWrite {
 export const WRITE_ACTIONS_MAX = KV_LIMITS.transactionPartsMax - 1
 export const WRITE_BYTES_MAX = KV_LIMITS.transactionBytesMax
 
-interface Waiting {
+interface PendingWrite {
   readonly write: GuardedWrite
   readonly resolve: (revision: KvRevision | undefined) => void
   readonly reject: (error: unknown) => void
@@ -45,10 +45,10 @@ const TRIES_MAX = 3
 /** Well below the hour after which the store ends a session. */
 const SESSION_IDLE_MS_MAX = 600_000
 
-export class GatheredWrites {
+export class WriteBatcher {
   readonly #clock: Clock
   readonly #kv: KvClient
-  readonly #waiting: Waiting[] = []
+  readonly #waiting: PendingWrite[] = []
   #session: Session | undefined
   #running: Promise<void> | undefined
   #nextRoundMs = 0
@@ -76,7 +76,7 @@ export class GatheredWrites {
       if (pauseMs > 0) await sleep(this.#clock, pauseMs)
       else await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
       this.#nextRoundMs = this.#clock.monotonic() + ROUND_MS_MIN
-      const batches: (readonly Waiting[])[] = []
+      const batches: (readonly PendingWrite[])[] = []
       while (this.#waiting.length > 0 && batches.length < ROUND_TRANSACTIONS_MAX) batches.push(this.#takeBatch())
       try {
         const session = await this.#openSession()
@@ -91,7 +91,7 @@ export class GatheredWrites {
     this.#running = undefined
   }
 
-  #takeBatch(): readonly Waiting[] {
+  #takeBatch(): readonly PendingWrite[] {
     const claims = new Set<string>()
     let [count, parts, bytes] = [0, 0, 0]
     for (const { write } of this.#waiting) {
@@ -115,7 +115,7 @@ export class GatheredWrites {
   }
 
   /** Settles the batch's writes. If a batch of several fails its comparison, returns them unsettled. */
-  async #send(session: Session, batch: readonly Waiting[]): Promise<readonly Waiting[]> {
+  async #send(session: Session, batch: readonly PendingWrite[]): Promise<readonly PendingWrite[]> {
     try {
       const { succeeded, revision } = await this.#transact(session, {
         compares: batch.map(({ write }) => ({ kind: 'revision', key: write.claim, revision: write.revision })),

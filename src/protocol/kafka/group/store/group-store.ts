@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { KvAction, KvClient, KvItem, KvRangeRequest, KvReadOptions, KvRevision } from '#contract/client/kv-client'
 import type { OffsetBlock } from '../core/offset-table.ts'
-import { GatheredWrites, WRITE_ACTIONS_MAX, WRITE_BYTES_MAX } from './gathered-writes.ts'
+import { WRITE_ACTIONS_MAX, WRITE_BYTES_MAX, WriteBatcher } from './gathered-writes.ts'
 import { decodeHead, decodeMembers, decodeOffsets, encodeHead, encodeMembers, encodeOffsets, type StoredMembers } from './group-codec.ts'
 import {
   allClaims,
@@ -23,7 +23,7 @@ import {
   statePrefix,
 } from './group-keys.ts'
 
-export interface TakenGroup {
+export interface ClaimedGroup {
   readonly record: GroupRecord
   /** Undefined for a group that never had members. */
   readonly members: StoredMembers | undefined
@@ -49,12 +49,12 @@ const RELEASED = Buffer.from('{}')
 /** Every method rejects as the calls of a KvClient do, and with fenced when another node has claimed the group. */
 export class GroupStore {
   readonly #kv: KvClient
-  readonly #writes: GatheredWrites
+  readonly #writes: WriteBatcher
   readonly #claimValue: Buffer
 
   constructor(clock: Clock, kv: KvClient, node: number) {
     this.#kv = kv
-    this.#writes = new GatheredWrites(clock, kv)
+    this.#writes = new WriteBatcher(clock, kv)
     this.#claimValue = Buffer.from(JSON.stringify({ node }))
   }
 
@@ -71,7 +71,7 @@ export class GroupStore {
   }
 
   /** Replaces the claim `former`, or creates the group. The state is read after the claim is written, when no former coordinator can change it any more. */
-  async take(groupId: string, former: StoredClaim | undefined): Promise<TakenGroup> {
+  async acquire(groupId: string, former: StoredClaim | undefined): Promise<ClaimedGroup> {
     const claim = claimKey(groupId)
     const actions = [{ kind: 'put', key: claim, value: this.#claimValue }] as const
     const bytes = 2 * claim.length + this.#claimValue.length
@@ -115,13 +115,13 @@ interface Claim {
 /** The stored state of a group that this node has claimed. One write at a time, and none after a rejection. */
 export class GroupRecord {
   readonly #kv: KvClient
-  readonly #writes: GatheredWrites
+  readonly #writes: WriteBatcher
   readonly #claim: Claim
   /** Size of each stored value, by name. */
   readonly #sizes: Map<string, number>
   #slot: number
 
-  constructor(kv: KvClient, writes: GatheredWrites, claim: Claim, values: ReadonlyMap<string, Buffer>) {
+  constructor(kv: KvClient, writes: WriteBatcher, claim: Claim, values: ReadonlyMap<string, Buffer>) {
     this.#kv = kv
     this.#writes = writes
     this.#claim = claim

@@ -23,7 +23,7 @@ const FLAG = {
 const UNCOMPRESSED = 0x8000_0000
 const REPEATED_MIN = 4
 /** A half of a token with this value is followed by bytes that add to it, up to the first one below 255. */
-const LENGTH_GOES_ON = 15
+const LENGTH_CONTINUES = 15
 
 /** Throws invalid and tooLarge. */
 export function* decodeLz4(input: Buffer, output: Output): Sliced<void> {
@@ -87,7 +87,7 @@ function* decodeBlock(input: Buffer, start: number, end: number, output: Output)
   let at = start
   const lengthFrom = (half: number): number => {
     let length = half
-    for (let byte = half === LENGTH_GOES_ON ? 255 : 0; byte === 255; length += byte) {
+    for (let byte = half === LENGTH_CONTINUES ? 255 : 0; byte === 255; length += byte) {
       requireBytes(at, 1, end)
       byte = input[at++] as number
     }

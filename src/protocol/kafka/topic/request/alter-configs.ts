@@ -8,8 +8,8 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { Refusal } from '../refusal.ts'
 import type { SettingChange } from '../setting/topic-settings.ts'
-import type { TopicSide } from '../topic-side.ts'
-import { checkManager, eachOnce, errorOf } from './outcomes.ts'
+import type { TopicDeps } from '../topic-side.ts'
+import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
 
 const RESPONSE = { throttleMs: int32.or(0), resources: list({ error: int16, message: nullableString, type: int8, name: string }) }
@@ -36,20 +36,20 @@ interface Alteration extends Resource {
   readonly changes: readonly SettingChange[] | Refusal
 }
 
-export const alterConfigsService = (side: TopicSide): Service =>
+export const alterConfigsService = (deps: TopicDeps): Service =>
   serve(ALTER_CONFIGS, ({ resources, validateOnly }, { caller }) => {
     const alterations = resources.map(({ type, name, settings }) => ({
       type,
       name,
       changes: settings.map((setting): SettingChange => ({ ...setting, operation: setting.value === null ? 'delete' : 'set' })),
     }))
-    return alterAll(side, caller, alterations, { validateOnly, replacesAll: true })
+    return alterAll(deps, caller, alterations, { validateOnly, replacesAll: true })
   })
 
-export const incrementalAlterConfigsService = (side: TopicSide): Service =>
+export const incrementalAlterConfigsService = (deps: TopicDeps): Service =>
   serve(INCREMENTAL_ALTER_CONFIGS, ({ resources, validateOnly }, { caller }) => {
     const alterations = resources.map(({ type, name, settings }) => ({ type, name, changes: changesOf(settings) }))
-    return alterAll(side, caller, alterations, { validateOnly, replacesAll: false })
+    return alterAll(deps, caller, alterations, { validateOnly, replacesAll: false })
   })
 
 function changesOf(settings: readonly { name: string; operation: number; value: string | null }[]): readonly SettingChange[] | Refusal {
@@ -65,28 +65,28 @@ function changesOf(settings: readonly { name: string; operation: number; value: 
 }
 
 async function alterAll(
-  side: TopicSide,
+  deps: TopicDeps,
   caller: Caller,
   alterations: readonly Alteration[],
   options: { readonly validateOnly: boolean; readonly replacesAll: boolean },
 ) {
   const alter = async ({ type, name, changes }: Alteration): Promise<unknown> => {
     if (changes instanceof Refusal) return changes
-    if (type === RESOURCE.broker) return checkBrokerHas(side, caller, name, changes)
+    if (type === RESOURCE.broker) return checkBrokerHas(deps, caller, name, changes)
     if (type === RESOURCE.group)
       return new Refusal(KAFKA_ERROR.policyViolation, 'Groups are set in the configuration of RobustMQ, section [kafka].')
     if (type !== RESOURCE.topic) return unknownResource(type)
-    return checkManager(caller.rights, side.topics, name) ?? (await side.topics.changes.alter(name, changes, options))
+    return authorizeManage(caller.permissions, deps.topics, name) ?? (await deps.topics.changes.alter(name, changes, options))
   }
   const outcomes = await eachOnce(alterations, keyOfResource, alter, 'Each resource must appear at most once.')
   return { resources: outcomes.map(([{ type, name }, outcome]) => ({ ...errorOf(outcome), type, name })) }
 }
 
 /** Broker configs are read-only, but no-op changes succeed so that declarative tools work. */
-function checkBrokerHas(side: TopicSide, caller: Caller, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
-  const settings = brokerSettings(side, caller, broker)
+function checkBrokerHas(deps: TopicDeps, caller: Caller, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
+  const settings = brokerSettings(deps, caller, broker)
   if (settings instanceof Refusal) return settings
-  const inForce = new Map([...settings, ...side.settings.ofTopic({}, true)].map(({ name, value }) => [name, value]))
+  const inForce = new Map([...settings, ...deps.settings.ofTopic({}, true)].map(({ name, value }) => [name, value]))
   const holds = ({ name, operation, value }: SettingChange): boolean =>
     operation === 'delete' || (operation === 'set' && inForce.get(name) === value)
   if (changes.every(holds)) return undefined

@@ -8,19 +8,19 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { isRestricted, type Service, serve } from '../../service.ts'
 import { notAuthorized, Refusal } from '../refusal.ts'
 import { checkName, type NewTopic } from '../topic-changes.ts'
-import type { TopicSide } from '../topic-side.ts'
-import { checkManager, eachOnce, errorOf } from './outcomes.ts'
+import type { TopicDeps } from '../topic-side.ts'
+import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 
 /** Requests the default partition count or replication factor. */
-const USUAL = -1
+const USE_DEFAULT = -1
 
 export const CREATE_TOPICS = api(
   { name: 'CreateTopics', key: 19, versions: [0, 7], flexibleFrom: 5, elementsMax: CHANGES_MAX },
   {
     topics: list({
       name: string,
-      partitionCount: int32.or(USUAL),
-      replicationFactor: int16.or(USUAL),
+      partitionCount: int32.or(USE_DEFAULT),
+      replicationFactor: int16.or(USE_DEFAULT),
       assignments: list({ partition: int32, brokers: array(int32) }).or([]),
       settings: list({ name: string, value: nullableString }).or([]),
     }),
@@ -54,16 +54,16 @@ export const CREATE_PARTITIONS = api(
   { throttleMs: int32.or(0), topics: list({ name: string, error: int16, message: nullableString }) },
 )
 
-export const createTopicsService = ({ context, topics, places, settings }: TopicSide): Service =>
+export const createTopicsService = ({ context, topics, places, settings }: TopicDeps): Service =>
   serve(CREATE_TOPICS, async ({ topics: wanted, validateOnly }, { caller }) => {
-    const hasQuota = isRestricted(caller.rights)
+    const hasQuota = isRestricted(caller.permissions)
     const outcomes = await eachOnce(
       wanted,
       ({ name }) => name,
       // ACL checks need a valid name.
       async (one) =>
         checkName(one.name) ??
-        (caller.rights.mayWrite(one.name) ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota }) : notAuthorized()),
+        (caller.permissions.mayWrite(one.name) ? topics.changes.create(newTopicOf(one), { validateOnly, hasQuota }) : notAuthorized()),
     )
     return {
       topics: await mapInTurns(context.ports.clock, outcomes, ([{ name }, outcome]) => ({
@@ -79,7 +79,7 @@ export const createTopicsService = ({ context, topics, places, settings }: Topic
     }
   })
 
-export const createPartitionsService = ({ topics }: TopicSide): Service =>
+export const createPartitionsService = ({ topics }: TopicDeps): Service =>
   serve(CREATE_PARTITIONS, async ({ topics: wanted, validateOnly }, { caller }) => {
     const outcomes = await eachOnce(
       wanted,
@@ -92,8 +92,8 @@ export const createPartitionsService = ({ topics }: TopicSide): Service =>
           return invalidAssignment(`${added} partition(s) are to be added, but ${assignments.length} assignment(s) were specified.`)
         }
         return (
-          checkManager(caller.rights, topics, name) ??
-          topics.changes.grow(name, partitionCount, { validateOnly, flawOf, hasQuota: isRestricted(caller.rights) })
+          authorizeManage(caller.permissions, topics, name) ??
+          topics.changes.grow(name, partitionCount, { validateOnly, flawOf, hasQuota: isRestricted(caller.permissions) })
         )
       },
     )
@@ -104,10 +104,10 @@ function newTopicOf(wanted: RequestOf<typeof CREATE_TOPICS>['topics'][number]): 
   const { name, partitionCount, replicationFactor, assignments } = wanted
   const settings = wanted.settings.map((setting) => ({ ...setting, operation: 'set' as const }))
   if (assignments.length === 0) {
-    const given = (count: number): number | undefined => (count === USUAL ? undefined : count)
+    const given = (count: number): number | undefined => (count === USE_DEFAULT ? undefined : count)
     return { name, settings, partitionCount: given(partitionCount), replicationFactor: given(replicationFactor) }
   }
-  if (partitionCount !== USUAL || replicationFactor !== USUAL) {
+  if (partitionCount !== USE_DEFAULT || replicationFactor !== USE_DEFAULT) {
     const message = 'With a manual partition assignment, the number of partitions and the replication factor must be -1.'
     return { name, settings, flaw: new Refusal(KAFKA_ERROR.invalidRequest, message) }
   }

@@ -7,8 +7,8 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { hasPolicy } from '../setting/topic-settings.ts'
-import type { TopicSide } from '../topic-side.ts'
-import { checkManager } from './outcomes.ts'
+import type { TopicDeps } from '../topic-side.ts'
+import { authorizeManage } from './outcomes.ts'
 
 export const DELETE_RECORDS = api(
   { name: 'DeleteRecords', key: 21, versions: [0, 2], flexibleFrom: 2, elementsMax: CHANGES_MAX },
@@ -26,15 +26,15 @@ interface Trimmed {
 
 const failed = (error: KafkaError): Trimmed => ({ firstOffset: -1, error })
 
-export const deleteRecordsService = (side: TopicSide): Service =>
+export const deleteRecordsService = (deps: TopicDeps): Service =>
   serve(DELETE_RECORDS, async (request, { caller }) => {
-    const { topics, context } = side
+    const { topics, context } = deps
     const caughtUp = await orTimeout(Promise.all([topics.upToDate(), context.partitions.catchUp([])]))
     const answers = request.topics.map(async ({ name, partitions }) => {
-      const refusal = checkManager(caller.rights, topics, name) ?? (caughtUp instanceof Refusal ? caughtUp : undefined)
+      const refusal = authorizeManage(caller.permissions, topics, name) ?? (caughtUp instanceof Refusal ? caughtUp : undefined)
       const offsets = new Map(partitions.map(({ index, offset }) => [index, offset]))
       const trimmed = [...offsets].map(async ([index, offset]) => {
-        const outcome = refusal ?? (await orTimeout(trim(side, name, index, offset)))
+        const outcome = refusal ?? (await orTimeout(trim(deps, name, index, offset)))
         return { index, ...(outcome instanceof Refusal ? failed(outcome.error) : outcome) }
       })
       return { name, partitions: await Promise.all(trimmed) }
@@ -42,7 +42,7 @@ export const deleteRecordsService = (side: TopicSide): Service =>
     return { topics: await Promise.all(answers) }
   })
 
-async function trim({ topics, context }: TopicSide, name: string, index: number, offset: number): Promise<Trimmed> {
+async function trim({ topics, context }: TopicDeps, name: string, index: number, offset: number): Promise<Trimmed> {
   const { partitions, shared, config } = context
   const topic = topics.byName(name)
   if (topic === undefined || index < 0 || index >= topic.partitionCount) return failed(KAFKA_ERROR.unknownTopicOrPartition)

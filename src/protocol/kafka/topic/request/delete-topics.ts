@@ -5,11 +5,11 @@ import { api } from '../../codec/api.ts'
 import { array, int16, int32, list, NO_UUID, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
-import { type Rights, type Service, serve } from '../../service.ts'
+import { type KafkaPermissions, type Service, serve } from '../../service.ts'
 import { Refusal, unknownTopicId } from '../refusal.ts'
-import type { TopicSide } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-side.ts'
 import type { Topics } from '../topics.ts'
-import { checkManager, eachOnce, errorOf } from './outcomes.ts'
+import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 
 export const DELETE_TOPICS = api(
   { name: 'DeleteTopics', key: 20, versions: [0, 6], flexibleFrom: 4, elementsMax: CHANGES_MAX },
@@ -29,26 +29,26 @@ interface Named {
   readonly id: string
 }
 
-export const deleteTopicsService = ({ topics }: TopicSide): Service =>
+export const deleteTopicsService = ({ topics }: TopicDeps): Service =>
   serve(DELETE_TOPICS, async (request, { caller }) => {
     const outcomes = await eachOnce(
       [...request.topics, ...request.names.map((name) => ({ name, id: NO_UUID }))],
       ({ name, id }) => `${id}${name}`,
-      (wanted) => remove(topics, caller.rights, wanted),
+      (wanted) => remove(topics, caller.permissions, wanted),
     )
     return { topics: outcomes.map(([wanted, outcome]) => ({ ...(outcome instanceof Refusal ? wanted : outcome), ...errorOf(outcome) })) }
   })
 
 /** Resolves with the deleted topic's name and id. */
-async function remove(topics: Topics, rights: Rights, { name, id }: Named): Promise<Named | Refusal> {
+async function remove(topics: Topics, permissions: KafkaPermissions, { name, id }: Named): Promise<Named | Refusal> {
   if ((name === null) === (id === NO_UUID))
     return new Refusal(KAFKA_ERROR.invalidRequest, 'Exactly one of topic name and id must be given.')
   if (name !== null) {
     const known = topics.byName(name)?.id ?? NO_UUID
-    return checkManager(rights, topics, name) ?? (await topics.changes.remove(name)) ?? { name, id: known }
+    return authorizeManage(permissions, topics, name) ?? (await topics.changes.remove(name)) ?? { name, id: known }
   }
   await topics.upToDate()
   const topic = topics.byId(id)
   if (topic === undefined) return unknownTopicId()
-  return checkManager(rights, topics, topic.name) ?? (await topics.changes.remove(topic.name, id)) ?? { name: topic.name, id }
+  return authorizeManage(permissions, topics, topic.name) ?? (await topics.changes.remove(topic.name, id)) ?? { name: topic.name, id }
 }

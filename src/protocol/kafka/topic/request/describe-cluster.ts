@@ -5,7 +5,7 @@ import { array, bool, int8, int16, int32, int64, list, nullableList, nullableStr
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
-import { controllerOf, type TopicSide } from '../topic-side.ts'
+import { controllerOf, type TopicDeps } from '../topic-side.ts'
 import type { KnownTopic } from '../topics.ts'
 import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED } from './operations.ts'
 
@@ -75,7 +75,7 @@ export const LIST_TRANSACTIONS = api(
   },
 )
 
-export const describeClusterService = ({ brokers }: TopicSide): Service =>
+export const describeClusterService = ({ brokers }: TopicDeps): Service =>
   serve(DESCRIBE_CLUSTER, async ({ wantsOperations, endpointType }, { caller }) => {
     const { clusterId } = brokers
     if (endpointType !== BROKER_ENDPOINTS) {
@@ -87,7 +87,7 @@ export const describeClusterService = ({ brokers }: TopicSide): Service =>
     return { clusterId, controllerId: controllerOf(brokers), brokers: brokers.addressesFor(caller), operations }
   })
 
-export const describeLogDirsService = ({ context, topics, brokers, places }: TopicSide): Service =>
+export const describeLogDirsService = ({ context, topics, brokers, places }: TopicDeps): Service =>
   serve(DESCRIBE_LOG_DIRS, async (request, { caller }) => {
     const space = await orTimeout(context.ports.disk.space())
     const wanted = request.topics && new Map(request.topics.map(({ name, partitions }) => [name, new Set(partitions)]))
@@ -99,7 +99,7 @@ export const describeLogDirsService = ({ context, topics, brokers, places }: Top
         .map((index) => ({ index, bytes: topics.bytesOf(topic, index) }))
     const shown = topics
       .all()
-      .filter(({ name, filter }) => (wanted?.has(name) ?? true) && caller.rights.sees(name, filter))
+      .filter(({ name, filter }) => (wanted?.has(name) ?? true) && caller.permissions.canDescribe(name, filter))
       .map((topic) => ({ name: topic.name, partitions: partitionsOf(topic) }))
       .filter(({ partitions }) => partitions.length > 0)
     return { directories: [{ path: context.config().dataPath, topics: shown, ...(space instanceof Refusal ? {} : space) }] }

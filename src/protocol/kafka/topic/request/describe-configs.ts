@@ -5,9 +5,9 @@ import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableArray, nullableString, string } from '../../codec/field.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { notAuthorized, orTimeout, Refusal, unknownTopic } from '../refusal.ts'
-import { type ShownSetting, SOURCE } from '../setting/shown-settings.ts'
+import { type DescribedSetting, SOURCE } from '../setting/shown-settings.ts'
 import { checkName } from '../topic-changes.ts'
-import type { TopicSide } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-side.ts'
 import { errorOf } from './outcomes.ts'
 import { brokerSettings, groupSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
 
@@ -40,17 +40,17 @@ export const DESCRIBE_CONFIGS = api(
   },
 )
 
-export const describeConfigsService = (side: TopicSide): Service =>
+export const describeConfigsService = (deps: TopicDeps): Service =>
   serve(DESCRIBE_CONFIGS, async ({ resources, wantsSynonyms, wantsDocumentation }, { caller }) => {
-    const { clock } = side.context.ports
+    const { clock } = deps.context.ports
     const distinct = new Map<string, (typeof resources)[number]>()
     await inTurns(clock, resources, (resource) => void distinct.set(keyOfResource(resource), resource))
     const wanted = [...distinct.values()]
     // Tools read back what they have just set through another node. Without the metadata they get what this node knows.
-    const caughtUp = wanted.some(({ type }) => type === RESOURCE.topic) ? await orTimeout(side.topics.upToDate()) : undefined
+    const caughtUp = wanted.some(({ type }) => type === RESOURCE.topic) ? await orTimeout(deps.topics.upToDate()) : undefined
     return {
       resources: await mapInTurns(clock, wanted, ({ type, name, keys }) => {
-        const outcome = settingsOf(side, caller, { type, name }) ?? caughtUp ?? unknownTopic(name)
+        const outcome = settingsOf(deps, caller, { type, name }) ?? caughtUp ?? unknownTopic(name)
         const named = new Set(keys)
         const shown = outcome instanceof Refusal ? [] : outcome.filter((setting) => named.size === 0 || named.has(setting.name))
         const settings = shown.map((setting) => ({
@@ -65,12 +65,12 @@ export const describeConfigsService = (side: TopicSide): Service =>
   })
 
 /** Undefined for a topic that this node does not know. */
-function settingsOf(side: TopicSide, caller: Caller, { type, name }: Resource): readonly ShownSetting[] | Refusal | undefined {
-  if (type === RESOURCE.broker) return brokerSettings(side, caller, name)
-  if (type === RESOURCE.group) return groupSettings(side, caller, name)
+function settingsOf(deps: TopicDeps, caller: Caller, { type, name }: Resource): readonly DescribedSetting[] | Refusal | undefined {
+  if (type === RESOURCE.broker) return brokerSettings(deps, caller, name)
+  if (type === RESOURCE.group) return groupSettings(deps, caller, name)
   if (type === RESOURCE.brokerLogger) return []
   if (type !== RESOURCE.topic) return unknownResource(type)
-  const topic = side.topics.byName(name)
-  const refusal = checkName(name) ?? (caller.rights.sees(name, topic?.filter) ? undefined : notAuthorized())
-  return refusal ?? (topic && side.settings.ofTopic(topic.settings, topic.filter !== undefined))
+  const topic = deps.topics.byName(name)
+  const refusal = checkName(name) ?? (caller.permissions.canDescribe(name, topic?.filter) ? undefined : notAuthorized())
+  return refusal ?? (topic && deps.settings.ofTopic(topic.settings, topic.filter !== undefined))
 }

@@ -8,7 +8,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { excerpt, notAuthorized, orTimeout, Refusal } from '../refusal.ts'
 import { hasPartition } from '../topic.ts'
-import type { TopicSide } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-side.ts'
 import { errorOf } from './outcomes.ts'
 
 export const DESCRIBE_PRODUCERS = api(
@@ -42,14 +42,14 @@ type Producers = TopicAnswer['partitions'][number]['producers']
 const PRODUCERS_MAX = 20_000
 const TOO_MANY = new Refusal(KAFKA_ERROR.policyViolation, `The response has ${PRODUCERS_MAX} producers; ask for fewer partitions.`)
 
-export function describeProducersService({ context, topics }: TopicSide): Service {
+export function describeProducersService({ context, topics }: TopicDeps): Service {
   const share = new LoopShare(context.ports.clock)
   return serve(DESCRIBE_PRODUCERS, async (request, { caller }) => {
     const caughtUp = await orTimeout(topics.upToDate())
     let count = 0
     const producersOf = async (name: string, index: number): Promise<Producers | Refusal> => {
       const topic = topics.byName(name)
-      if (!caller.rights.mayRead(name, topic?.filter)) return notAuthorized()
+      if (!caller.permissions.mayRead(name, topic?.filter)) return notAuthorized()
       if (caughtUp instanceof Refusal) return caughtUp
       if (!hasPartition(topic, index))
         return new Refusal(KAFKA_ERROR.unknownTopicOrPartition, `There is no partition ${index} of '${excerpt(name)}'.`)

@@ -3,14 +3,14 @@
 
 import { sleep } from '#base/pace/sleep'
 import { inTurns, mapInTurns } from '#base/pace/turns'
-import { namingLiveNodes } from '../../cluster/brokers.ts'
+import { withLiveBrokers } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, isRestricted, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { checkName } from '../topic-changes.ts'
-import { controllerOf, type TopicSide } from '../topic-side.ts'
+import { controllerOf, type TopicDeps } from '../topic-side.ts'
 import type { KnownTopic } from '../topics.ts'
 import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED, topicOperations } from './operations.ts'
 
@@ -49,8 +49,8 @@ export const METADATA = api(
 
 type Request = RequestOf<typeof METADATA>
 type Response = ResponseOf<typeof METADATA>
-type Wanted = NonNullable<Request['topics']>[number]
-type TopicAnswer = Response['topics'][number]
+type RequestedTopic = NonNullable<Request['topics']>[number]
+type TopicResult = Response['topics'][number]
 
 /** Kafka's internal topics. They do not exist here, and empty ones would mislead tools. */
 const NEVER_AUTO_CREATED: ReadonlySet<string> = new Set(['__consumer_offsets', '__transaction_state', '__cluster_metadata'])
@@ -58,91 +58,96 @@ const NULL_NAMES_FROM = 12
 /** kafkajs refreshes metadata as soon as it loses a broker, and spends five seconds on each dead one listed (D-881). */
 const KAFKAJS_VERSION = 6
 
-export const metadataService = (side: TopicSide): Service =>
+export const metadataService = (deps: TopicDeps): Service =>
   serve(METADATA, (request, call) => {
-    const { brokers } = side
-    const answer = () => answerNow(side, request, call)
+    const { brokers } = deps
+    const answer = () => answerNow(deps, request, call)
     if (call.version === KAFKAJS_VERSION || request.topics?.length === 0) return brokers.check(brokers.live).then(answer)
     // Producers and most consumers allow creation. They ask again when a leader fails them, so they are not held up.
-    return request.allowsCreation ? answer() : namingLiveNodes(brokers, answer, leadersOf)
+    return request.allowsCreation ? answer() : withLiveBrokers(brokers, answer, leadersOf)
   })
 
 const leadersOf = ({ topics }: Response): readonly number[] => topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader))
 
-function answerNow(side: TopicSide, request: Request, call: Call): Response | Promise<Response> {
-  const { topics } = side
+function answerNow(deps: TopicDeps, request: Request, call: Call): Response | Promise<Response> {
+  const { topics } = deps
   // Version 0 has no null: there an empty list asks for all.
   if (request.topics === null || (call.version === 0 && request.topics.length === 0)) {
-    const seen = topics.all().filter(({ name, filter }) => call.caller.rights.sees(name, filter))
+    const seen = topics.all().filter(({ name, filter }) => call.caller.permissions.canDescribe(name, filter))
     return respond(
-      side,
+      deps,
       request,
       call,
-      seen.map((topic) => describe(side, request, call, topic)),
+      seen.map((topic) => describe(deps, request, call, topic)),
     )
   }
-  return answerNamed(side, request, call, request.topics)
+  return answerNamed(deps, request, call, request.topics)
 }
 
-async function answerNamed(side: TopicSide, request: Request, call: Call, named: readonly Wanted[]): Promise<Response> {
-  const { clock } = side.context.ports
-  const wanted = new Map<string | null, Wanted>()
-  const missing: Wanted[] = []
+async function answerNamed(deps: TopicDeps, request: Request, call: Call, named: readonly RequestedTopic[]): Promise<Response> {
+  const { clock } = deps.context.ports
+  const wanted = new Map<string | null, RequestedTopic>()
+  const missing: RequestedTopic[] = []
   await inTurns(clock, named, (one) => {
     const key = isById(one) ? `/${one.id}` : one.name
     if (wanted.has(key)) return
     wanted.set(key, one)
-    if (find(side, one) === undefined && refusalOf(call, one) === undefined) missing.push(one)
+    if (find(deps, one) === undefined && refusalOf(call, one) === undefined) missing.push(one)
   })
-  const errors = missing.length === 0 ? undefined : await lookFor(side, request, call, missing)
+  const errors = missing.length === 0 ? undefined : await resolveMissing(deps, request, call, missing)
   return respond(
-    side,
+    deps,
     request,
     call,
-    await mapInTurns(clock, wanted.values(), (one) => answerFor(side, request, call, one, errors?.get(one))),
+    await mapInTurns(clock, wanted.values(), (one) => answerFor(deps, request, call, one, errors?.get(one))),
   )
 }
 
-const isById = ({ id, name }: Wanted): boolean => name === null || id !== NO_UUID
+const isById = ({ id, name }: RequestedTopic): boolean => name === null || id !== NO_UUID
 
-const find = ({ topics }: TopicSide, wanted: Wanted): KnownTopic | undefined =>
+const find = ({ topics }: TopicDeps, wanted: RequestedTopic): KnownTopic | undefined =>
   isById(wanted) ? topics.byId(wanted.id) : topics.byName(wanted.name ?? '')
 
 /** The error for a missing topic, if its name is invalid or the client is unauthorized. */
-function refusalOf({ caller }: Call, wanted: Wanted): KafkaError | undefined {
+function refusalOf({ caller }: Call, wanted: RequestedTopic): KafkaError | undefined {
   if (isById(wanted)) return undefined
   const name = wanted.name ?? ''
-  return checkName(name)?.error ?? (caller.rights.sees(name) ? undefined : KAFKA_ERROR.topicAuthorizationFailed)
+  return checkName(name)?.error ?? (caller.permissions.canDescribe(name) ? undefined : KAFKA_ERROR.topicAuthorizationFailed)
 }
 
-const CREATED_AT_ONCE = 256
+const CREATE_CONCURRENCY = 256
 
 /** Catches up with the other nodes, and creates what is still missing. Resolves with the errors that say more than "unknown". */
-async function lookFor(side: TopicSide, request: Request, { caller }: Call, missing: readonly Wanted[]): Promise<Map<Wanted, KafkaError>> {
-  const { topics, context } = side
+async function resolveMissing(
+  deps: TopicDeps,
+  request: Request,
+  { caller }: Call,
+  missing: readonly RequestedTopic[],
+): Promise<Map<RequestedTopic, KafkaError>> {
+  const { topics, context } = deps
   if ((await orTimeout(topics.upToDate())) instanceof Refusal) return new Map(missing.map((one) => [one, KAFKA_ERROR.leaderNotAvailable]))
-  const errors = new Map<Wanted, KafkaError>()
+  const errors = new Map<RequestedTopic, KafkaError>()
   if (!request.allowsCreation || !context.config().kafka.autoCreateTopics) return errors
-  const hasQuota = isRestricted(caller.rights)
-  const create = async (wanted: Wanted): Promise<void> => {
+  const hasQuota = isRestricted(caller.permissions)
+  const create = async (wanted: RequestedTopic): Promise<void> => {
     const name = wanted.name ?? ''
-    if (isById(wanted) || topics.byName(name) !== undefined || NEVER_AUTO_CREATED.has(name) || !caller.rights.mayWrite(name)) return
+    if (isById(wanted) || topics.byName(name) !== undefined || NEVER_AUTO_CREATED.has(name) || !caller.permissions.mayWrite(name)) return
     const outcome = await orTimeout(topics.changes.create({ name }, { hasQuota }))
     if (!(outcome instanceof Refusal) || outcome.error === KAFKA_ERROR.topicAlreadyExists) return
     // The response has no room for the reason.
     caller.refused('a topic was not created', { topic: name, reason: outcome.message })
     errors.set(wanted, outcome.error === KAFKA_ERROR.requestTimedOut ? KAFKA_ERROR.leaderNotAvailable : outcome.error)
   }
-  for (let at = 0; at < missing.length; at += CREATED_AT_ONCE) {
+  for (let at = 0; at < missing.length; at += CREATE_CONCURRENCY) {
     if (at > 0) await sleep(context.ports.clock, 0)
-    await Promise.all(missing.slice(at, at + CREATED_AT_ONCE).map(create))
+    await Promise.all(missing.slice(at, at + CREATE_CONCURRENCY).map(create))
   }
   return errors
 }
 
-function answerFor(side: TopicSide, request: Request, call: Call, wanted: Wanted, error: KafkaError | undefined): TopicAnswer {
-  const topic = find(side, wanted)
-  if (topic !== undefined && call.caller.rights.sees(topic.name, topic.filter)) return describe(side, request, call, topic)
+function answerFor(deps: TopicDeps, request: Request, call: Call, wanted: RequestedTopic, error: KafkaError | undefined): TopicResult {
+  const topic = find(deps, wanted)
+  if (topic !== undefined && call.caller.permissions.canDescribe(topic.name, topic.filter)) return describe(deps, request, call, topic)
   const unknown = isById(wanted) ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition
   return {
     error: topic === undefined ? (error ?? refusalOf(call, wanted) ?? unknown) : KAFKA_ERROR.topicAuthorizationFailed,
@@ -154,20 +159,20 @@ function answerFor(side: TopicSide, request: Request, call: Call, wanted: Wanted
   }
 }
 
-const operationsOfMissing = (call: Call, wanted: Wanted, hidden: KnownTopic | undefined): number =>
+const operationsOfMissing = (call: Call, wanted: RequestedTopic, hidden: KnownTopic | undefined): number =>
   hidden !== undefined || isById(wanted) || refusalOf(call, wanted) !== undefined
     ? 0
-    : topicOperations(call.caller.rights, { name: wanted.name ?? '' })
+    : topicOperations(call.caller.permissions, { name: wanted.name ?? '' })
 
-const describe = ({ places }: TopicSide, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicAnswer => ({
+const describe = ({ places }: TopicDeps, { wantsTopicOperations }: Request, { caller }: Call, topic: KnownTopic): TopicResult => ({
   error: KAFKA_ERROR.none,
   name: topic.name,
   id: topic.id,
   partitions: Array.from({ length: topic.partitionCount }, (_, index) => ({ index, ...places.of(topic, index) })),
-  operations: wantsTopicOperations ? topicOperations(caller.rights, topic) : OPERATIONS_OMITTED,
+  operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
 })
 
-const respond = ({ brokers }: TopicSide, request: Request, { caller }: Call, topics: readonly TopicAnswer[]): Response => ({
+const respond = ({ brokers }: TopicDeps, request: Request, { caller }: Call, topics: readonly TopicResult[]): Response => ({
   brokers: brokers.addressesFor(caller),
   clusterId: brokers.clusterId,
   controllerId: controllerOf(brokers),

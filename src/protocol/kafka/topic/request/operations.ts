@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authorized operations (KIP-430): bit sets indexed by Kafka's ACL operation codes.
-import type { Rights } from '../../service.ts'
+import type { KafkaPermissions } from '../../service.ts'
 
 /** The client has not asked. */
 export const OPERATIONS_OMITTED = -(2 ** 31)
@@ -22,8 +22,11 @@ export const CLUSTER_OPERATIONS = CREATE | DESCRIBE | DESCRIBE_CONFIGS | IDEMPOT
 export const GROUP_OPERATIONS = READ | DELETE | DESCRIBE
 
 /** Operations on a topic that the client may describe, whether or not it exists. */
-export function topicOperations(rights: Rights, { name, filter }: { readonly name: string; readonly filter?: string | undefined }): number {
-  const { read, write } = rights.grants(name, filter)
+export function topicOperations(
+  permissions: KafkaPermissions,
+  { name, filter }: { readonly name: string; readonly filter?: string | undefined },
+): number {
+  const { read, write } = permissions.grants(name, filter)
   const managing = read && write ? DELETE | ALTER | ALTER_CONFIGS : 0
   return DESCRIBE | DESCRIBE_CONFIGS | (read ? READ : 0) | (write ? WRITE | CREATE : 0) | managing
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-topic results of the requests that modify topics.
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
-import type { Rights } from '../../service.ts'
+import type { KafkaPermissions } from '../../service.ts'
 import { notAuthorized, orTimeout, Refusal } from '../refusal.ts'
 import type { KafkaTopics } from '../topic.ts'
 
@@ -24,5 +24,5 @@ export const errorOf = (outcome: unknown): { readonly error: KafkaError; readonl
   outcome instanceof Refusal ? { error: outcome.error, message: outcome.message } : { error: KAFKA_ERROR.none, message: null }
 
 /** Also applies to missing topics, so an unauthorized client does not learn whether one exists. */
-export const checkManager = (rights: Rights, topics: KafkaTopics, name: string): Refusal | undefined =>
-  rights.mayManage(name, topics.byName(name)?.filter) ? undefined : notAuthorized()
+export const authorizeManage = (permissions: KafkaPermissions, topics: KafkaTopics, name: string): Refusal | undefined =>
+  permissions.mayManage(name, topics.byName(name)?.filter) ? undefined : notAuthorized()

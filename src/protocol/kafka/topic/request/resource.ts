@@ -3,8 +3,8 @@
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { Caller } from '../../service.ts'
 import { excerpt, Refusal } from '../refusal.ts'
-import type { ShownSetting } from '../setting/shown-settings.ts'
-import type { TopicSide } from '../topic-side.ts'
+import type { DescribedSetting } from '../setting/shown-settings.ts'
+import type { TopicDeps } from '../topic-side.ts'
 
 export const RESOURCE = Object.freeze({ topic: 2, broker: 4, brokerLogger: 8, group: 32 } as const)
 
@@ -19,7 +19,11 @@ export const unknownResource = (type: number): Refusal =>
   new Refusal(KAFKA_ERROR.invalidRequest, `Resources of type ${type} have no settings here; topics, brokers and groups have.`)
 
 /** `name`: the id of this broker, or empty for what all brokers share. */
-export function brokerSettings({ brokers, places, settings }: TopicSide, caller: Caller, name: string): readonly ShownSetting[] | Refusal {
+export function brokerSettings(
+  { brokers, places, settings }: TopicDeps,
+  caller: Caller,
+  name: string,
+): readonly DescribedSetting[] | Refusal {
   const replicationFactor = places.replicationFactor(undefined)
   if (name === '') return settings.ofBroker({ replicationFactor })
   if (name === String(brokers.self))
@@ -31,7 +35,9 @@ export function brokerSettings({ brokers, places, settings }: TopicSide, caller:
 }
 
 /** The same for all groups, including those that do not exist yet. */
-export function groupSettings({ settings }: TopicSide, { rights }: Caller, name: string): readonly ShownSetting[] | Refusal {
+export function groupSettings({ settings }: TopicDeps, { permissions }: Caller, name: string): readonly DescribedSetting[] | Refusal {
   if (name === '') return new Refusal(KAFKA_ERROR.invalidRequest, 'The name of a group must not be empty.')
-  return rights.seesGroup(name) ? settings.ofGroup() : new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
+  return permissions.canDescribeGroup(name)
+    ? settings.ofGroup()
+    : new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
 }

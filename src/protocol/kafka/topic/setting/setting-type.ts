@@ -15,7 +15,7 @@ export interface SettingType {
 export const INT_MAX = 2n ** 31n - 1n
 export const LONG_MAX = 2n ** 63n - 1n
 
-const whole =
+const integer =
   (code: SettingType['code'], highest: bigint) =>
   (min = -highest - 1n, max = highest): SettingType => ({
     code,
@@ -23,8 +23,8 @@ const whole =
     read: (text) => (/^[+-]?\d{1,20}$/.test(text) && BigInt(text) >= min && BigInt(text) <= max ? String(BigInt(text)) : undefined),
   })
 
-export const int = whole(SETTING_TYPE.int, INT_MAX)
-export const long = whole(SETTING_TYPE.long, LONG_MAX)
+export const int = integer(SETTING_TYPE.int, INT_MAX)
+export const long = integer(SETTING_TYPE.long, LONG_MAX)
 
 export const ratio: SettingType = {
   code: SETTING_TYPE.double,

@@ -5,7 +5,7 @@ import { buildConfig, type Config, keysOf, SCHEMA } from '#base/config/schema'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
 import { advertisedListeners } from '../../cluster/advertised.ts'
 import { SETTING_TYPE, type SettingType } from './setting-type.ts'
-import { type OwnSettings, TOPIC_SETTINGS } from './topic-settings.ts'
+import { TOPIC_SETTINGS, type TopicOverrides } from './topic-settings.ts'
 
 /** As DescribeConfigs numbers them. */
 export const SOURCE = Object.freeze({ topic: 1, node: 4, builtIn: 5 } as const)
@@ -16,7 +16,7 @@ export interface SettingValue {
   readonly source: (typeof SOURCE)[keyof typeof SOURCE]
 }
 
-export interface ShownSetting extends SettingValue {
+export interface DescribedSetting extends SettingValue {
   readonly type: SettingType['code']
   readonly isReadOnly: boolean
   /** The effective value and its fallbacks, in order of precedence. */
@@ -25,7 +25,7 @@ export interface ShownSetting extends SettingValue {
 }
 
 /** What only the running node knows. */
-export interface BrokerFacts {
+export interface BrokerInfo {
   /** The default replication factor. */
   readonly replicationFactor: number
   /** Absent for the settings that all brokers share. */
@@ -44,7 +44,7 @@ const WITHOUT_BUILT_IN_VALUE: ReadonlySet<string> = new Set([
 ])
 const NO_EFFECT = 'Kept and shown, but without effect in RobustMQ.'
 
-export class ShownSettings {
+export class SettingDescriber {
   readonly #config: () => Config
   #builtIn: Config | undefined
 
@@ -53,9 +53,9 @@ export class ShownSettings {
   }
 
   /** Sorted by name. */
-  ofTopic(own: OwnSettings, isReadOnly: boolean): readonly ShownSetting[] {
-    return [...TOPIC_SETTINGS].map(([name, { type, usual, brokerName, effect }]) => {
-      const inherited = this.#inherited(brokerName ?? name, usual)
+  ofTopic(own: TopicOverrides, isReadOnly: boolean): readonly DescribedSetting[] {
+    return [...TOPIC_SETTINGS].map(([name, { type, defaultValue, brokerName, effect }]) => {
+      const inherited = this.#inherited(brokerName ?? name, defaultValue)
       const set = own[name] === undefined ? [] : [{ name, value: own[name], source: SOURCE.topic }]
       const isSynonym = brokerName !== undefined && (inherited.source === SOURCE.node || !WITHOUT_BUILT_IN_VALUE.has(brokerName))
       const synonyms = isSynonym ? [...set, inherited] : set
@@ -64,7 +64,7 @@ export class ShownSettings {
   }
 
   /** The configs that tools are known to request, plus topic defaults, sorted by name. */
-  ofBroker({ replicationFactor, node }: BrokerFacts): readonly ShownSetting[] {
+  ofBroker({ replicationFactor, node }: BrokerInfo): readonly DescribedSetting[] {
     const { boolean, string, int, long } = SETTING_TYPE
     const shown = this.#readOnly.bind(this)
     const ofNode =
@@ -77,7 +77,9 @@ export class ShownSettings {
           ]
     return [
       ...ofNode,
-      ...[...TOPIC_SETTINGS.values()].flatMap(({ brokerName, type, usual }) => (brokerName ? [shown(brokerName, type.code, usual)] : [])),
+      ...[...TOPIC_SETTINGS.values()].flatMap(({ brokerName, type, defaultValue }) =>
+        brokerName ? [shown(brokerName, type.code, defaultValue)] : [],
+      ),
       shown('auto.create.topics.enable', boolean, ({ kafka }) => kafka.autoCreateTopics),
       shown('default.replication.factor', int, () => replicationFactor),
       shown('delete.topic.enable', boolean, () => true),
@@ -93,14 +95,14 @@ export class ShownSettings {
   }
 
   /** Configs of KIP-848 groups, sorted by name. */
-  ofGroup(): readonly ShownSetting[] {
+  ofGroup(): readonly DescribedSetting[] {
     return [
       this.#readOnly('consumer.heartbeat.interval.ms', SETTING_TYPE.int, ({ kafka }) => heartbeatIntervalOf(kafka)),
       this.#readOnly('consumer.session.timeout.ms', SETTING_TYPE.int, ({ kafka }) => kafka.consumerSessionTimeout),
     ]
   }
 
-  #readOnly(name: string, type: SettingType['code'], valueIn: (config: Config) => unknown): ShownSetting {
+  #readOnly(name: string, type: SettingType['code'], valueIn: (config: Config) => unknown): DescribedSetting {
     const value = this.#inherited(name, (config) => String(valueIn(config)))
     return { ...value, type, isReadOnly: true, synonyms: [value], documentation: null }
   }

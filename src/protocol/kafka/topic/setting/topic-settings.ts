@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka's topic configs. All are validated and stored for tool compatibility; only those with an `effect` change behaviour.
 import type { Config } from '#base/config/schema'
-import type { PartitionKeeping } from '#contract/client/partition-client'
+import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { excerpt, Refusal } from '../refusal.ts'
 import type { ProduceRules } from '../topic.ts'
 import { flag, int, itemsOf, LONG_MAX, listLike, long, oneOf, ratio, SETTING_TYPE, type SettingType, textLike } from './setting-type.ts'
 
 /** A topic's overrides, by config name. */
-export type OwnSettings = Readonly<Record<string, string>>
+export type TopicOverrides = Readonly<Record<string, string>>
 
 export interface TopicSetting {
   readonly type: SettingType
-  readonly usual: (config: Config) => string
+  readonly defaultValue: (config: Config) => string
   /** The broker config that supplies the default. */
   readonly brokerName: string | undefined
   /** Undefined for one that is only kept and shown. */
@@ -34,14 +34,19 @@ const REPLICA_LIST = listLike(/^(\*|\d+:\d+)$/, 'a list of partition:broker, or 
 
 function setting(
   type: SettingType,
-  usual: string | number | bigint | boolean | ((config: Config) => number),
+  defaultValue: string | number | bigint | boolean | ((config: Config) => number),
   brokerName?: string,
   effect?: string,
 ): TopicSetting {
-  return { type, usual: (config) => String(typeof usual === 'function' ? usual(config) : usual), brokerName, effect }
+  return {
+    type,
+    defaultValue: (config) => String(typeof defaultValue === 'function' ? defaultValue(config) : defaultValue),
+    brokerName,
+    effect,
+  }
 }
 
-const ACTING = {
+const EFFECTIVE = {
   'cleanup.policy': setting(
     listLike(/^(compact|delete)$/, 'compact, delete or both'),
     'delete',
@@ -83,7 +88,7 @@ const ACTING = {
   ),
 }
 
-const KEPT_ONLY = {
+const STORED_ONLY = {
   'compression.gzip.level': setting(int(-1n, 9n), -1, 'compression.gzip.level'),
   'compression.lz4.level': setting(int(1n, 17n), 9, 'compression.lz4.level'),
   'compression.type': setting(oneOf('uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'), 'producer', 'compression.type'),
@@ -113,14 +118,14 @@ const KEPT_ONLY = {
   'unclean.leader.election.enable': setting(flag, false, 'unclean.leader.election.enable'),
 }
 
-const ALL = { ...ACTING, ...KEPT_ONLY }
+const ALL = { ...EFFECTIVE, ...STORED_ONLY }
 
 /** Sorted by name. */
 export const TOPIC_SETTINGS: ReadonlyMap<string, TopicSetting> = new Map(Object.entries(ALL).sort(([a], [b]) => (a < b ? -1 : 1)))
 
 /** Applies all of `changes` or none. */
-export function changeSettings(own: OwnSettings, changes: readonly SettingChange[], config: Config): OwnSettings | Refusal {
-  const changed = new Map(Object.entries(own))
+export function changeSettings(overrides: TopicOverrides, changes: readonly SettingChange[], config: Config): TopicOverrides | Refusal {
+  const changed = new Map(Object.entries(overrides))
   const named = new Set<string>()
   for (const change of changes) {
     const { name } = change
@@ -128,35 +133,37 @@ export function changeSettings(own: OwnSettings, changes: readonly SettingChange
     if (known === undefined) return invalid(`Unknown topic config name: ${excerpt(name)}`)
     if (named.has(name)) return new Refusal(KAFKA_ERROR.invalidRequest, `The setting ${name} is named more than once.`)
     named.add(name)
-    const value = change.operation === 'delete' ? undefined : valueAfter(change, known.type, changed.get(name) ?? known.usual(config))
+    const value =
+      change.operation === 'delete' ? undefined : valueAfter(change, known.type, changed.get(name) ?? known.defaultValue(config))
     if (value instanceof Refusal) return value
     if (value === undefined) changed.delete(name)
     else changed.set(name, value)
   }
   const settings = Object.fromEntries(changed)
   if (JSON.stringify(settings).length > SETTINGS_LENGTH_MAX) return invalid(`The settings have more than ${SETTINGS_LENGTH_MAX} bytes.`)
-  const lagOf = (name: keyof typeof ALL): bigint => BigInt(inForce(settings, name, config))
+  const lagOf = (name: keyof typeof ALL): bigint => BigInt(effectiveValue(settings, name, config))
   if (lagOf('min.compaction.lag.ms') > lagOf('max.compaction.lag.ms')) {
     return invalid('min.compaction.lag.ms is above max.compaction.lag.ms.')
   }
   return settings
 }
 
-export function produceRulesOf(own: OwnSettings, config: Config): ProduceRules {
+export function produceRulesOf(overrides: TopicOverrides, config: Config): ProduceRules {
   return {
     ...(!config.kafka.validateCompressed && { trustsCompressed: true }),
-    batchBytesMax: Number(inForce(own, 'max.message.bytes', config)),
-    isCompacted: hasPolicy(own, 'compact', config),
-    hasAppendTime: inForce(own, 'message.timestamp.type', config) === 'LogAppendTime',
+    batchBytesMax: Number(effectiveValue(overrides, 'max.message.bytes', config)),
+    isCompacted: hasPolicy(overrides, 'compact', config),
+    hasAppendTime: effectiveValue(overrides, 'message.timestamp.type', config) === 'LogAppendTime',
   }
 }
 
 /** Time and size retention apply only with the "delete" policy: Kafka Connect and Schema Registry keep their state in compacted topics. */
-export function keepingOf(own: OwnSettings, config: Config): PartitionKeeping {
-  const numberOf = (name: keyof typeof ACTING): number => Math.min(Number(inForce(own, name, config)), Number.MAX_SAFE_INTEGER)
+export function retentionOf(overrides: TopicOverrides, config: Config): PartitionRetentionPolicy {
+  const numberOf = (name: keyof typeof EFFECTIVE): number =>
+    Math.min(Number(effectiveValue(overrides, name, config)), Number.MAX_SAFE_INTEGER)
   // To Kafka a limit of 0 keeps nothing; to the logs it is no limit.
-  const limitOf = (name: keyof typeof ACTING): number =>
-    hasPolicy(own, 'delete', config) && numberOf(name) >= 0 ? Math.max(numberOf(name), 1) : 0
+  const limitOf = (name: keyof typeof EFFECTIVE): number =>
+    hasPolicy(overrides, 'delete', config) && numberOf(name) >= 0 ? Math.max(numberOf(name), 1) : 0
   const compaction = {
     lagMinMs: numberOf('min.compaction.lag.ms'),
     lagMaxMs: numberOf('max.compaction.lag.ms'),
@@ -166,14 +173,15 @@ export function keepingOf(own: OwnSettings, config: Config): PartitionKeeping {
   return {
     maxAgeMs: limitOf('retention.ms'),
     maxBytes: limitOf('retention.bytes'),
-    compaction: hasPolicy(own, 'compact', config) ? compaction : undefined,
+    compaction: hasPolicy(overrides, 'compact', config) ? compaction : undefined,
   }
 }
 
-export const hasPolicy = (own: OwnSettings, policy: 'compact' | 'delete', config: Config): boolean =>
-  itemsOf(inForce(own, 'cleanup.policy', config)).includes(policy)
+export const hasPolicy = (overrides: TopicOverrides, policy: 'compact' | 'delete', config: Config): boolean =>
+  itemsOf(effectiveValue(overrides, 'cleanup.policy', config)).includes(policy)
 
-const inForce = (own: OwnSettings, name: keyof typeof ALL, config: Config): string => own[name] ?? ALL[name].usual(config)
+const effectiveValue = (overrides: TopicOverrides, name: keyof typeof ALL, config: Config): string =>
+  overrides[name] ?? ALL[name].defaultValue(config)
 
 const invalid = (message: string): Refusal => new Refusal(KAFKA_ERROR.invalidConfig, message)
 

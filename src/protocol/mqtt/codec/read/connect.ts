@@ -9,7 +9,7 @@
 // Sections in inner brackets are in MQTT 5 only.
 import { EXPIRY_NEVER, type Will } from '#contract/record/session'
 import { type ConnectPacket, PACKET_SIZE_UNLIMITED, type ProtocolVersion } from '../packet.ts'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import type { TopicLimits } from '../text.ts'
 import { FieldReader, PropertyValues } from './field-reader.ts'
@@ -42,7 +42,7 @@ export const CONNECT_BEGINNING_SIZE = 2 + 'MQIsdp'.length + 1
  * The protocol version in which to answer a CONNECT, even a malformed one; 0 if it is not MQTT. A future level is answered in the
  * version whose fields it has, and an invalid low level in 3.1.1.
  */
-export function connectDialect(bytes: Buffer, start: number, end: number): ProtocolVersion | 0 {
+export function replyVersionOf(bytes: Buffer, start: number, end: number): ProtocolVersion | 0 {
   if (end - start < 3) return 0
   const levelAt = start + 2 + bytes.readUInt16BE(start)
   // The shortest name and a level: four letters, one byte.
@@ -71,15 +71,15 @@ export function decodeConnect(
   end: number,
   cursor: PropertyCursor,
   limits: TopicLimits,
-): ConnectPacket | ProtocolProblem {
+): ConnectPacket | ProtocolViolation {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const versions = NAMES.get(fields.text())
-  if (versions === undefined) fields.fail(PROBLEM.protocolName)
+  if (versions === undefined) fields.fail(VIOLATION.protocolName)
   const level = fields.uint8()
   const version = versionOf(versions, level)
-  if (version === undefined) fields.fail(PROBLEM.protocolVersion)
+  if (version === undefined) fields.fail(VIOLATION.protocolVersion)
   const packet = readFields(fields, version ?? 4, level >= BRIDGE_FLAG)
-  return fields.problem ?? packet
+  return fields.violation ?? packet
 }
 
 const versionOf = (versions: readonly ProtocolVersion[] = [], level: number): ProtocolVersion | undefined =>
@@ -88,8 +88,8 @@ const versionOf = (versions: readonly ProtocolVersion[] = [], level: number): Pr
 /** Reads the fields after the level. The values are meaningless after a violation. */
 function readFields(fields: FieldReader, version: ProtocolVersion, isBridge: boolean): ConnectPacket {
   const flags = fields.uint8()
-  const problem = flagsProblem(flags, version)
-  if (problem !== undefined) fields.fail(problem)
+  const violation = flagsViolation(flags, version)
+  if (violation !== undefined) fields.fail(violation)
   const keepAliveSeconds = fields.uint16()
   const properties = version === 5 ? fields.properties(ALLOWED.connect) : new PropertyValues()
   const clientId = fields.text()
@@ -100,7 +100,7 @@ function readFields(fields: FieldReader, version: ProtocolVersion, isBridge: boo
   const cleanStart = (flags & FLAG.cleanStart) !== 0
   const authenticationMethod = properties.text(PROPERTY.authenticationMethod)
   const authenticationData = properties.binary(PROPERTY.authenticationData)
-  if (authenticationData !== undefined && authenticationMethod === undefined) fields.fail(PROBLEM.authenticationMethod)
+  if (authenticationData !== undefined && authenticationMethod === undefined) fields.fail(VIOLATION.authenticationMethod)
   return {
     version,
     isBridge,
@@ -122,12 +122,12 @@ function readFields(fields: FieldReader, version: ProtocolVersion, isBridge: boo
   }
 }
 
-function flagsProblem(flags: number, version: ProtocolVersion): ProtocolProblem | undefined {
+function flagsViolation(flags: number, version: ProtocolVersion): ProtocolViolation | undefined {
   // 3.1 leaves the bit open, and some of its clients set it.
-  if (version !== 3 && (flags & FLAG.reserved) !== 0) return PROBLEM.connectReserved
+  if (version !== 3 && (flags & FLAG.reserved) !== 0) return VIOLATION.connectReserved
   const hasWill = (flags & FLAG.will) !== 0
-  if (hasWill ? (flags & FLAG.willQos) === FLAG.willQos : (flags & (FLAG.willQos | FLAG.willRetain)) !== 0) return PROBLEM.willFlags
-  if (version !== 5 && (flags & (FLAG.userName | FLAG.password)) === FLAG.password) return PROBLEM.passwordAlone
+  if (hasWill ? (flags & FLAG.willQos) === FLAG.willQos : (flags & (FLAG.willQos | FLAG.willRetain)) !== 0) return VIOLATION.willFlags
+  if (version !== 5 && (flags & (FLAG.userName | FLAG.password)) === FLAG.password) return VIOLATION.passwordAlone
   return undefined
 }
 

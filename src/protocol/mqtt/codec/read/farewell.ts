@@ -4,7 +4,7 @@
 //   DISCONNECT, AUTH := [reason code u8 [properties]]
 
 import type { AuthPacket, DisconnectPacket, ProtocolVersion } from '../packet.ts'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import { isReasonFor, REASON, REASON_USE } from '../reason-code.ts'
 import type { TopicLimits } from '../text.ts'
@@ -18,16 +18,16 @@ export function decodeDisconnect(
   version: ProtocolVersion,
   cursor: PropertyCursor,
   limits: TopicLimits,
-): DisconnectPacket | ProtocolProblem {
+): DisconnectPacket | ProtocolViolation {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const isShort = version !== 5 || fields.isAtEnd
   const reasonCode = isShort ? REASON.normalDisconnection : fields.uint8()
   const properties = isShort || fields.isAtEnd ? new PropertyValues() : fields.properties(ALLOWED.disconnect)
-  if (!isReasonFor(REASON_USE.disconnect, reasonCode)) fields.fail(PROBLEM.reasonCode)
-  if (properties.binary(PROPERTY.serverReference) !== undefined) fields.fail(PROBLEM.propertyDirection)
+  if (!isReasonFor(REASON_USE.disconnect, reasonCode)) fields.fail(VIOLATION.reasonCode)
+  if (properties.binary(PROPERTY.serverReference) !== undefined) fields.fail(VIOLATION.propertyDirection)
   fields.finish()
   return (
-    fields.problem ?? {
+    fields.violation ?? {
       reasonCode,
       sessionExpirySeconds: properties.number(PROPERTY.sessionExpiryInterval),
       reasonString: properties.text(PROPERTY.reasonString),
@@ -43,15 +43,15 @@ export function decodeAuth(
   end: number,
   cursor: PropertyCursor,
   limits: TopicLimits,
-): AuthPacket | ProtocolProblem {
+): AuthPacket | ProtocolViolation {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const reasonCode = fields.isAtEnd ? REASON.success : fields.uint8()
   const properties = fields.isAtEnd ? new PropertyValues() : fields.properties(ALLOWED.auth)
-  if (!isReasonFor(REASON_USE.auth, reasonCode)) fields.fail(PROBLEM.reasonCode)
+  if (!isReasonFor(REASON_USE.auth, reasonCode)) fields.fail(VIOLATION.reasonCode)
   fields.finish()
   const authenticationMethod = properties.text(PROPERTY.authenticationMethod)
-  if (fields.problem !== undefined) return fields.problem
-  if (authenticationMethod === undefined) return PROBLEM.authenticationMissing
+  if (fields.violation !== undefined) return fields.violation
+  if (authenticationMethod === undefined) return VIOLATION.authenticationMissing
   return {
     reasonCode,
     authenticationMethod,

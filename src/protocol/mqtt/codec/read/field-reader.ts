@@ -3,9 +3,9 @@
 // for errors only once, at the end.
 import { countLevels } from '#base/topic-filter'
 import type { UserProperty } from '../packet.ts'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { isForwardedProperty, isNumberProperty, PROPERTY, type PropertyCursor } from '../property.ts'
-import { isText, type TopicLimits, topicProblem } from '../text.ts'
+import { isText, type TopicLimits, topicViolation } from '../text.ts'
 
 const EMPTY = Buffer.alloc(0)
 /** These properties are decoded in one go, unlike those of a PUBLISH, which are passed on as bytes. */
@@ -50,7 +50,7 @@ export class FieldReader {
   readonly #end: number
   #at: number
   #filterLevels = 0
-  problem: ProtocolProblem | undefined
+  violation: ProtocolViolation | undefined
 
   constructor(bytes: Buffer, start: number, end: number, cursor: PropertyCursor, limits: TopicLimits) {
     this.bytes = bytes
@@ -64,8 +64,8 @@ export class FieldReader {
     return this.#at === this.#end
   }
 
-  fail(problem: ProtocolProblem): void {
-    this.problem ??= problem
+  fail(violation: ProtocolViolation): void {
+    this.violation ??= violation
     this.#at = this.#end
   }
 
@@ -79,7 +79,7 @@ export class FieldReader {
 
   packetId(): number {
     const packetId = this.uint16()
-    if (packetId === 0) this.fail(PROBLEM.packetId)
+    if (packetId === 0) this.fail(VIOLATION.packetId)
     return packetId
   }
 
@@ -92,14 +92,14 @@ export class FieldReader {
   text(): string {
     const start = this.#content()
     const end = this.#at
-    return this.#decode(start, end, isText(this.bytes, start, end) ? undefined : PROBLEM.text)
+    return this.#decode(start, end, isText(this.bytes, start, end) ? undefined : VIOLATION.text)
   }
 
   /** A topic name, which is not empty. */
   topic(): string {
     const start = this.#content()
     const end = this.#at
-    return this.#decode(start, end, start === end ? PROBLEM.topicEmpty : topicProblem(this.bytes, start, end, this.#limits))
+    return this.#decode(start, end, start === end ? VIOLATION.topicEmpty : topicViolation(this.bytes, start, end, this.#limits))
   }
 
   /** Reads a topic filter and checks its encoding and depth, but not its wildcards. */
@@ -108,39 +108,39 @@ export class FieldReader {
     const end = this.#at
     const filter = this.#decode(start, end, undefined)
     // A packet may hold 16 MiB of filters, so UTF-8 is validated only when a cheap test leaves doubt.
-    if ((filter.includes('\0') || filter.includes('\ufffd')) && !isText(this.bytes, start, end)) this.fail(PROBLEM.text)
+    if ((filter.includes('\0') || filter.includes('\ufffd')) && !isText(this.bytes, start, end)) this.fail(VIOLATION.text)
     const levels = countLevels(filter)
-    if (levels > this.#limits.topicLevelsMax) this.fail(PROBLEM.filterShape)
+    if (levels > this.#limits.topicLevelsMax) this.fail(VIOLATION.filterShape)
     this.#filterLevels += levels
-    if (this.#filterLevels > FILTER_LEVELS_MAX) this.fail(PROBLEM.filterLevels)
-    return this.problem === undefined ? filter : ''
+    if (this.#filterLevels > FILTER_LEVELS_MAX) this.fail(VIOLATION.filterLevels)
+    return this.violation === undefined ? filter : ''
   }
 
   /** Reads a property section. `forwarded` may be called afterwards. */
   properties(allowed: number): PropertyValues {
     const values = new PropertyValues()
-    if (this.problem !== undefined) return values
+    if (this.violation !== undefined) return values
     const cursor = this.#cursor
     if (cursor.open(this.bytes, this.#at, this.#end, allowed)) {
       if (cursor.sectionEnd - cursor.sectionStart > PROPERTY_BYTES_MAX) {
-        this.fail(PROBLEM.propertiesSize)
+        this.fail(VIOLATION.propertiesSize)
         return values
       }
       while (cursor.next()) values.add(cursor, this.bytes)
     }
-    if (cursor.problem === undefined) this.#at = cursor.sectionEnd
-    else this.fail(cursor.problem)
+    if (cursor.violation === undefined) this.#at = cursor.sectionEnd
+    else this.fail(cursor.violation)
     return values
   }
 
   /** The forwardable properties of the last section read. */
   forwarded(): Buffer {
-    return this.problem === undefined ? this.#cursor.forwarded() : EMPTY
+    return this.violation === undefined ? this.#cursor.forwarded() : EMPTY
   }
 
   /** Fails if unread bytes remain. */
   finish(): void {
-    if (!this.isAtEnd) this.fail(PROBLEM.trailing)
+    if (!this.isAtEnd) this.fail(VIOLATION.trailing)
   }
 
   /** Skips length-prefixed content and returns its start. Truncated content counts as empty. */
@@ -149,14 +149,14 @@ export class FieldReader {
     return this.#take(length) ? this.#at - length : this.#at
   }
 
-  #decode(start: number, end: number, problem: ProtocolProblem | undefined): string {
-    if (problem !== undefined) this.fail(problem)
-    return this.problem === undefined ? this.bytes.toString('utf8', start, end) : ''
+  #decode(start: number, end: number, violation: ProtocolViolation | undefined): string {
+    if (violation !== undefined) this.fail(violation)
+    return this.violation === undefined ? this.bytes.toString('utf8', start, end) : ''
   }
 
   #take(size: number): boolean {
-    if (this.problem === undefined && this.#at + size > this.#end) this.fail(PROBLEM.truncated)
-    if (this.problem !== undefined) return false
+    if (this.violation === undefined && this.#at + size > this.#end) this.fail(VIOLATION.truncated)
+    if (this.violation !== undefined) return false
     this.#at += size
     return true
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The fixed header: type, flags, remaining length (MQTT 5 section 2.1).
 import { PACKET } from '../packet.ts'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 
 const TYPE_OF = new Uint8Array(256)
 for (const type of [PACKET.connect, PACKET.puback, PACKET.pubrec, PACKET.pubcomp, PACKET.pingreq, PACKET.disconnect, PACKET.auth])
@@ -23,11 +23,11 @@ export function repeatedTypeOf(first: number): number {
 const SERVER_TYPES: readonly number[] = [PACKET.connack, PACKET.suback, PACKET.unsuback, PACKET.pingresp]
 
 /** Why a first byte has no type. */
-export function headerProblem(first: number): ProtocolProblem {
+export function headerViolation(first: number): ProtocolViolation {
   const type = first >> 4
-  if (type === PACKET.publish) return (first & 0x06) === 0x06 ? PROBLEM.publishQos : PROBLEM.publishDup
-  if (type === 0) return PROBLEM.packetType
-  return SERVER_TYPES.includes(type) ? PROBLEM.fromServerOnly : PROBLEM.headerFlags
+  if (type === PACKET.publish) return (first & 0x06) === 0x06 ? VIOLATION.publishQos : VIOLATION.publishDup
+  if (type === 0) return VIOLATION.packetType
+  return SERVER_TYPES.includes(type) ? VIOLATION.fromServerOnly : VIOLATION.headerFlags
 }
 
 /** The size of the packet whose first `size` bytes are in `bytes`. While its fixed header is incomplete, returns `size + 1`. */

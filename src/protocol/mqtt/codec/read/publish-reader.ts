@@ -4,7 +4,7 @@
 //   PUBLISH := topic text | [packet id u16, QoS > 0] | [properties, MQTT 5] | payload
 import { getUint16 } from '#base/binary/bytes'
 import type { ProtocolVersion, PublishView } from '../packet.ts'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import type { TopicLimits } from '../text.ts'
 import { TopicCache } from './topic-cache.ts'
@@ -39,11 +39,11 @@ export class PublishReader implements PublishView {
   }
 
   /** Reads the PUBLISH whose body is `bytes[start, end)`. The flags in `first`, its first byte, are known to be valid. */
-  read(bytes: Buffer, first: number, start: number, end: number, version: ProtocolVersion): ProtocolProblem | undefined {
+  read(bytes: Buffer, first: number, start: number, end: number, version: ProtocolVersion): ProtocolViolation | undefined {
     let at = start + 2
-    if (at > end) return PROBLEM.truncated
+    if (at > end) return VIOLATION.truncated
     at += getUint16(bytes, start)
-    if (at > end) return PROBLEM.truncated
+    if (at > end) return VIOLATION.truncated
     this.bytes = bytes
     this.topicStart = start + 2
     this.topicEnd = at
@@ -53,9 +53,9 @@ export class PublishReader implements PublishView {
     this.retain = (first & 0x01) !== 0
     this.packetId = 0
     if (qos !== 0) {
-      if (at + 2 > end) return PROBLEM.truncated
+      if (at + 2 > end) return VIOLATION.truncated
       this.packetId = getUint16(bytes, at)
-      if (this.packetId === 0) return PROBLEM.packetId
+      if (this.packetId === 0) return VIOLATION.packetId
       at += 2
     }
     this.propertiesStart = at
@@ -66,7 +66,7 @@ export class PublishReader implements PublishView {
     return this.#topics.check(bytes, this.topicStart, this.topicEnd)
   }
 
-  #readProperties(bytes: Buffer, at: number, end: number): ProtocolProblem | undefined {
+  #readProperties(bytes: Buffer, at: number, end: number): ProtocolViolation | undefined {
     this.topicAlias = 0
     this.messageExpirySeconds = -1
     this.headers = EMPTY
@@ -75,13 +75,13 @@ export class PublishReader implements PublishView {
       return this.#topics.check(bytes, this.topicStart, this.topicEnd)
     }
     const cursor = this.#cursor
-    if (!cursor.open(bytes, at, end, ALLOWED.publish)) return cursor.problem
+    if (!cursor.open(bytes, at, end, ALLOWED.publish)) return cursor.violation
     while (cursor.next()) {
       if (cursor.id === PROPERTY.topicAlias) this.topicAlias = cursor.value
       else if (cursor.id === PROPERTY.messageExpiryInterval) this.messageExpirySeconds = cursor.value
-      else if (cursor.id === PROPERTY.subscriptionIdentifier) return PROBLEM.propertyDirection // [MQTT-3.3.4-6]
+      else if (cursor.id === PROPERTY.subscriptionIdentifier) return VIOLATION.propertyDirection // [MQTT-3.3.4-6]
     }
-    if (cursor.problem !== undefined) return cursor.problem
+    if (cursor.violation !== undefined) return cursor.violation
     this.headers = cursor.forwarded()
     this.propertiesStart = cursor.sectionStart
     this.propertiesEnd = this.payloadStart = cursor.sectionEnd

@@ -6,12 +6,12 @@
 
 import { getUint16 } from '#base/binary/bytes'
 import { type AckType, PACKET, type PacketHandler, type ProtocolVersion } from '../packet.ts'
-import { PROBLEM, ProtocolProblem } from '../problem.ts'
+import { ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PropertyCursor } from '../property.ts'
 import { isReasonFor, REASON_USE } from '../reason-code.ts'
-import { CONNECT_BEGINNING_SIZE, connectDialect, decodeConnect } from './connect.ts'
+import { CONNECT_BEGINNING_SIZE, decodeConnect, replyVersionOf } from './connect.ts'
 import { decodeAuth, decodeDisconnect } from './farewell.ts'
-import { frameSize, headerProblem, packetTypeOf, repeatedTypeOf } from './frame.ts'
+import { frameSize, headerViolation, packetTypeOf, repeatedTypeOf } from './frame.ts'
 import { PublishReader } from './publish-reader.ts'
 import { bridgeRequest, decodeSubscribe, decodeUnsubscribe, type FilterLimits } from './subscribe.ts'
 
@@ -39,7 +39,7 @@ export const READER_LIMITS: ReaderLimits = Object.freeze({
 
 const OPEN = 0
 const PAUSED = 1
-const DEAD = 2
+const STOPPED = 2
 
 /** Minimum size of the buffer for a partial packet. An empty buffer above CARRY_KEPT_MAX is released. */
 const CARRY_SIZE_MIN = 128
@@ -113,7 +113,7 @@ export class PacketReader {
 
   /** Parses a chunk. Any bytes needed later are copied. */
   push(chunk: Buffer): void {
-    if (this.#state === DEAD) return
+    if (this.#state === STOPPED) return
     if (this.#state === PAUSED) this.#keep(chunk)
     else if (this.#carryEnd === 0) this.#run(chunk, 0, chunk.length)
     else this.#completeCarried(chunk)
@@ -171,13 +171,13 @@ export class PacketReader {
 
   /** Stops for good and discards any remaining input. */
   stop(): void {
-    this.#state = DEAD
+    this.#state = STOPPED
     this.#dropCarry()
   }
 
-  #fail(problem: ProtocolProblem): void {
+  #fail(violation: ProtocolViolation): void {
     this.stop()
-    this.#handler.onMalformed(problem)
+    this.#handler.onMalformed(violation)
   }
 
   /** Delivers the packets in `bytes[start, end)` and buffers the rest. */
@@ -185,7 +185,7 @@ export class PacketReader {
     this.#isBusy = true
     const at = this.#deliverAll(bytes, start, end)
     this.#isBusy = false
-    if (at === end || this.#state === DEAD) return
+    if (at === end || this.#state === STOPPED) return
     if (this.#state === PAUSED) {
       // Not copied here, because buffered input may be paused many times.
       this.#carry = bytes
@@ -232,16 +232,16 @@ export class PacketReader {
   }
 
   #refuse(first: number, type: number): void {
-    if (!this.#isConnected) this.#fail(PROBLEM.connectFirst)
-    else this.#fail(type === PACKET.connect ? PROBLEM.connectTwice : headerProblem(first))
+    if (!this.#isConnected) this.#fail(VIOLATION.connectFirst)
+    else this.#fail(type === PACKET.connect ? VIOLATION.connectTwice : headerViolation(first))
   }
 
   /** Refuses an oversized packet. For a CONNECT, waits for the protocol level first, which the reply needs. */
   #refuseLarge(bytes: Buffer, start: number, limit: number): void {
-    if (this.#isConnected) this.#fail(PROBLEM.packetSize)
+    if (this.#isConnected) this.#fail(VIOLATION.packetSize)
     else if (limit - start >= CONNECT_BEGINNING_SIZE) {
-      this.#version = connectDialect(bytes, start, limit)
-      this.#fail(PROBLEM.connectSize)
+      this.#version = replyVersionOf(bytes, start, limit)
+      this.#fail(VIOLATION.connectSize)
     }
   }
 
@@ -259,80 +259,80 @@ export class PacketReader {
       this.#length = length
       this.#isPadded = byte === 0
       if (!this.#isPadded || this.#version !== 5) return at + size + 1
-      this.#fail(PROBLEM.variableInteger)
+      this.#fail(VIOLATION.variableInteger)
       return 0
     }
-    this.#fail(PROBLEM.remainingLength)
+    this.#fail(VIOLATION.remainingLength)
     return 0
   }
 
   #deliver(type: number, first: number, bytes: Buffer, start: number, end: number): void {
     this.#packetCount++
-    let problem: ProtocolProblem | undefined
+    let violation: ProtocolViolation | undefined
     if (type === PACKET.publish) {
       this.#publish ??= new PublishReader(this.#cursor, this.#limits)
-      problem = this.#publish.read(bytes, first, start, end, this.#version as ProtocolVersion)
-      if (problem === undefined) this.#handler.onPublish(this.#publish)
-    } else if (type >= PACKET.puback && type <= PACKET.pubcomp) problem = this.#deliverAck(type as AckType, bytes, start, end)
-    else problem = this.#deliverOther(type, bytes, start, end)
-    if (problem !== undefined) this.#fail(problem)
+      violation = this.#publish.read(bytes, first, start, end, this.#version as ProtocolVersion)
+      if (violation === undefined) this.#handler.onPublish(this.#publish)
+    } else if (type >= PACKET.puback && type <= PACKET.pubcomp) violation = this.#deliverAck(type as AckType, bytes, start, end)
+    else violation = this.#deliverOther(type, bytes, start, end)
+    if (violation !== undefined) this.#fail(violation)
   }
 
   /** PUBACK, PUBREC, PUBREL, PUBCOMP := packet id u16 | [reason code u8 [properties]]        in brackets: MQTT 5 only */
-  #deliverAck(type: AckType, bytes: Buffer, start: number, end: number): ProtocolProblem | undefined {
+  #deliverAck(type: AckType, bytes: Buffer, start: number, end: number): ProtocolViolation | undefined {
     const size = end - start
-    if (size < 2) return PROBLEM.truncated
+    if (size < 2) return VIOLATION.truncated
     const packetId = getUint16(bytes, start)
-    if (packetId === 0) return PROBLEM.packetId
+    if (packetId === 0) return VIOLATION.packetId
     let reasonCode = 0
     if (size > 2) {
-      if (this.#version !== 5) return PROBLEM.trailing
+      if (this.#version !== 5) return VIOLATION.trailing
       reasonCode = bytes[start + 2] as number
       const use = type < PACKET.pubrel ? REASON_USE.pubackPubrec : REASON_USE.pubrelPubcomp
-      if (!isReasonFor(use, reasonCode)) return PROBLEM.reasonCode
+      if (!isReasonFor(use, reasonCode)) return VIOLATION.reasonCode
     }
     if (size > 3) {
       const cursor = this.#cursor
       if (cursor.open(bytes, start + 3, end, ALLOWED.ack)) while (cursor.next());
-      if (cursor.problem !== undefined) return cursor.problem
-      if (cursor.sectionEnd !== end) return PROBLEM.trailing
+      if (cursor.violation !== undefined) return cursor.violation
+      if (cursor.sectionEnd !== end) return VIOLATION.trailing
     }
     this.#handler.onAck(type, packetId, reasonCode)
     return undefined
   }
 
-  #deliverOther(type: number, bytes: Buffer, start: number, end: number): ProtocolProblem | undefined {
+  #deliverOther(type: number, bytes: Buffer, start: number, end: number): ProtocolViolation | undefined {
     if (type === PACKET.connect) return this.#deliverConnect(bytes, start, end)
     const limits = this.#limits
     const version = this.#version as ProtocolVersion
     if (type === PACKET.subscribe) {
       const packet = decodeSubscribe(bytes, start, end, version, this.#cursor, limits)
-      if (packet instanceof ProtocolProblem) return packet
+      if (packet instanceof ProtocolViolation) return packet
       this.#handler.onSubscribe(this.#isBridge ? bridgeRequest(packet) : packet)
     } else if (type === PACKET.unsubscribe) {
       const packet = decodeUnsubscribe(bytes, start, end, version, this.#cursor, limits)
-      if (packet instanceof ProtocolProblem) return packet
+      if (packet instanceof ProtocolViolation) return packet
       this.#handler.onUnsubscribe(packet)
     } else if (type === PACKET.pingreq) {
-      if (start !== end) return PROBLEM.trailing
+      if (start !== end) return VIOLATION.trailing
       this.#handler.onPingreq()
     } else if (type === PACKET.disconnect) {
       const packet = decodeDisconnect(bytes, start, end, version, this.#cursor, limits)
-      if (packet instanceof ProtocolProblem) return packet
+      if (packet instanceof ProtocolViolation) return packet
       this.#handler.onDisconnect(packet)
     } else {
-      const packet = version === 5 ? decodeAuth(bytes, start, end, this.#cursor, limits) : PROBLEM.authVersion
-      if (packet instanceof ProtocolProblem) return packet
+      const packet = version === 5 ? decodeAuth(bytes, start, end, this.#cursor, limits) : VIOLATION.authVersion
+      if (packet instanceof ProtocolViolation) return packet
       this.#handler.onAuth(packet)
     }
     return undefined
   }
 
-  #deliverConnect(bytes: Buffer, start: number, end: number): ProtocolProblem | undefined {
-    this.#version = connectDialect(bytes, start, end)
-    if (this.#version === 5 && this.#isPadded) return PROBLEM.variableInteger
+  #deliverConnect(bytes: Buffer, start: number, end: number): ProtocolViolation | undefined {
+    this.#version = replyVersionOf(bytes, start, end)
+    if (this.#version === 5 && this.#isPadded) return VIOLATION.variableInteger
     const packet = decodeConnect(bytes, start, end, this.#cursor, this.#limits)
-    if (packet instanceof ProtocolProblem) return packet
+    if (packet instanceof ProtocolViolation) return packet
     this.#isConnected = true
     this.#isBridge = packet.isBridge
     this.#sizeMax = this.#limits.packetSizeMax
@@ -356,11 +356,11 @@ export class PacketReader {
       const end = this.#carryEnd
       // Cleared during the handler call, so that a re-entrant call does not see the packet again.
       this.#carryEnd = 0
-      if (this.#deliverAll(carry, 0, end) === 0 && this.#state !== DEAD) this.#carryEnd = end
+      if (this.#deliverAll(carry, 0, end) === 0 && this.#state !== STOPPED) this.#carryEnd = end
     }
     this.#isBusy = false
     if (this.#carryEnd === 0) this.#trimCarry()
-    if (at === chunk.length || this.#state === DEAD) return
+    if (at === chunk.length || this.#state === STOPPED) return
     // The carried packet is a PUBLISH that is held.
     if (this.#carryEnd > 0) this.#append(chunk, at, chunk.length)
     else this.#run(chunk, at, chunk.length)
@@ -368,7 +368,7 @@ export class PacketReader {
 
   #keep(chunk: Buffer): void {
     if (!this.#isSuspended) this.#keptSize += chunk.length
-    if (this.#keptSize > this.#limits.keptSizeMax) this.#fail(PROBLEM.keptBytes)
+    if (this.#keptSize > this.#limits.keptSizeMax) this.#fail(VIOLATION.keptBytes)
     else this.#append(chunk, 0, chunk.length)
   }
 

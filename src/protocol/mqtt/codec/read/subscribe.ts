@@ -6,7 +6,7 @@
 //   UNSUBSCRIBE := packet id u16 | [properties] | (filter text)+
 import { isValidFilter } from '#base/topic-filter'
 import type { ProtocolVersion, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../packet.ts'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import type { TopicLimits } from '../text.ts'
 import { FieldReader, PropertyValues } from './field-reader.ts'
@@ -28,17 +28,17 @@ export function decodeSubscribe(
   version: ProtocolVersion,
   cursor: PropertyCursor,
   limits: FilterLimits,
-): SubscribePacket | ProtocolProblem {
+): SubscribePacket | ProtocolViolation {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const packetId = fields.packetId()
   const properties = version === 5 ? fields.properties(ALLOWED.subscribe) : new PropertyValues()
-  if (fields.isAtEnd) fields.fail(PROBLEM.filtersNone)
+  if (fields.isAtEnd) fields.fail(VIOLATION.filtersNone)
   const filters: SubscriptionRequest[] = []
   while (!fields.isAtEnd) {
-    if (filters.length === limits.filtersMax) fields.fail(PROBLEM.filtersMany)
+    if (filters.length === limits.filtersMax) fields.fail(VIOLATION.filtersMany)
     filters.push(readRequest(fields, version))
   }
-  if (fields.problem !== undefined) return fields.problem
+  if (fields.violation !== undefined) return fields.violation
   const identifier = properties.number(PROPERTY.subscriptionIdentifier) ?? 0
   return { packetId, identifier, filters, userProperties: properties.userProperties }
 }
@@ -51,17 +51,17 @@ export function decodeUnsubscribe(
   version: ProtocolVersion,
   cursor: PropertyCursor,
   limits: FilterLimits,
-): UnsubscribePacket | ProtocolProblem {
+): UnsubscribePacket | ProtocolViolation {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const packetId = fields.packetId()
   const properties = version === 5 ? fields.properties(ALLOWED.unsubscribe) : new PropertyValues()
-  if (fields.isAtEnd) fields.fail(PROBLEM.filtersNone)
+  if (fields.isAtEnd) fields.fail(VIOLATION.filtersNone)
   const filters: string[] = []
   while (!fields.isAtEnd) {
-    if (filters.length === limits.filtersMax) fields.fail(PROBLEM.filtersMany)
+    if (filters.length === limits.filtersMax) fields.fail(VIOLATION.filtersMany)
     filters.push(readFilter(fields))
   }
-  return fields.problem ?? { packetId, filters, userProperties: properties.userProperties }
+  return fields.violation ?? { packetId, filters, userProperties: properties.userProperties }
 }
 
 /** Adds the options that a bridge needs and 3.x cannot express: No Local against loops, and Retain As Published. */
@@ -72,15 +72,15 @@ export const bridgeRequest = (packet: SubscribePacket): SubscribePacket => ({
 
 function readFilter(fields: FieldReader): string {
   const filter = fields.filter()
-  if (fields.problem === undefined && !isValidFilter(filter)) fields.fail(PROBLEM.filterSyntax)
+  if (fields.violation === undefined && !isValidFilter(filter)) fields.fail(VIOLATION.filterSyntax)
   return filter
 }
 
 function readRequest(fields: FieldReader, version: ProtocolVersion): SubscriptionRequest {
   const filter = readFilter(fields)
   const options = fields.uint8()
-  const problem = fields.problem ?? optionsProblem(filter, options, version)
-  if (problem !== undefined) fields.fail(problem)
+  const violation = fields.violation ?? optionsViolation(filter, options, version)
+  if (violation !== undefined) fields.fail(violation)
   return {
     filter,
     qos: (options & OPTION.qos) as 0 | 1 | 2,
@@ -90,10 +90,10 @@ function readRequest(fields: FieldReader, version: ProtocolVersion): Subscriptio
   }
 }
 
-function optionsProblem(filter: string, options: number, version: ProtocolVersion): ProtocolProblem | undefined {
-  if ((options & (version === 5 ? OPTION.reserved : OPTION.reserved3)) !== 0) return PROBLEM.optionsReserved
-  if ((options & OPTION.qos) === OPTION.qos) return PROBLEM.optionsQos
-  if ((options & OPTION.retainHandling) === OPTION.retainHandling) return PROBLEM.optionsRetain
-  if ((options & OPTION.noLocal) !== 0 && filter.startsWith(SHARE_PREFIX)) return PROBLEM.noLocalShared
+function optionsViolation(filter: string, options: number, version: ProtocolVersion): ProtocolViolation | undefined {
+  if ((options & (version === 5 ? OPTION.reserved : OPTION.reserved3)) !== 0) return VIOLATION.optionsReserved
+  if ((options & OPTION.qos) === OPTION.qos) return VIOLATION.optionsQos
+  if ((options & OPTION.retainHandling) === OPTION.retainHandling) return VIOLATION.optionsRetain
+  if ((options & OPTION.noLocal) !== 0 && filter.startsWith(SHARE_PREFIX)) return VIOLATION.noLocalShared
   return undefined
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Caches the topic of a connection's last PUBLISH, so a repeated topic is neither validated nor decoded again.
-import { RepeatedView } from '#base/binary/byte-copier'
-import { PROBLEM, type ProtocolProblem } from '../problem.ts'
-import { type TopicLimits, topicProblem } from '../text.ts'
+import { CachedView } from '#base/binary/byte-copier'
+import { type ProtocolViolation, VIOLATION } from '../problem.ts'
+import { type TopicLimits, topicViolation } from '../text.ts'
 
 /** Longer topics are checked and decoded each time. Bounds what an idle connection keeps. */
 const CACHED_SIZE_MAX = 256
@@ -16,20 +16,20 @@ export class TopicCache {
   #size = 0
   /** Decoded lazily. */
   #text: string | undefined
-  readonly #cached = new RepeatedView()
-  readonly #chunk = new RepeatedView()
+  readonly #cached = new CachedView()
+  readonly #chunk = new CachedView()
 
   constructor(limits: TopicLimits) {
     this.#limits = limits
   }
 
   /** Validates the topic name `bytes[start, end)`, and caches it if it is valid. */
-  check(bytes: Buffer, start: number, end: number): ProtocolProblem | undefined {
+  check(bytes: Buffer, start: number, end: number): ProtocolViolation | undefined {
     const size = end - start
-    if (size === this.#size && this.#holds(bytes, start)) return undefined
-    if (size === 0) return PROBLEM.topicEmpty
-    const problem = topicProblem(bytes, start, end, this.#limits)
-    if (problem !== undefined) return problem
+    if (size === this.#size && this.#matches(bytes, start)) return undefined
+    if (size === 0) return VIOLATION.topicEmpty
+    const violation = topicViolation(bytes, start, end, this.#limits)
+    if (violation !== undefined) return violation
     this.#text = undefined
     this.#size = size > CACHED_SIZE_MAX ? 0 : size
     if (this.#size > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(Math.min(CACHED_SIZE_MAX, Math.max(64, size * 2)))
@@ -44,7 +44,7 @@ export class TopicCache {
     return this.#text
   }
 
-  #holds(bytes: Buffer, start: number): boolean {
+  #matches(bytes: Buffer, start: number): boolean {
     const cached = this.#bytes
     const chunkView = this.#chunk.of(bytes)
     const cachedView = chunkView && this.#cached.of(cached)

@@ -25,7 +25,7 @@ const SECTOR_BYTES = 512
 const MAGIC_BYTES = Buffer.from([FRAME_MAGIC >>> 24, (FRAME_MAGIC >>> 16) & 0xff, (FRAME_MAGIC >>> 8) & 0xff, FRAME_MAGIC & 0xff])
 
 /** Reads a file from front to back in large pieces. */
-export class Window {
+export class ReadWindow {
   readonly size: number
   readonly #file: DiskFile
   #offset = 0
@@ -71,22 +71,22 @@ export interface Expected {
 }
 
 const torn = (text: string, searchFrom: number): Flaw => ({ torn: true, text, searchFrom })
-const wrong = (text: string): Flaw => ({ torn: false, text, searchFrom: 0 })
+const corrupt = (text: string): Flaw => ({ torn: false, text, searchFrom: 0 })
 
 export const isFlaw = <T extends object>(result: T | Flaw): result is Flaw => 'torn' in result
 
 /** Decodes a segment header. The caller checks that it belongs to this file. */
-export async function inspectSegmentHeader(window: Window): Promise<SegmentHeader | Flaw> {
+export async function inspectSegmentHeader(window: ReadWindow): Promise<SegmentHeader | Flaw> {
   const bytes = await window.bytes(0, SEGMENT_HEADER_BYTES)
   if (bytes.length < SEGMENT_HEADER_BYTES) return torn('the file ends inside its header', 0)
   const crcAt = SEGMENT_HEADER_BYTES - 4
   const crc = crc32c(bytes, 0, 0, crcAt)
-  if (isSingleBitFlip(crc, bytes.readUInt32BE(crcAt), crcAt)) return wrong('one bit of the file header is flipped')
+  if (isSingleBitFlip(crc, bytes.readUInt32BE(crcAt), crcAt)) return corrupt('one bit of the file header is flipped')
   return decodeSegmentHeader(bytes) ?? torn('there is no file header', 0)
 }
 
 /** The frame at `offset`, verified to its last byte. */
-export async function inspectFrame(window: Window, offset: number, expected: Expected): Promise<Frame | Flaw> {
+export async function inspectFrame(window: ReadWindow, offset: number, expected: Expected): Promise<Frame | Flaw> {
   const header = await inspectHeader(window, offset, expected)
   if (isFlaw(header)) return header
   const end = offset + header.length
@@ -98,31 +98,31 @@ export async function inspectFrame(window: Window, offset: number, expected: Exp
     const flippedAt = flippedByte(crc, header.tableCrc, tableBytes)
     return flippedAt === undefined || (await mayBeLost(window, offset + FRAME_HEADER_BYTES + flippedAt, offset, end))
       ? torn('the record table does not match its checksum', end)
-      : wrong('one bit of the record table is flipped')
+      : corrupt('one bit of the record table is flipped')
   }
   const headBytes = measureHead(header, table)
-  if (typeof headBytes === 'string') return wrong(headBytes)
+  if (typeof headBytes === 'string') return corrupt(headBytes)
   // Copied, because the window advances while the data is checksummed.
   const head = Buffer.from(await window.bytes(offset, headBytes))
   return (await inspectData(window, offset, header, head)) ?? { header, head }
 }
 
-async function inspectHeader(window: Window, offset: number, { base, previous }: Expected): Promise<FrameHeader | Flaw> {
+async function inspectHeader(window: ReadWindow, offset: number, { base, previous }: Expected): Promise<FrameHeader | Flaw> {
   const bytes = await window.bytes(offset, FRAME_HEADER_BYTES)
   if (bytes.length < FRAME_HEADER_BYTES) return torn('the file ends inside a frame header', window.size)
   const header = decodeFrameHeader(bytes)
   if (header === undefined) {
     const crc = crc32c(bytes, 0, 0, FRAME_AT.crc)
     const flipped = isSingleBitFlip(crc, bytes.readUInt32BE(FRAME_AT.crc), FRAME_AT.crc)
-    return flipped ? wrong('one bit of the frame header is flipped') : torn('there is no frame header', offset + 1)
+    return flipped ? corrupt('one bit of the frame header is flipped') : torn('there is no frame header', offset + 1)
   }
-  if (header.position !== base + offset) return wrong(`a frame of position ${header.position} is where ${base + offset} belongs`)
-  if (header.previous !== previous) return wrong('the frame does not follow on the frame before it')
+  if (header.position !== base + offset) return corrupt(`a frame of position ${header.position} is where ${base + offset} belongs`)
+  if (header.previous !== previous) return corrupt('the frame does not follow on the frame before it')
   const kindKnown = header.kind === FRAME.batch || header.kind === FRAME.mark || header.kind === FRAME.opening
   if (!kindKnown || (header.kind === FRAME.opening) !== (offset === SEGMENT_HEADER_BYTES))
-    return wrong(`a frame of kind ${header.kind} cannot be here`)
+    return corrupt(`a frame of kind ${header.kind} cannot be here`)
   if (!(header.durable <= header.position) || header.length < FRAME_HEADER_BYTES + header.records * RECORD_BYTES)
-    return wrong('the frame header contradicts itself')
+    return corrupt('the frame header contradicts itself')
   return header
 }
 
@@ -139,7 +139,7 @@ function measureHead(header: FrameHeader, table: Buffer): number | string {
   return end === header.length ? headEnd : 'the records are not as long as their frame'
 }
 
-async function inspectData(window: Window, offset: number, header: FrameHeader, head: Buffer): Promise<Flaw | undefined> {
+async function inspectData(window: ReadWindow, offset: number, header: FrameHeader, head: Buffer): Promise<Flaw | undefined> {
   const tableEnd = FRAME_HEADER_BYTES + header.records * RECORD_BYTES
   let dataAt = offset + tableEnd
   const end = offset + header.length
@@ -162,19 +162,19 @@ async function inspectData(window: Window, offset: number, header: FrameHeader, 
   const isTorn = flippedAt === undefined || (await mayBeLost(window, flippedAt, offset, end))
   const flaw = isTorn
     ? torn(`${bad} of ${header.records} records do not match their checksum`, dataAt)
-    : wrong('one bit of a record is flipped')
+    : corrupt('one bit of a record is flipped')
   return areEntries ? { ...flaw, frame: { header, head } } : flaw
 }
 
 /** Whether the byte at `at` of the frame [from, to) may never have been written: it is zero, and so is its sector from there on, or up to there. */
-async function mayBeLost(window: Window, at: number, from: number, to: number): Promise<boolean> {
+async function mayBeLost(window: ReadWindow, at: number, from: number, to: number): Promise<boolean> {
   const start = Math.max(from, at - (at % SECTOR_BYTES))
   const bytes = await window.bytes(start, Math.min(to, at - (at % SECTOR_BYTES) + SECTOR_BYTES) - start)
   const isZero = (byte: number): boolean => byte === 0
   return bytes.subarray(at - start).every(isZero) || bytes.subarray(0, at - start + 1).every(isZero)
 }
 
-async function checksum(window: Window, start: number, length: number): Promise<number> {
+async function checksum(window: ReadWindow, start: number, length: number): Promise<number> {
   let crc = 0
   for (let at = start; at < start + length; ) {
     const bytes = await window.bytes(at, Math.min(WINDOW_BYTES, start + length - at))
@@ -189,7 +189,7 @@ async function checksum(window: Window, start: number, length: number): Promise<
  * Searches from `from` for a frame written after `position` was durable, which proves that the bad bytes there had been synced. A
  * valid header is enough, even of a torn frame. Returns its offset, or -1.
  */
-export async function findWitness(window: Window, from: number, base: LogPosition, position: LogPosition): Promise<number> {
+export async function findWitness(window: ReadWindow, from: number, base: LogPosition, position: LogPosition): Promise<number> {
   for (let at = from; at + FRAME_HEADER_BYTES <= window.size; ) {
     const bytes = await window.bytes(at, WINDOW_BYTES)
     for (let found = bytes.indexOf(MAGIC_BYTES); found !== -1; found = bytes.indexOf(MAGIC_BYTES, found + 1)) {

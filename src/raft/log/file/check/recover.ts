@@ -7,12 +7,12 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
 import type { TornTail } from '../../../log-store.ts'
 import type { CleanEnd } from '../clean-end.ts'
-import { damaged } from '../damage.ts'
+import { corruptLogError } from '../damage.ts'
 import { FRAME, type LogPosition, SEGMENT_HEADER_BYTES, SEGMENT_VERSION, segmentBase, segmentName } from '../frame.ts'
 import type { GroupTable, RecoveredLog } from '../group-table.ts'
 import type { IndexFiles } from '../index/index-files.ts'
 import { Segment } from '../segment.ts'
-import { type Flaw, type Frame, findWitness, inspectFrame, inspectSegmentHeader, isFlaw, Window } from './inspect.ts'
+import { type Flaw, type Frame, findWitness, inspectFrame, inspectSegmentHeader, isFlaw, ReadWindow } from './inspect.ts'
 
 const COPY_BYTES = 1024 * 1024
 
@@ -116,16 +116,17 @@ class Recovery {
   async #countClosed(): Promise<number> {
     const last = this.#segments[this.#segments.length - 1]
     if (last === undefined) return 0
-    const window = new Window(last.file, last.size)
+    const window = new ReadWindow(last.file, last.size)
     const header = await inspectSegmentHeader(window)
-    const isBegun = !isFlaw(header) && !isFlaw(await inspectFrame(window, SEGMENT_HEADER_BYTES, { base: last.base, previous: header.crc }))
-    return Math.max(0, this.#segments.length - (isBegun ? 1 : 2))
+    const isCreated =
+      !isFlaw(header) && !isFlaw(await inspectFrame(window, SEGMENT_HEADER_BYTES, { base: last.base, previous: header.crc }))
+    return Math.max(0, this.#segments.length - (isCreated ? 1 : 2))
   }
 
   /** Loads a closed segment from its index. Returns false if the segment has to be scanned instead. */
   async #adopt(segment: Segment, next: Segment): Promise<boolean> {
-    const header = await inspectSegmentHeader(new Window(segment.file, Math.min(segment.size, SEGMENT_HEADER_BYTES)))
-    const nextHeader = await inspectSegmentHeader(new Window(next.file, Math.min(next.size, SEGMENT_HEADER_BYTES)))
+    const header = await inspectSegmentHeader(new ReadWindow(segment.file, Math.min(segment.size, SEGMENT_HEADER_BYTES)))
+    const nextHeader = await inspectSegmentHeader(new ReadWindow(next.file, Math.min(next.size, SEGMENT_HEADER_BYTES)))
     if (isFlaw(header) || isFlaw(nextHeader) || header.version !== SEGMENT_VERSION || header.base !== segment.base) return false
     if (this.#chain !== undefined && header.previous !== this.#chain) return false
     const bytes = await this.#indexes.open(segment)
@@ -138,16 +139,16 @@ class Recovery {
   async #close(segment: Segment): Promise<void> {
     const chain = must(this.#chain, 'a segment that was read has a last frame')
     const bytes = await this.#table.encodeIndex(segment, chain, () => Promise.resolve())
-    this.#table.adoptMade(segment, bytes, chain)
+    this.#table.adoptNew(segment, bytes, chain)
     this.#newIndexes.push({ segment, bytes })
   }
 
   async #scan(segment: Segment, isLast: boolean): Promise<void> {
-    const window = new Window(segment.file, segment.size)
+    const window = new ReadWindow(segment.file, segment.size)
     const header = await inspectSegmentHeader(window)
     if (isFlaw(header)) {
-      const damage = await this.#damageIn(window, segment, isLast, 0, header)
-      if (damage !== undefined) throw damaged(segment.fullPath, 0, damage)
+      const corruption = await this.#corruptionIn(window, segment, isLast, 0, header)
+      if (corruption !== undefined) throw corruptLogError(segment.fullPath, 0, corruption)
       this.#abandoned = segment
       return
     }
@@ -157,14 +158,14 @@ class Recovery {
         `log file ${segment.fullPath} has format ${header.version}; this version reads ${SEGMENT_VERSION}`,
       )
     if (header.base !== segment.base)
-      throw damaged(segment.fullPath, 0, `the header is of the segment at ${header.base}: the file was renamed`)
+      throw corruptLogError(segment.fullPath, 0, `the header is of the segment at ${header.base}: the file was renamed`)
     if (this.#chain !== undefined && header.previous !== this.#chain)
-      throw damaged(segment.fullPath, 0, 'the file does not follow on the one before it')
+      throw corruptLogError(segment.fullPath, 0, 'the file does not follow on the one before it')
     segment.headerCrc = header.crc
     let chain = header.crc
     for (let offset = SEGMENT_HEADER_BYTES; offset < segment.size || offset === SEGMENT_HEADER_BYTES; ) {
       const found = await inspectFrame(window, offset, { base: segment.base, previous: chain })
-      const frame = isFlaw(found) ? await this.#accept(window, segment, isLast, offset, found) : found
+      const frame = isFlaw(found) ? await this.#handleFlaw(window, segment, isLast, offset, found) : found
       if (frame === undefined) return
       this.#table.apply(frame.head)
       if (offset === SEGMENT_HEADER_BYTES) segment.openingEnd = offset + frame.header.length
@@ -180,11 +181,11 @@ class Recovery {
    * Handles a bad frame. Returns undefined for a torn tail, which is truncated. Corruption throws, unless it affects only entry data
    * that peers have: the replica then still knows its indexes and terms, so it can vote as before.
    */
-  async #accept(window: Window, segment: Segment, isLast: boolean, offset: number, flaw: Flaw): Promise<Frame | undefined> {
-    const damage = await this.#damageIn(window, segment, isLast, offset, flaw)
-    if (damage !== undefined) {
+  async #handleFlaw(window: ReadWindow, segment: Segment, isLast: boolean, offset: number, flaw: Flaw): Promise<Frame | undefined> {
+    const corruption = await this.#corruptionIn(window, segment, isLast, offset, flaw)
+    if (corruption !== undefined) {
       if (this.#hasCopies && flaw.frame !== undefined) return flaw.frame
-      throw damaged(segment.fullPath, offset, damage)
+      throw corruptLogError(segment.fullPath, offset, corruption)
     }
     // A segment without its opening frame lacks the state of the groups, so it is not continued but created again.
     if (offset <= SEGMENT_HEADER_BYTES) this.#abandoned = segment
@@ -193,7 +194,7 @@ class Recovery {
   }
 
   /** Why a flaw is certainly corruption. Undefined if a torn write could explain it. */
-  async #damageIn(window: Window, segment: Segment, isLast: boolean, offset: number, flaw: Flaw): Promise<string | undefined> {
+  async #corruptionIn(window: ReadWindow, segment: Segment, isLast: boolean, offset: number, flaw: Flaw): Promise<string | undefined> {
     if (!flaw.torn) return flaw.text
     if (!isLast) return `${flaw.text}, and later files follow`
     if (this.#clean !== undefined) return `${flaw.text}, though the log was closed cleanly at position ${this.#clean.position}`
@@ -209,7 +210,7 @@ class Recovery {
       if (found.length > 1 || (this.#abandoned?.base ?? 0) > 0)
         throw this.#wrongEnd('the files before this one are missing or not complete')
       if (this.#clean !== undefined)
-        throw damaged(this.#disk.fullPath(this.#directory), 0, 'all files of a log that was closed cleanly are missing')
+        throw corruptLogError(this.#disk.fullPath(this.#directory), 0, 'all files of a log that was closed cleanly are missing')
       return
     }
     if (!this.#segments.some((segment) => segment.base === first)) {
@@ -217,17 +218,29 @@ class Recovery {
       const broken = needed.find((segment, at) => segment.base !== (needed[at - 1]?.end ?? first))
       const before = needed[needed.indexOf(broken!) - 1]
       throw before === undefined
-        ? damaged(this.#disk.fullPath(this.#directory), 0, `the log begins at position ${first}, and ${segmentName(first)} is missing`)
-        : damaged(before.fullPath, before.size, `the file ends at position ${before.end}, but the next one begins at ${broken!.base}`)
+        ? corruptLogError(
+            this.#disk.fullPath(this.#directory),
+            0,
+            `the log begins at position ${first}, and ${segmentName(first)} is missing`,
+          )
+        : corruptLogError(
+            before.fullPath,
+            before.size,
+            `the file ends at position ${before.end}, but the next one begins at ${broken!.base}`,
+          )
     }
     const end = last.end
     if (this.#clean !== undefined && (this.#clean.position !== end || this.#clean.chain !== this.#chain))
-      throw damaged(last.fullPath, last.size, `the log was closed cleanly at position ${this.#clean.position}, but it ends at ${end}`)
+      throw corruptLogError(
+        last.fullPath,
+        last.size,
+        `the log was closed cleanly at position ${this.#clean.position}, but it ends at ${end}`,
+      )
   }
 
   #wrongEnd(text: string): PlatformError {
     const last = this.#segments[this.#segments.length - 1] ?? this.#abandoned
-    return damaged(last?.fullPath ?? this.#disk.fullPath(this.#directory), last?.size ?? 0, text)
+    return corruptLogError(last?.fullPath ?? this.#disk.fullPath(this.#directory), last?.size ?? 0, text)
   }
 
   /** The bytes that the repair is going to discard. */
@@ -245,7 +258,7 @@ class Recovery {
         last.size = this.#cutAt
         await last.file.truncate(last.size)
       }
-      await this.#writeAgain(last)
+      await this.#rewriteTail(last)
     }
     // Segments below the first that is needed were being removed when the process ended; they may have gaps.
     const unneeded = found.filter((segment) => segment !== this.#abandoned && segment.base < this.#table.first)
@@ -261,7 +274,7 @@ class Recovery {
    * Rewrites and syncs the part of the log that may not be durable. After a failed fsync, the kernel can mark pages clean that never
    * reached the disk, so another fsync alone would do nothing.
    */
-  async #writeAgain(segment: Segment): Promise<void> {
+  async #rewriteTail(segment: Segment): Promise<void> {
     for (let at = Math.max(0, this.#durable - segment.base); at < segment.size; ) {
       const bytes = await segment.file.read(at, Math.min(COPY_BYTES, segment.size - at))
       await segment.file.write(at, [bytes])

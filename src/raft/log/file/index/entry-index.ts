@@ -44,7 +44,7 @@ export class EntryIndex {
 
   /** Adds entry last + 1. */
   append(kind: number, term: Term, position: LogPosition, length: number, crc: number): void {
-    if (this.#head + this.#count === this.#positions.length) this.#makeRoom()
+    if (this.#head + this.#count === this.#positions.length) this.#grow()
     const slot = this.#head + this.#count++
     this.#positions[slot] = position
     this.#terms[slot] = term
@@ -130,7 +130,7 @@ export class EntryIndex {
   }
 
   /** Compacts the arrays if more than half is unused at the front, and otherwise doubles them. */
-  #makeRoom(): void {
+  #grow(): void {
     const [from, to] = [this.#head, this.#head + this.#count]
     const capacity = this.#head > this.#count ? this.#positions.length : Math.max(CAPACITY_MIN, this.#positions.length * 2)
     const grown = <T extends Float64Array | Uint32Array | Uint8Array>(into: T, old: T): T => {

@@ -10,10 +10,10 @@ import { EntryIndex } from './entry-index.ts'
 import { type IndexSource, ROW_BYTES, type StoredGroup, termAt } from './segment-index.ts'
 
 /** Estimated memory per range. */
-const STRETCH_BYTES = 200
+const RANGE_BYTES = 200
 
 /** The entries [first, last] of a group in a closed segment. The index of the segment may have more. */
-export interface Stretch {
+export interface SegmentRange {
   readonly segment: Segment
   readonly stored: StoredGroup
   first: LogIndex
@@ -22,7 +22,7 @@ export interface Stretch {
 
 export class GroupEntries {
   /** Entries of closed segments: ascending, dense, and followed by those of `recent`. */
-  #stretches: Stretch[] = []
+  #ranges: SegmentRange[] = []
   /** Entries of the active segment. */
   readonly recent = new EntryIndex()
   #base: LogIndex = 0
@@ -44,12 +44,12 @@ export class GroupEntries {
   term(index: LogIndex): Term {
     assert(this.has(index), 'only entries that are held are looked up')
     if (index > this.recent.base) return this.recent.term(index)
-    return termAt(must(this.#stretches[this.#stretchAt(index)], 'an entry that is not recent is in a range').stored.terms, index)
+    return termAt(must(this.#ranges[this.#rangeAt(index)], 'an entry that is not recent is in a range').stored.terms, index)
   }
 
   /** Discards all entries. The next one is base + 1. */
   reset(base: LogIndex): void {
-    this.#stretches = []
+    this.#ranges = []
     this.recent.reset(base)
     this.#base = base
   }
@@ -63,8 +63,8 @@ export class GroupEntries {
     if (index <= this.#base) this.reset(index - 1)
     else if (index > this.recent.base) this.recent.truncateFrom(index)
     else {
-      while (this.#stretches.length > 0 && (this.#stretches.at(-1) as Stretch).first >= index) this.#stretches.pop()
-      const end = this.#stretches.at(-1)
+      while (this.#ranges.length > 0 && (this.#ranges.at(-1) as SegmentRange).first >= index) this.#ranges.pop()
+      const end = this.#ranges.at(-1)
       if (end !== undefined) end.last = index - 1
       this.recent.reset(index - 1)
     }
@@ -78,21 +78,21 @@ export class GroupEntries {
       return
     }
     this.#base = index
-    this.#stretches = this.#stretches.filter(({ last }) => last > index)
-    const begin = this.#stretches[0]
+    this.#ranges = this.#ranges.filter(({ last }) => last > index)
+    const begin = this.#ranges[0]
     if (begin !== undefined) begin.first = Math.max(begin.first, index + 1)
     this.recent.dropThrough(index)
   }
 
   /** The membership changes among the entries, ascending. */
   confs(): readonly LogIndex[] {
-    const closed = this.#stretches.flatMap(({ stored, first, last }) => stored.confs.filter((index) => index >= first && index <= last))
+    const closed = this.#ranges.flatMap(({ stored, first, last }) => stored.confs.filter((index) => index >= first && index <= last))
     return [...closed, ...this.recent.indexesOf(RECORD.entryConf)]
   }
 
   /** A position in the first entry's segment, at or before that entry. Undefined if there are no entries. */
   firstPosition(): LogPosition | undefined {
-    const begin = this.#stretches[0]
+    const begin = this.#ranges[0]
     if (begin !== undefined) return begin.segment.base
     return this.recent.last > this.recent.base ? this.recent.position(this.recent.base + 1) : undefined
   }
@@ -101,31 +101,31 @@ export class GroupEntries {
   lastBefore(position: LogPosition): LogIndex {
     const recent = this.recent.lastBefore(position)
     if (recent > this.recent.base) return recent
-    for (let at = this.#stretches.length - 1; at >= 0; at--) {
-      const { segment, last } = this.#stretches[at] as Stretch
+    for (let at = this.#ranges.length - 1; at >= 0; at--) {
+      const { segment, last } = this.#ranges[at] as SegmentRange
       if (segment.base < position) return last
     }
     return this.#base
   }
 
   /** The ranges that overlap [from, to). */
-  stretches(from: LogIndex, to: LogIndex): readonly Stretch[] {
-    if (from > this.recent.base || this.#stretches.length === 0) return []
-    const found: Stretch[] = []
-    for (let at = this.#stretchAt(from); at < this.#stretches.length; at++) {
-      const stretch = this.#stretches[at] as Stretch
-      if (stretch.first >= to) break
-      found.push(stretch)
+  ranges(from: LogIndex, to: LogIndex): readonly SegmentRange[] {
+    if (from > this.recent.base || this.#ranges.length === 0) return []
+    const found: SegmentRange[] = []
+    for (let at = this.#rangeAt(from); at < this.#ranges.length; at++) {
+      const range = this.#ranges[at] as SegmentRange
+      if (range.first >= to) break
+      found.push(range)
     }
     return found
   }
 
   get memoryBytes(): number {
-    return this.recent.memoryBytes + STRETCH_BYTES * this.#stretches.length
+    return this.recent.memoryBytes + RANGE_BYTES * this.#ranges.length
   }
 
-  stretchIn(segment: Segment): Stretch | undefined {
-    return this.#stretches.find((stretch) => stretch.segment === segment)
+  rangeIn(segment: Segment): SegmentRange | undefined {
+    return this.#ranges.find((range) => range.segment === segment)
   }
 
   /** Describes the recent entries for the index of their segment, which starts at `base`. */
@@ -155,7 +155,7 @@ export class GroupEntries {
     if (count > 0) {
       if (first > this.last + 1) this.reset(first - 1)
       else this.truncateFrom(first)
-      this.#stretches.push({ segment, stored, first, last: first + count - 1 })
+      this.#ranges.push({ segment, stored, first, last: first + count - 1 })
       this.recent.reset(first + count - 1)
     }
     if (last < this.last) this.truncateFrom(last + 1)
@@ -163,7 +163,7 @@ export class GroupEntries {
   }
 
   /** The array position of the range that contains `index`. */
-  #stretchAt(index: LogIndex): number {
-    return partitionPoint(1, this.#stretches.length, (at) => (this.#stretches[at] as Stretch).first <= index) - 1
+  #rangeAt(index: LogIndex): number {
+    return partitionPoint(1, this.#ranges.length, (at) => (this.#ranges[at] as SegmentRange).first <= index) - 1
   }
 }

@@ -4,11 +4,11 @@ import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Segment } from '../segment.ts'
-import type { Stretch } from './group-entries.ts'
-import { isPageSound, pageOf, ROW_BYTES } from './segment-index.ts'
+import type { SegmentRange } from './group-entries.ts'
+import { isPageValid, pageOf, ROW_BYTES } from './segment-index.ts'
 
 /** 4 KiB each. */
-const PAGES_KEPT = 256
+const CACHED_PAGES_MAX = 256
 
 /** Rows of consecutive entries. */
 export interface Rows {
@@ -21,36 +21,36 @@ export interface Rows {
 
 export class IndexPages {
   /** By segment and offset, the oldest first. */
-  readonly #kept = new Map<string, Buffer>()
+  readonly #cache = new Map<string, Buffer>()
   hits = 0
   misses = 0
 
   /** The row of an entry, and those after it in the same page. The segment is pinned. Rejects with dataDamaged. */
-  async rows({ segment, stored }: Stretch, index: number): Promise<Rows> {
+  async rows({ segment, stored }: SegmentRange, index: number): Promise<Rows> {
     const row = index - stored.first
-    const place = pageOf(stored, row)
-    const bytes = await this.#page(segment, place.offset, place.bytes)
-    const at = (row - place.rowsBefore) * ROW_BYTES
+    const location = pageOf(stored, row)
+    const bytes = await this.#page(segment, location.offset, location.bytes)
+    const at = (row - location.rowsBefore) * ROW_BYTES
     return { bytes, at, count: Math.floor((bytes.length - at) / ROW_BYTES) }
   }
 
   async #page(segment: Segment, offset: number, length: number): Promise<Buffer> {
     const key = `${segment.base}:${offset}`
-    const kept = this.#kept.get(key)
-    if (kept !== undefined) {
+    const cached = this.#cache.get(key)
+    if (cached !== undefined) {
       this.hits++
-      return kept
+      return cached
     }
     this.misses++
     const page = await must(segment.index, 'a closed segment has an index').read(offset, length)
-    if (page.length !== length || !isPageSound(page, segment.base, offset))
+    if (page.length !== length || !isPageValid(page, segment.base, offset))
       throw new PlatformError(
         ERROR_CODES.dataDamaged,
         `${segment.fullPath}: its index is corrupt at byte ${offset}. Check the disk. The index is only a cache: it is rebuilt from the log at the next start.`,
         { detail: { path: segment.indexPath, offset, isCache: true } },
       )
-    this.#kept.set(key, page)
-    if (this.#kept.size > PAGES_KEPT) this.#kept.delete(must(this.#kept.keys().next().value, 'what is too large has a first key'))
+    this.#cache.set(key, page)
+    if (this.#cache.size > CACHED_PAGES_MAX) this.#cache.delete(must(this.#cache.keys().next().value, 'what is too large has a first key'))
     return page
   }
 }

@@ -77,7 +77,7 @@ const pageRows = (page: number, count: number): number => Math.min(PAGE_ROWS, co
 
 const pagesBytes = (count: number): number => count * ROW_BYTES + Math.ceil(count / PAGE_ROWS) * PAGE_CRC_BYTES
 
-export interface PagePlace {
+export interface PageLocation {
   readonly offset: number
   readonly bytes: number
   /** Rows before those of the page. */
@@ -85,7 +85,7 @@ export interface PagePlace {
 }
 
 /** Locates the page that contains a row. */
-export function pageOf({ pagesAt, count }: Pick<StoredGroup, 'pagesAt' | 'count'>, row: number): PagePlace {
+export function pageOf({ pagesAt, count }: Pick<StoredGroup, 'pagesAt' | 'count'>, row: number): PageLocation {
   const page = Math.floor(row / PAGE_ROWS)
   const rowsBefore = page * PAGE_ROWS
   const bytes = pageRows(page, count) * ROW_BYTES + PAGE_CRC_BYTES
@@ -93,16 +93,16 @@ export function pageOf({ pagesAt, count }: Pick<StoredGroup, 'pagesAt' | 'count'
 }
 
 /** Verifies a page. Its location seeds the checksum, so a misplaced page is invalid. */
-export function isPageSound(page: Buffer, base: LogPosition, offset: number): boolean {
+export function isPageValid(page: Buffer, base: LogPosition, offset: number): boolean {
   const end = page.length - PAGE_CRC_BYTES
-  return end > 0 && crc32c(page, placeCrc(base, offset), 0, end) === page.readUInt32BE(end)
+  return end > 0 && crc32c(page, locationCrc(base, offset), 0, end) === page.readUInt32BE(end)
 }
 
-function placeCrc(base: LogPosition, offset: number): number {
-  const place = Buffer.allocUnsafe(16)
-  writeUint64(place, base, 0)
-  writeUint64(place, offset, 8)
-  return crc32c(place)
+function locationCrc(base: LogPosition, offset: number): number {
+  const location = Buffer.allocUnsafe(16)
+  writeUint64(location, base, 0)
+  writeUint64(location, offset, 8)
+  return crc32c(location)
 }
 
 /** `pause` yields to the event loop, since a segment of tiny entries has millions of rows. The groups must not change meanwhile. */
@@ -160,13 +160,13 @@ function encodePage(bytes: Buffer, pagesAt: number, base: LogPosition, group: In
   const { offset, bytes: length } = pageOf({ pagesAt, count: group.count }, row)
   const end = offset + length - PAGE_CRC_BYTES
   group.writeRows(bytes, offset, row, (end - offset) / ROW_BYTES)
-  bytes.writeUInt32BE(crc32c(bytes, placeCrc(base, offset), offset, end), end)
+  bytes.writeUInt32BE(crc32c(bytes, locationCrc(base, offset), offset, end), end)
 }
 
 /** Decodes and fully verifies an index. Undefined if it is corrupt or belongs to another segment. */
 export function decodeIndex(bytes: Buffer, segment: IndexedSegment): readonly StoredGroup[] | undefined {
   const groups = decodeIndexHead(bytes, segment)
-  return groups?.every((group) => arePagesSound(bytes, segment.base, group)) ? groups : undefined
+  return groups?.every((group) => arePagesValid(bytes, segment.base, group)) ? groups : undefined
 }
 
 /** Like `decodeIndex`, without verifying the page checksums. */
@@ -175,7 +175,7 @@ export function decodeIndexHead(bytes: Buffer, segment: IndexedSegment): readonl
   const headBytes = bytes.readUInt32BE(36)
   if (headBytes < HEAD_BYTES + CRC_BYTES || headBytes > bytes.length) return undefined
   const crcAt = headBytes - CRC_BYTES
-  if (crc32c(bytes, 0, 0, crcAt) !== bytes.readUInt32BE(crcAt) || !isOf(bytes, segment)) return undefined
+  if (crc32c(bytes, 0, 0, crcAt) !== bytes.readUInt32BE(crcAt) || !belongsTo(bytes, segment)) return undefined
   const groups: StoredGroup[] = []
   let at = HEAD_BYTES
   let end = headBytes
@@ -189,7 +189,7 @@ export function decodeIndexHead(bytes: Buffer, segment: IndexedSegment): readonl
   return end === bytes.length ? groups : undefined
 }
 
-const isOf = (bytes: Buffer, { base, size, headerCrc, chain }: IndexedSegment): boolean =>
+const belongsTo = (bytes: Buffer, { base, size, headerCrc, chain }: IndexedSegment): boolean =>
   readUint64(bytes, 8) === base &&
   readUint64(bytes, 16) === size &&
   bytes.readUInt32BE(24) === headerCrc &&
@@ -213,10 +213,10 @@ function decodeGroup(bytes: Buffer, from: number): StoredGroup {
   }
 }
 
-function arePagesSound(bytes: Buffer, base: LogPosition, group: StoredGroup): boolean {
+function arePagesValid(bytes: Buffer, base: LogPosition, group: StoredGroup): boolean {
   for (let row = 0; row < group.count; row += PAGE_ROWS) {
     const { offset, bytes: length } = pageOf(group, row)
-    if (!isPageSound(bytes.subarray(offset, offset + length), base, offset)) return false
+    if (!isPageValid(bytes.subarray(offset, offset + length), base, offset)) return false
   }
   return true
 }

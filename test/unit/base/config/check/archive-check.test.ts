@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
-import { formatProblem } from '#base/config/problem'
+import { formatConfigError } from '#base/config/problem'
 import { findRuntimeKey } from '#base/config/runtime-keys'
 import { listEffective, renderEffective } from '#base/config/text/render'
 import { readTopicTable } from '#base/config/topic-table'
@@ -12,7 +12,7 @@ const load = (text: string) => loadConfig({ file: { name: 'c.toml', text, table:
 
 function problemsOf(text: string): string {
   const outcome = load(text)
-  return outcome.kind === 'refused' ? outcome.problems.map(formatProblem).join('\n') : ''
+  return outcome.kind === 'refused' ? outcome.problems.map(formatConfigError).join('\n') : ''
 }
 
 const archive = (...lines: readonly string[]): string => `[[archive]]\nname = "cold"\n${lines.join('\n')}\n`
@@ -51,7 +51,7 @@ test('a topic names an archive that there is, and nothing that contradicts it', 
   for (const [table, problem] of contradictions) {
     assert.match(problemsOf(COLD + topic(...Object.entries(table).map(([key, value]) => `${key} = "${value}"`))), problem)
     const reading = readTopicTable('t', { filter: '#', ...table })
-    assert.match(reading.kind === 'refused' ? reading.problems.map(formatProblem).join() : '', problem)
+    assert.match(reading.kind === 'refused' ? reading.problems.map(formatConfigError).join() : '', problem)
   }
 })
 
@@ -67,7 +67,7 @@ test('a type of archive in the place of a storage leads to archive', () => {
     assert.match(problemsOf(topic(`storage = "${storage}"`)), way)
     assert.match(problemsOf(`engine.default_storage = "${storage}"`), way)
     const reading = readTopicTable('t', { filter: '#', storage })
-    assert.match(reading.kind === 'refused' ? reading.problems.map(formatProblem).join() : '', way)
+    assert.match(reading.kind === 'refused' ? reading.problems.map(formatConfigError).join() : '', way)
   }
 })
 

@@ -5,7 +5,7 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { it } from 'node:test'
-import { Slots } from '#base/pace/slots'
+import { Semaphore } from '#base/pace/slots'
 import { NodeDisk } from '#runtime'
 import { FILE_SINK } from '../../../../../src/connector/sink/file/file-sink.ts'
 import type { SinkServices } from '../../../../../src/connector/sink/sink.ts'
@@ -14,7 +14,7 @@ import { recordOf } from '../../sink-record.ts'
 it('each message is a line; what a crash left of one is replaced', async (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
   context.after(() => rmSync(directory, { recursive: true }))
-  const services = { fileAppends: new Slots(1), disk: await NodeDisk.open(directory) } as unknown as SinkServices
+  const services = { fileAppends: new Semaphore(1), disk: await NodeDisk.open(directory) } as unknown as SinkServices
   const settings = FILE_SINK.schema.parse({ file: 'all.jsonl' })
   const topics = (): readonly string[] =>
     readFileSync(join(directory, 'export/all.jsonl'), 'utf8')

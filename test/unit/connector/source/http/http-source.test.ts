@@ -46,7 +46,7 @@ function setUp(settings: object = {}, outcome: boolean | 'open' = true) {
     sequences: async () => new Set(),
     release: async () => {},
     forget: async () => {},
-    worked: () => {},
+    reportHealthy: () => {},
   }
   void source.receive((given) => {
     receiver = given

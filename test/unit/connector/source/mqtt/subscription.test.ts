@@ -56,7 +56,7 @@ async function connected({ publishMs = 0, settings = {}, sequences = [], filters
     sequences: async () => new Set(sequences),
     release: async (sequence) => void calls.push(`release ${sequence}`),
     forget: async () => void calls.push('forget'),
-    worked: () => calls.push('worked'),
+    reportHealthy: () => calls.push('worked'),
   }
   const parsed = MQTT_SETTINGS.parse({ url: 'mqtt://other:1884', ...settings })
   const subscription = new Subscription(parsed, ['plant/#'], services, true, false)

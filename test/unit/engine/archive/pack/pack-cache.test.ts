@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { PlacedPack } from '../../../../../src/engine/archive/pack/pack-reads.ts'
+import type { LocatedPack } from '../../../../../src/engine/archive/pack/pack-reads.ts'
 import { FilterSet } from '../../../../../src/engine/log/read/filter-set.ts'
 import { SimDisk } from '../../../../sim/port/disk.ts'
 import { HandClock } from '../../../hand-clock.ts'
@@ -33,11 +33,11 @@ async function setUp({ cacheBytes = 64 * MIB, disk = new SimDisk() } = {}) {
   }
   return {
     ...{ clock, store, disk, reader, metrics, warnings, pass },
-    newPack: (): PlacedPack => copyPack(store, placed, origin),
+    newPack: (): LocatedPack => copyPack(store, placed, origin),
     /** After two idle minutes nothing is in memory. */
     emptyMemory: (): Promise<void> => pass(120_000),
     diskBytes: (): number => disk.paths().reduce((sum, path) => sum + disk.bytes(path).length, 0),
-    async requestsFor(pack: PlacedPack): Promise<number> {
+    async requestsFor(pack: LocatedPack): Promise<number> {
       const before = store.reads.length
       assert.equal(countOf(await readAll(reader, pack, ['#'])), RECORDS)
       await settled()
@@ -77,7 +77,7 @@ test('the files stay below their limit, and the least recently used go', async (
 test('what was fetched ahead stays on a full cache while other reads stream past, until its reader is taken to be gone', async () => {
   const { reader, newPack, requestsFor, emptyMemory } = await setUp({ cacheBytes: 2.5 * MIB })
   const expected = [newPack(), newPack()] as const
-  for (const pack of expected) reader.expect(pack, new FilterSet(['#']))
+  for (const pack of expected) reader.prefetch(pack, new FilterSet(['#']))
   await settled()
   for (let round = 0; round < 3; round++) await requestsFor(newPack())
   await emptyMemory()
@@ -151,7 +151,7 @@ test('packs that are expected are fetched side by side, and their reads need no 
   const { reader, store, newPack } = await setUp()
   const packs = Array.from({ length: 40 }, () => newPack())
   const release = store.hang()
-  for (const pack of [...packs, ...packs]) reader.expect(pack, new FilterSet([sensorTopic(7)]))
+  for (const pack of [...packs, ...packs]) reader.prefetch(pack, new FilterSet([sensorTopic(7)]))
   await settled()
   assert.equal(store.underWay, 16)
   release()
@@ -163,7 +163,7 @@ test('packs that are expected are fetched side by side, and their reads need no 
 
 test('no more is fetched ahead than the cache can keep', async () => {
   const { reader, store, newPack } = await setUp({ cacheBytes: 0 })
-  for (let count = 0; count < 100; count++) reader.expect(newPack(), new FilterSet(['#']))
+  for (let count = 0; count < 100; count++) reader.prefetch(newPack(), new FilterSet(['#']))
   await settled()
   assert.ok(store.bytesRead > 8 * MIB && store.bytesRead < 20 * MIB, `${store.bytesRead} bytes`)
 })
@@ -174,7 +174,7 @@ test('a reader of everything that stops after one page has caused two packs to b
   const packs = Array.from({ length: 8 }, () => copyPack(store, first))
   store.delay = settled
   for (const expectedCount of [2, 4]) {
-    for (const pack of packs) reader.expect(pack, new FilterSet(['#']))
+    for (const pack of packs) reader.prefetch(pack, new FilterSet(['#']))
     do await settled()
     while (store.underWay > 0)
     assert.equal(Math.round(store.bytesRead / first.pack.bytes), expectedCount)
@@ -212,12 +212,12 @@ test('when a store turns out to be away, readers that wait for it are told at on
   const { reader, store, newPack, requestsFor } = await setUp()
   const packs = Array.from({ length: 200 }, () => newPack())
   store.isDown = true
-  reader.expect(newPack(), new FilterSet(['#']))
+  reader.prefetch(newPack(), new FilterSet(['#']))
   const isAway = (error: unknown): boolean => isPlatformError(error, ERROR_CODES.unreachable)
   await Promise.all(packs.map((pack) => assert.rejects(readAll(reader, pack, ['#']), isAway)))
   assert.ok(store.reads.length < 50, `${store.reads.length} requests`)
   store.isDown = false
-  assert.equal(await requestsFor(packs[0] as PlacedPack), 2)
+  assert.equal(await requestsFor(packs[0] as LocatedPack), 2)
 })
 
 test('stop does not wait for a store that hangs, and leaves neither files nor timers', async () => {

@@ -5,7 +5,7 @@ import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import { readPackHead } from '../../../../../src/engine/archive/pack/pack-head.ts'
-import type { PlacedPack } from '../../../../../src/engine/archive/pack/pack-reads.ts'
+import type { LocatedPack } from '../../../../../src/engine/archive/pack/pack-reads.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 import { MemoryStore } from '../memory-store.ts'
 import { newReader, putPack, randomBatches, readAll, recordsOf, sensorBatches } from './pack-samples.ts'
@@ -18,7 +18,7 @@ const failsWith =
   (error: unknown): boolean =>
     isPlatformError(error, code) && error.message.includes(name)
 
-async function useEveryPiece(placed: PlacedPack): Promise<void> {
+async function useEveryPiece(placed: LocatedPack): Promise<void> {
   const { reader } = newReader()
   const { name, bytes, oldestMs } = placed.pack
   await readAll(reader, placed, 'all')

@@ -9,7 +9,7 @@ import { ATTRIBUTE, RecordBatch, RecordCursor } from '#contract/record/record-ba
 import { NodeClock } from '#runtime'
 import type { PackShape } from '../../../../../src/engine/archive/pack/format/pack-layout.ts'
 import { PackReader } from '../../../../../src/engine/archive/pack/pack-reader.ts'
-import type { PackReads, PlacedPack } from '../../../../../src/engine/archive/pack/pack-reads.ts'
+import type { LocatedPack, PackReads } from '../../../../../src/engine/archive/pack/pack-reads.ts'
 import { type PackHead, writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
 import { FilterSet } from '../../../../../src/engine/log/read/filter-set.ts'
 import { endOf } from '../../../../../src/engine/log/read/record-selection.ts'
@@ -105,7 +105,7 @@ export const headOf = (batches: readonly RecordBatch[]): PackHead => ({
   to: endOf(batches.at(-1) as RecordBatch) + 3,
 })
 
-export async function putPack(store: MemoryStore, batches: readonly RecordBatch[], shape?: PackShape): Promise<PlacedPack> {
+export async function putPack(store: MemoryStore, batches: readonly RecordBatch[], shape?: PackShape): Promise<LocatedPack> {
   const head = headOf(batches)
   const { parts, facts } = await writePack(new NodeClock(), head, batches, shape)
   const name = `${store.objects.size}.pack`
@@ -114,7 +114,7 @@ export async function putPack(store: MemoryStore, batches: readonly RecordBatch[
 }
 
 /** The same bytes as another object. */
-export function copyPack(store: MemoryStore, placed: PlacedPack, from = store): PlacedPack {
+export function copyPack(store: MemoryStore, placed: LocatedPack, from = store): LocatedPack {
   const name = `${store.objects.size}.copy`
   store.objects.set(name, from.objects.get(placed.pack.name) as Buffer)
   return { store, pack: { ...placed.pack, name } }
@@ -135,7 +135,7 @@ export interface Reading {
 }
 
 /** Page after page, as a session reads. */
-export async function readAll(reader: PackReads, placed: PlacedPack, filters: readonly string[] | 'all', reading: Reading = {}) {
+export async function readAll(reader: PackReads, placed: LocatedPack, filters: readonly string[] | 'all', reading: Reading = {}) {
   const { to = placed.pack.to, bytesMax = 256 * 1024, recordsMax = Number.POSITIVE_INFINITY } = reading
   const batches: RecordBatch[] = []
   for (let from = reading.from ?? placed.pack.from; from < to; ) {

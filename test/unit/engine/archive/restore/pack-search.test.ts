@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KvOperation, KvPair } from '#base/port/kv'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { continuesPacks, KnownLogs, RestoredLog, searchPacks } from '#engine'
+import { continuesPacks, RestoredLog, SnapshotLogs, searchPacks } from '#engine'
 import { NodeClock } from '#runtime'
 import { writePack } from '../../../../../src/engine/archive/pack/pack-writer.ts'
 import { formatPackName } from '../../../../../src/engine/archive/pack-name.ts'
@@ -61,8 +61,8 @@ class Remains {
   }
 }
 
-function read(pairs: readonly KvPair[]): KnownLogs {
-  const known = new KnownLogs()
+function read(pairs: readonly KvPair[]): SnapshotLogs {
+  const known = new SnapshotLogs()
   const last = new Map(pairs.map((pair) => [pair.key.toString('hex'), pair]))
   for (const pair of [...last.values()].sort((a, b) => a.key.compare(b.key))) known.take(pair)
   return known

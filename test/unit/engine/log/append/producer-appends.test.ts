@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { SEQUENCE_MAX } from '#contract/record/packed-record'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Entry } from '#raft'
-import { decodeAnswers, encodeAnswers } from '../../../../../src/engine/cluster/append-wire.ts'
+import { decodeReplies, encodeReplies } from '../../../../../src/engine/cluster/append-wire.ts'
 import type { NumberedOutcome } from '../../../../../src/engine/log/append/append-number.ts'
 import { MISSING_MS_MAX } from '../../../../../src/engine/log/append/missing-batches.ts'
 import { Retention } from '../../../../../src/engine/log/care/retention.ts'
@@ -179,7 +179,7 @@ test('the reasons for which producers are rejected cross the wire', () => {
     number: 2,
     outcome: { kind: 'rejected', reason } as const,
   }))
-  assert.deepEqual(decodeAnswers(encodeAnswers(answers)), answers)
+  assert.deepEqual(decodeReplies(encodeReplies(answers)), answers)
 })
 
 test('the table is bounded, and batches that are applied again change nothing in it', () => {

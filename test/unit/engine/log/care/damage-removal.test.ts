@@ -31,7 +31,7 @@ for (const { storage, log } of STORED_LOGS) {
       await assert.rejects(node.readAll(log, ['#']), { name: 'PlatformError' })
       await node.clock.pass(0)
       assert.equal(node.engine.warnings().length, 1)
-      assert.equal(await node.engine.removeDamaged(log, 1, 2), 1)
+      assert.equal(await node.engine.removeCorrupt(log, 1, 2), 1)
       assert.deepEqual(node.engine.warnings(), [])
       const { batches, removed, next } = await node.engine.read({ log, from: 0, filters: ['#'], bytesMax: 1 << 20 })
       assert.deepEqual(
@@ -56,7 +56,7 @@ for (const { storage, log } of STORED_LOGS) {
       const sink: ShareSink = {
         reader: '$share/staff/+',
         offer: (_log, batch) => !batch.topics.includes('c'),
-        appetiteBytes: () => 1,
+        creditBytes: () => 1,
         missed: () => {},
         failed: (error) => void failures.push(error),
       }
@@ -74,7 +74,7 @@ for (const { storage, log } of STORED_LOGS) {
         ],
       )
       assert.ok(node.engine.warnings().some((text) => text.includes(`phone (log ${log} from 0)`)))
-      await node.engine.removeDamaged(log, 1, 2)
+      await node.engine.removeCorrupt(log, 1, 2)
       assert.deepEqual(node.engine.storage()[log]?.blocked, [])
       assert.deepEqual(node.engine.warnings(), [])
     })
@@ -85,11 +85,11 @@ for (const { storage, log } of STORED_LOGS) {
         await node.write(log, [{ topic, payload: topic.repeat(100) }])
         await node.flush()
       }
-      assert.equal(await node.engine.removeDamaged(log, 0, 3), 0)
+      assert.equal(await node.engine.removeCorrupt(log, 0, 3), 0)
       assert.equal((await node.readAll(log, ['#'])).length, 3)
       await damageRecordsOf(node, log, 2)
-      assert.equal(await node.engine.removeDamaged(log, 0, 2), 0)
-      assert.equal(await node.engine.removeDamaged(log, 0, 3), 1)
+      assert.equal(await node.engine.removeCorrupt(log, 0, 2), 0)
+      assert.equal(await node.engine.removeCorrupt(log, 0, 3), 1)
       assert.equal((await node.readAll(log, ['#'])).length, 2)
     })
 
@@ -101,7 +101,7 @@ for (const { storage, log } of STORED_LOGS) {
       }
       await damageRecordsOf(node, log, 1)
       const before = node.kv.fork()
-      await node.engine.removeDamaged(log, 1, 2)
+      await node.engine.removeCorrupt(log, 1, 2)
       await assert.rejects((await node.restart(before)).readAll(log, ['b']), { name: 'PlatformError' })
       assert.equal((await (await node.restart()).readAll(log, ['#'])).length, 2)
     })
@@ -115,7 +115,7 @@ describe('removal of damaged entries', () => {
       await threeEntries(node)
       damageEntry(node, SEGMENT_LOG, entry)
       const lost = entry - 2
-      assert.equal(await node.engine.removeDamaged(SEGMENT_LOG, 0, 9), 3)
+      assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 3)
       for (const one of [node, await node.restart()]) {
         const rounds = [0, 1, 2].filter((round) => round !== lost)
         assert.deepEqual(
@@ -139,7 +139,7 @@ describe('removal of damaged entries', () => {
     await threeEntries(node)
     await node.engine.removeTopic('segment', 'b')
     damageEntry(node, SEGMENT_LOG, 3)
-    assert.equal(await node.engine.removeDamaged(SEGMENT_LOG, 0, 9), 2)
+    assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 2)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, '#'), ['a0', 'c0', 'a2', 'c2'])
     assert.deepEqual(await payloadsOf(await node.restart(), SEGMENT_LOG, '+'), ['a0', 'c0', 'a2', 'c2'])
   })
@@ -148,7 +148,7 @@ describe('removal of damaged entries', () => {
     const node = await EngineNode.start({ tailBytes: 0 })
     await threeEntries(node)
     for (const entry of [2, 3, 4]) damageEntry(node, SEGMENT_LOG, entry)
-    assert.equal(await node.engine.removeDamaged(SEGMENT_LOG, 0, 9), 9)
+    assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 9)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, '#'), [])
     assert.equal(node.kv.count(SEGMENT_LOG, 'p') + node.kv.count(SEGMENT_LOG, 'r'), 0)
     assert.equal(node.engine.storage()[SEGMENT_LOG]?.bytes, 0)
@@ -159,7 +159,7 @@ describe('removal of damaged entries', () => {
     await threeEntries(node)
     await damageReference(node, SEGMENT_LOG, 1)
     await assert.rejects(node.readAll(SEGMENT_LOG, ['b']), { name: 'PlatformError' })
-    assert.equal(await node.engine.removeDamaged(SEGMENT_LOG, 0, 9), 0)
+    assert.equal(await node.engine.removeCorrupt(SEGMENT_LOG, 0, 9), 0)
     assert.deepEqual(await payloadsOf(node, SEGMENT_LOG, 'b'), ['b0', 'b1', 'b2'])
     assert.equal((await node.engine.read({ log: SEGMENT_LOG, from: 0, filters: ['b'], bytesMax: 1000 })).removed, undefined)
   })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { FileScrub, ScrubbedPlaces } from '#engine'
+import type { FileScrub, ScrubTargets } from '#engine'
 import { damageEntry, damageRecordsOf, damageReference } from '../../damaged-records.ts'
 import { EngineNode, STORED_LOGS, settled } from '../../engine-node.ts'
 import { partitionOf, produce } from '../../service/partition/partition-node.ts'
@@ -25,7 +25,7 @@ async function rounds(node: EngineNode, count = 2): Promise<void> {
 }
 
 /** Files as the test says. */
-class FakePlaces implements ScrubbedPlaces {
+class FakePlaces implements ScrubTargets {
   readonly ranges = [{ name: 'metadata', range: { gte: Buffer.from('m'), lt: Buffer.from('n') } }]
   found: FileScrub = { damaged: [], verified: new Map() }
   bytes = 0

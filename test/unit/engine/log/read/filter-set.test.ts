@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import fc from 'fast-check'
 import { isValidFilter, matches } from '#base/topic-filter'
-import { FilterSet, FilterSets } from '../../../../../src/engine/log/read/filter-set.ts'
+import { FilterSet, FilterSetCache } from '../../../../../src/engine/log/read/filter-set.ts'
 
 const OTHERS = Array.from({ length: 100 }, (_, at) => `other/${at}/+`)
 const namesOf = (...levels: readonly string[]) =>
@@ -22,7 +22,7 @@ it('a topic matches a list when it matches one of its filters, however long the 
 })
 
 it('the set of a long list is made once for all reads with it', () => {
-  const sets = new FilterSets()
+  const sets = new FilterSetCache()
   assert.equal(sets.of(OTHERS), sets.of(OTHERS))
   assert.deepEqual([sets.of(OTHERS).matches('new'), sets.of([...OTHERS, 'new']).matches('new')], [false, true])
 })

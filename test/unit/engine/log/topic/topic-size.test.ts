@@ -4,7 +4,7 @@ import { describe, test } from 'node:test'
 import { engineRoutes } from '#engine'
 import { NodeClock } from '#runtime'
 import { AllNodes } from '#server'
-import { isRecordKey } from '../../../../../src/engine/log/store/key-layout.ts'
+import { isRunKey } from '../../../../../src/engine/log/store/key-layout.ts'
 import { EngineNode, STORED_LOGS } from '../../engine-node.ts'
 
 const NOBODY = { name: '', role: 'viewer', address: '' } as const
@@ -13,7 +13,7 @@ const NOBODY = { name: '', role: 'viewer', address: '' } as const
 async function stored(node: EngineNode, topic: string) {
   const routes = engineRoutes(new AllNodes(1, new NodeClock()), node.engine.topics, node.engine)
   const route = routes.find(({ method, path }) => method === 'get' && path === '/topics/{topic}')
-  const reply = await route?.answer({ params: { topic }, query: {}, body: undefined, caller: NOBODY })
+  const reply = await route?.handle({ params: { topic }, query: {}, body: undefined, caller: NOBODY })
   const { data } = reply as {
     readonly data: readonly { readonly stored: { readonly messages: number; readonly bytes: number; readonly isMore: boolean } }[]
   }
@@ -48,7 +48,7 @@ for (const { storage, log } of STORED_LOGS) {
       await node.write(log, [{ topic: 'a', payload: 'x' }])
       await node.flush()
       const pairs = await node.kv.scan({ gte: Buffer.from('e'), lt: Buffer.from('f') })
-      const runs = pairs.filter(({ key }) => isRecordKey(key))
+      const runs = pairs.filter(({ key }) => isRunKey(key))
       assert.equal(runs.length, 1)
       for (const { key } of runs) await node.kv.write([{ key, value: Buffer.from('damaged') }], { sync: false })
       assert.equal((await stored(node, 'a'))?.isMore, true)

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '#base/config/load'
-import { NodeScrubber, type ScrubbedPlaces } from '#engine'
+import { NodeScrubber, type ScrubTargets } from '#engine'
 import { ManualClock } from '../../engine-node.ts'
 import { ModelKv } from '../../model-kv.ts'
 
@@ -19,7 +19,7 @@ function setUp(bytesPerSecond: number) {
     gauge: (name: string, _help: string, read: () => number) => void gauges.set(name, read),
     histogram: () => ({ observe: () => {} }),
   }
-  const places: ScrubbedPlaces = {
+  const places: ScrubTargets = {
     files: async () => ({ damaged: [{ path: 'wal/7', offset: 12, text: 'a frame is damaged', entries: [] }], verified: new Map() }),
     ranges: [{ name: 'metadata', range: { gte: Buffer.from('m'), lt: Buffer.from('n') } }],
   }

@@ -2,7 +2,7 @@
 // A disk that runs short of room: what goes first, what stays, and who is told.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ClaimSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/claims'
 import { batchOf, EngineNode, settled } from '../../engine-node.ts'
 
 const SIZE = 1 << 20
@@ -26,9 +26,9 @@ async function short(node: EngineNode): Promise<void> {
   }
 }
 
-async function filled(disk: SmallDisk, claims: (sink: ClaimSink) => void, count = 20): Promise<EngineNode> {
-  const node = await EngineNode.start({ tailBytes: 0, room: disk.room })
-  node.engine.followClaims(async (sink) => claims(sink))
+async function filled(disk: SmallDisk, claims: (sink: RetentionHoldSink) => void, count = 20): Promise<EngineNode> {
+  const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
+  node.engine.setHoldSource(async (sink) => claims(sink))
   for (let at = 0; at < count; at++) {
     await node.write(SEGMENT, [
       { topic: 'read', payload: 'r'.repeat(1000) },
@@ -41,7 +41,7 @@ async function filled(disk: SmallDisk, claims: (sink: ClaimSink) => void, count 
 
 test('what everybody has read goes with its files, and the little that a session is owed stays, also over a restart', async () => {
   const disk = new SmallDisk()
-  const node = await filled(disk, (sink) => sink.away('owed', new Map([[SEGMENT, 9]])))
+  const node = await filled(disk, (sink) => sink.offline('owed', new Map([[SEGMENT, 9]])))
   disk.freeBytes = SIZE / 5
   await short(node)
   assert.ok(node.group(SEGMENT).compactedTo > 15, 'the files have gone')
@@ -57,7 +57,7 @@ test('what everybody has read goes with its files, and the little that a session
 
 test('of messages that are half owed those go that are not, before anything is lost', async () => {
   const disk = new SmallDisk()
-  const node = await filled(disk, (sink) => sink.away('half', new Map()), 0)
+  const node = await filled(disk, (sink) => sink.offline('half', new Map()), 0)
   for (let at = 0; at < 20; at++) {
     await node.write(SEGMENT, [
       { topic: 'read', payload: 'r'.repeat(1000) },
@@ -73,8 +73,8 @@ test('of messages that are half owed those go that are not, before anything is l
 
 test('appends wait while the disk is full, in their order, and go on when there is room', async () => {
   const disk = new SmallDisk()
-  const node = await EngineNode.start({ tailBytes: 0, room: disk.room })
-  node.engine.followClaims(async () => {})
+  const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
+  node.engine.setHoldSource(async () => {})
   disk.freeBytes = 10
   await short(node)
   const answers = ['a', 'b'].map((topic) => node.append(SEGMENT, batchOf([{ topic }])))
@@ -94,7 +94,7 @@ test('appends wait while the disk is full, in their order, and go on when there 
 
 test('unread messages stay on a disk that somebody else has filled: giving them up would not help', async () => {
   const disk = new SmallDisk()
-  const node = await filled(disk, (sink) => sink.away('#', new Map()))
+  const node = await filled(disk, (sink) => sink.offline('#', new Map()))
   disk.freeBytes = SIZE / 10
   await short(node)
   assert.equal((await node.readAll(SEGMENT, ['#'])).length, 40)
@@ -102,7 +102,7 @@ test('unread messages stay on a disk that somebody else has filled: giving them 
 
 test('a session is told how many messages it has lost, not how many were removed', async () => {
   const disk = new SmallDisk()
-  const node = await filled(disk, (sink) => sink.away('#', new Map()), 100)
+  const node = await filled(disk, (sink) => sink.offline('#', new Map()), 100)
   disk.freeBytes = SIZE / 5
   await short(node)
   const { first } = node.engine.extent(SEGMENT)
@@ -115,9 +115,9 @@ test('a session is told how many messages it has lost, not how many were removed
 
 test('what readers are owed is not asked for all the time when it takes long to say', async () => {
   const disk = new SmallDisk()
-  const node = await EngineNode.start({ tailBytes: 0, room: disk.room })
+  const node = await EngineNode.start({ tailBytes: 0, diskSpace: disk.room })
   let asked = 0
-  node.engine.followClaims(async () => {
+  node.engine.setHoldSource(async () => {
     asked++
     node.clock.nowMs += 2_000
   })

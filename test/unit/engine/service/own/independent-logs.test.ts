@@ -199,7 +199,7 @@ describe('readers and subscribers', () => {
     const offered: string[] = []
     const sink = {
       offer: (log: LogId, _batch: unknown, cursor: { readonly position: number }) => offered.push(`${log} ${cursor.position}`) > 0,
-      appetiteBytes: () => 1000,
+      creditBytes: () => 1000,
       missed: () => assert.fail('nothing is missed'),
       failed: (error: unknown) => assert.fail(String(error)),
     }
@@ -214,7 +214,7 @@ describe('readers and subscribers', () => {
     assert.equal(await node.engine.removeTopic('rocksdb', 'a/b'), true)
     assert.deepEqual(own(), [])
     consumer.finish(log, 0)
-    consumer.handBack(log, [1])
+    consumer.requeue(log, [1])
   })
 
   test('Q20: a shared group is told of what it has not had of a log that is removed, and of what has come back to it', async () => {
@@ -223,7 +223,7 @@ describe('readers and subscribers', () => {
     let room = 2
     const sink = {
       offer: () => room-- > 0,
-      appetiteBytes: () => 1000,
+      creditBytes: () => 1000,
       missed: (log: LogId, from: number, to: number) => void missed.push(`${log}: ${from} to ${to}`),
       failed: (error: unknown) => assert.fail(String(error)),
     }
@@ -231,7 +231,7 @@ describe('readers and subscribers', () => {
     const log = node.engine.logOf('rocksdb', 'a', 'independent')
     await settled()
     await node.write(log, [sample('a', '1'), sample('a', '2'), sample('a', '3'), sample('a', '4')])
-    consumer.handBack(log, [1])
+    consumer.requeue(log, [1])
     await settled()
     assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)
     assert.deepEqual(missed, [`${log}: 1 to 2`, `${log}: 2 to 4`])

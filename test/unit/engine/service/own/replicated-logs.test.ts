@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { CataloguedLog, LogCatalogue, LogDirectory, LogEntry, LogFollower } from '#contract/client/cluster/log-catalogue'
+import type { CataloguedLog, CatalogueListener, LogCatalogue, LogDirectory, LogEntry } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ReplicaCounts } from '#engine'
@@ -20,9 +20,9 @@ class FakeDirectory implements LogDirectory {
   nextId = FIRST
   knowsPartitions = true
   failure: PlatformError | undefined
-  follower: LogFollower | undefined
+  follower: CatalogueListener | undefined
 
-  async enter({ firstId: _, ...log }: LogEntry): Promise<void> {
+  async addLog({ firstId: _, ...log }: LogEntry): Promise<void> {
     await settled()
     if (this.failure !== undefined) throw this.failure
     if (this.logs.some(({ storage, topic }) => storage === log.storage && topic === log.topic)) return
@@ -31,12 +31,12 @@ class FakeDirectory implements LogDirectory {
     this.follower?.added([added])
   }
 
-  async strike({ id }: CataloguedLog): Promise<void> {
+  async removeLog({ id }: CataloguedLog): Promise<void> {
     this.logs = this.logs.filter((log) => log.id !== id)
     this.follower?.removed(id)
   }
 
-  async follow(follower: LogFollower): Promise<LogCatalogue> {
+  async watch(follower: CatalogueListener): Promise<LogCatalogue> {
     this.follower = follower
     return { logs: [...this.logs], nextId: this.nextId }
   }
@@ -54,7 +54,7 @@ const startNode = (
     cluster: {
       node: 1,
       boot: 1,
-      lives: { areFencedInLogs: () => true, own: () => 1, lastFenced: () => 0, follow: () => undefined },
+      incarnations: { areFencedInLogs: () => true, own: () => 1, lastFenced: () => 0, watch: () => undefined },
       server: { register: () => undefined },
       client: {} as RpcClient,
       others: () => [],
@@ -62,8 +62,8 @@ const startNode = (
       logHosts: () => ({ voters: [1, 2, 3], learners: [4] }),
       directory,
       replicas,
-      knowsPartitions: () => directory.knowsPartitions,
-      knowsPassingProbes: () => true,
+      supportsPartitions: () => directory.knowsPartitions,
+      supportsForwardingProbes: () => true,
     },
   })
 
@@ -108,7 +108,7 @@ test('a log that another node has created meanwhile is the one; batches go there
   const log = node.engine.logOf('segment', 'a', 'independent')
   const answer = node.append(log, batchOf([sample('1')]))
   const replication = { replicas: 3, voters: [2, 3, 1], learners: [] }
-  await directory.enter({ firstId: FIRST, storage: 'segment', topic: 'a', createdAtMs: 1, replication })
+  await directory.addLog({ firstId: FIRST, storage: 'segment', topic: 'a', createdAtMs: 1, replication })
   await come(node)
   await node.group(FIRST).commit()
   assert.deepEqual([answer.outcome, directory.logs.length], [{ kind: 'appended', basePosition: 0 }, 1])
@@ -135,7 +135,7 @@ test('R50: a log that is struck out anywhere goes here with its data, and its to
   const node = await startNode(directory)
   const log = node.engine.logOf('rocksdb', 'a', 'independent')
   await come(node)
-  await directory.strike(directory.logs[0] as CataloguedLog)
+  await directory.removeLog(directory.logs[0] as CataloguedLog)
   const refused = node.append(log, batchOf([sample('1')]))
   await come(node)
   assert.deepEqual([refused.outcome, node.logGroups.events], [{ kind: 'rejected', reason: 'removed' }, ['opened 3', 'removed 3']])

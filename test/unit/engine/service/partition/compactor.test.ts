@@ -16,7 +16,7 @@ async function started(format: PackedFormat = new JsonFormat()): Promise<{ node:
   const node = await EngineNode.start()
   const { engine } = node
   engine.useFormat(format)
-  engine.partitions.keepBy(({ index }) => ({ maxAgeMs: 0, maxBytes: 0, compaction: index === 0 ? COMPACTION : undefined }))
+  engine.partitions.setRetentionLookup(({ index }) => ({ maxAgeMs: 0, maxBytes: 0, compaction: index === 0 ? COMPACTION : undefined }))
   const create = (index: number): Promise<LogId> => engine.partitions.create(partitionOf('t', index), undefined)
   const logs = [await create(0), await create(1)] as const
   for (const log of [...logs, ...logs]) await produce(node, log, { count: 3 })
@@ -47,16 +47,16 @@ function interrupted(happen: () => void): PackedFormat {
   let hasHappened = false
   return {
     unpack: (log, batch) => format.unpack(log, batch),
-    thin: (payload, keeps) => {
+    compact: (payload, keeps) => {
       if (!hasHappened) happen()
       hasHappened = true
-      return format.thin(payload, keeps)
+      return format.compact(payload, keeps)
     },
   }
 }
 
 test('a pass ends when the partition is not to be compacted any more', async () => {
-  const { node, logs } = await started(interrupted(() => node.engine.partitions.keepBy(() => ({ maxAgeMs: 0, maxBytes: 0 }))))
+  const { node, logs } = await started(interrupted(() => node.engine.partitions.setRetentionLookup(() => ({ maxAgeMs: 0, maxBytes: 0 }))))
   await pass(node, ROUND_MS)
   assert.equal((await positionsIn(node, logs[0])).length, 6)
 })

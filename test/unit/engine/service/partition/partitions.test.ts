@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
-import type { PartitionKeeping } from '#contract/client/partition-client'
+import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { EngineNode } from '../../engine-node.ts'
 import { partitionOf, pass, produce, trim } from './partition-node.ts'
 
@@ -33,7 +33,7 @@ test('a partition is made once, however many ask, and is found again after a res
   const partition = partitionOf('orders', 1)
   assert.deepEqual(engine.describe(log), { id: log, storage: 'segment', model: 'independent', topic: 'orders', partition })
   assert.deepEqual([engine.partitions.find(partition), engine.extent(log)], [log, { first: 0, end: 3 }])
-  assert.deepEqual(engine.partitions.placeOf(log), { leader: 1, replicas: [1] })
+  assert.deepEqual(engine.partitions.replicaSetOf(log), { leader: 1, replicas: [1] })
   assert.equal(engine.partitions.find(partitionOf('orders', 1, 'b')), undefined, 'a topic that is made anew has other logs')
 })
 
@@ -82,7 +82,7 @@ test('deleting the stored messages of a topic leaves its partitions alone, and s
 test('the follower hears of records in stored logs, and of a partition that is removed', async () => {
   const node = await EngineNode.start()
   const heard: string[] = []
-  node.engine.partitions.follow((log) => heard.push(`${log} ${node.engine.extent(log).end} ${node.engine.describe(log)?.storage}`))
+  node.engine.partitions.watch((log) => heard.push(`${log} ${node.engine.extent(log).end} ${node.engine.describe(log)?.storage}`))
   const log = await create(node, 'orders')
   await produce(node, log, { count: 4 })
   for (const stripe of [0, 1]) await node.write(stripe, [{ topic: 'a' }])
@@ -95,12 +95,12 @@ test('the follower hears of records in stored logs, and of a partition that is r
 test('each partition is kept by its own limits, and those of the node and of topics do not apply', async () => {
   const tight = { maxAgeMs: 1, maxBytes: 1 }
   const node = await EngineNode.start({ retention: { ...tight, intervalMs: ROUND_MS, topics: [{ filter: '#', ...tight }] } })
-  const keepings = new Map<string, PartitionKeeping>([
+  const keepings = new Map<string, PartitionRetentionPolicy>([
     ['all', { maxAgeMs: 0, maxBytes: 0 }],
     ['young', { maxAgeMs: 1.5 * ROUND_MS, maxBytes: 0 }],
     ['small', { maxAgeMs: 0, maxBytes: 4_000 }],
   ])
-  node.engine.partitions.keepBy(({ topic }) => keepings.get(topic))
+  node.engine.partitions.setRetentionLookup(({ topic }) => keepings.get(topic))
   const logs: LogId[] = []
   for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 10)
@@ -140,16 +140,16 @@ test('for want of room the oldest partition with limits loses messages; one that
   const sizeBytes = 1 << 20
   let freeBytes = sizeBytes
   const disk = { space: async () => ({ freeBytes, sizeBytes }) }
-  const node = await EngineNode.start({ room: { disk, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} } })
+  const node = await EngineNode.start({ diskSpace: { disk, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} } })
   const limited = { maxAgeMs: 100 * ROUND_MS, maxBytes: 0 }
-  const keepings = new Map<string, PartitionKeeping>([
+  const keepings = new Map<string, PartitionRetentionPolicy>([
     ['all', { maxAgeMs: 0, maxBytes: 0 }],
     ['compacted', { ...limited, compaction: COMPACTION }],
     ['older', limited],
     ['newer', limited],
   ])
-  node.engine.partitions.keepBy(({ topic }) => keepings.get(topic))
-  node.engine.followClaims(async () => {})
+  node.engine.partitions.setRetentionLookup(({ topic }) => keepings.get(topic))
+  node.engine.setHoldSource(async () => {})
   const logs: LogId[] = []
   for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 120)

@@ -47,10 +47,10 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const { cluster, members, owner } = await startWith([1, 2, 3])
     for (const member of members) {
       const { shares } = member.node ?? owner
-      const group = await shares.claim(SHARED)
+      const group = await shares.pin(SHARED)
       assert.ok(group)
       shares.leave(group, member.uid)
-      shares.settle(group, false, member)
+      shares.unpin(group, false, member)
     }
     await until(() => owner.own.size === 0)
     assert.equal(cluster.node(1).shares.memberCount, 0)
@@ -94,13 +94,13 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.publish(2, 2)
     await until(() => returning.got.length === 2)
     left.hold(returning.uid, returning.holds(left.number))
-    left.seatAway(returning.uid, 2)
+    left.markOffline(returning.uid, 2)
     cluster.node(2).shares.left(returning.uid, returning.clientId, new Set([left]))
-    await until(() => cluster.node(1).own.awayUid(returning.clientId) !== undefined)
+    await until(() => cluster.node(1).own.offlineUid(returning.clientId) !== undefined)
     other.hasRoom = true
     others.resume()
 
-    const group = await cluster.node(3).shares.claim(left.shared)
+    const group = await cluster.node(3).shares.pin(left.shared)
     assert.ok(group)
     await group.recall(returning)
     cluster.breakStreams(1, 3)
@@ -177,7 +177,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.publish(3)
     await owner.saver.saveNow(owner.own.named(NAME) as ShareGroup)
     // It answers the node that takes over, and does nothing more.
-    t.mock.method(stale, 'deskGone', () => undefined)
+    t.mock.method(stale, 'dispatcherLost', () => undefined)
     cluster.kill(owner.id)
     cluster.fence(owner.id)
     cluster.fence(2)
@@ -218,10 +218,10 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const held = mover.holds(group.number)
     assert.equal(held.length, 10)
     group.hold(mover.uid, held)
-    group.seatAway(mover.uid, 1)
+    group.markOffline(mover.uid, 1)
     from.shares.left(mover.uid, mover.clientId, new Set([group]) as never)
     const to = [...cluster.nodes.values()].find((node) => node !== owner && node !== from)
-    const claimed = await to?.shares.claim(SHARED)
+    const claimed = await to?.shares.pin(SHARED)
     assert.ok(to && claimed)
     await to.shares.recall(claimed, mover)
     assert.deepEqual(
@@ -238,9 +238,9 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const uid = owner.own.named(NAME)?.recordUid ?? 0
     const before = shares.groupOf(uid) as ClusterGroup
     before.leave(leaving.uid)
-    shares.review(before)
+    shares.releaseIfUnused(before)
     assert.equal(shares.groupOf(uid), undefined)
-    const group = await shares.claim(SHARED)
+    const group = await shares.pin(SHARED)
     assert.notEqual(group, before)
     await before.save()
     assert.equal(shares.groupOf(uid), group)
@@ -254,7 +254,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const { recordUid = 0, epoch = 0 } = owner.own.named(NAME) ?? {}
     const before = heir.shares.groupOf(recordUid) as ClusterGroup
     before.leave(leaving.uid)
-    heir.shares.review(before)
+    heir.shares.releaseIfUnused(before)
     await owner.shares.stop()
     const next = new TestMember(11)
     await Promise.all([before.save(), heir.join(NAME, next)])
@@ -284,7 +284,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     for (let turn = 0; turn < 10; turn++) {
       cluster.publish(10)
       await new Promise(setImmediate)
-      group.deskGone()
+      group.dispatcherLost()
     }
     await until(() => new Set(sorted(members)).size >= 100)
     await until(() => owner.own.named(NAME)?.progress()[0]?.open.length === 0)
@@ -324,9 +324,9 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
       await cluster.node(3).join(NAME, later)
       await until(() => owner.own.named(NAME)?.epochOf(7) === 3)
 
-      group.seat(earlier, earlier.target)
+      group.addMember(earlier, earlier.target)
       group.hold(7, earlier.holds(group.number))
-      group.seatAway(7, 2)
+      group.markOffline(7, 2)
       from.shares.left(7, earlier.clientId, new Set([group]))
       await until(() => later.got.length === 2)
       cluster.publish(1, 2)
@@ -341,7 +341,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const guests = members.flatMap(({ node }) => (node === undefined || node === owner ? [] : [node]))
     const closed = guests.map(({ id, shares }) => {
       const session = { uid: 100 + id, epoch: 1 }
-      shares.groupOf(recordUid)?.watchDesk?.(session)
+      shares.groupOf(recordUid)?.watchDispatcher?.(session)
       return { ...session, cursors: [] }
     })
     cluster.kill(owner.id)
@@ -359,7 +359,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const group = (await guest.join(NAME, member)) as ClusterGroup
     guest.shares.leave(group, member.uid)
     assert.equal(guest.shares.group(group.number), undefined)
-    const told = mock.method(group, 'deskGone')
+    const told = mock.method(group, 'dispatcherLost')
     cluster.breakStreams(owner.id, guest.id)
     assert.equal(told.mock.callCount(), 0)
     cluster.stop()
@@ -374,14 +374,14 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     assert.ok(heir && session)
     heir.hasLateLog = true
     const cursors = [{ log: LOG, next: 3, seen: 3, inFlight: [] }]
-    const group = await heir.own.take(SHARED, { session, cursors }, [], {
+    const group = await heir.own.restore(SHARED, { session, cursors }, [], {
       uids: new Set([1]),
       epochs: new Map(),
       held: [{ log: LATE_LOG, position: 0, qos: 2 }],
       done: [{ log: LATE_LOG, position: 1, qos: 2 }],
     })
     const other = new TestMember(2, { qos: 2 })
-    group.seat(other, other.target)
+    group.addMember(other, other.target)
     await until(() => other.got.includes(2))
     assert.deepEqual(other.got, [2])
     cluster.stop()
@@ -412,9 +412,9 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     const sink = {
       behind: (...claim: unknown[]) => void told.push(claim),
       inFlight: (_log: number, position: number) => void told.push(position),
-      away: () => undefined,
+      offline: () => undefined,
     }
-    await cluster.node(3).shares.tellClaims(sink)
+    await cluster.node(3).shares.reportRetentionHolds(sink)
     assert.deepEqual(told, [['t', LOG, 10], ...range(10)])
     cluster.stop()
   })

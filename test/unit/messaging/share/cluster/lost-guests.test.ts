@@ -15,7 +15,7 @@ const UNSAVED: HeldRecord = { log: LOG, position: 1, qos: 2 }
 
 function close({ shares }: ShareNode, group: ClusterGroup, member: TestMember): void {
   group.hold(member.uid, member.holds(group.number))
-  group.seatAway(member.uid, member.qos)
+  group.markOffline(member.uid, member.qos)
   shares.left(member.uid, KEEPER, new Set([group]))
 }
 
@@ -24,13 +24,13 @@ async function comeBack(node: ShareNode, uid: number): Promise<TestMember> {
   const member = new TestMember(uid, { epoch: 1_000, qos: 2, persistent: true })
   member.node = node
   member.hasRoom = false
-  const group = await node.shares.claim(SHARED)
+  const group = await node.shares.pin(SHARED)
   assert.ok(group)
   await node.shares.recall(group, member)
   member.restore(group.number, [SAVED])
-  group.seat(member, member.target)
+  group.addMember(member, member.target)
   for (const returned of node.shares.returned(uid)) returned.takeHeld(uid)
-  node.shares.settle(group, true, member)
+  node.shares.unpin(group, true, member)
   return member
 }
 
@@ -39,7 +39,7 @@ async function takeOver(t: TestContext, { persistent = true, isClosed = false, i
   const cluster = await ShareCluster.start(3)
   t.after(() => cluster.stop())
   const [owner, guest, heir] = [cluster.node(1), cluster.node(2), cluster.node(3)]
-  await owner.shares.claim(SHARED)
+  await owner.shares.pin(SHARED)
   const uid = persistent ? await cluster.storeMember(KEEPER, NAME) : 999
   const member = new TestMember(uid, { epoch: persistent ? await cluster.epochOf(KEEPER) : 1, qos: 2, persistent })
   member.isQuick = false
@@ -49,10 +49,10 @@ async function takeOver(t: TestContext, { persistent = true, isClosed = false, i
   cluster.publish(2, 2)
   await until(() => member.got.length === 2)
   if (isPlaceSaved) await group.save()
-  t.mock.method(guest.shares, 'deskGone', () => undefined)
+  t.mock.method(guest.shares, 'dispatcherLost', () => undefined)
   cluster.kill(owner.id)
   cluster.fence(owner.id)
-  await until(() => group.desk === undefined)
+  await until(() => group.dispatcher === undefined)
   if (isClosed) close(guest, group, member)
   const other = new TestMember(1_000, { qos: 2 })
   await heir.join(NAME, other)
@@ -114,7 +114,7 @@ suite('a node that dies before its member has a seat', { timeout: 120_000 }, () 
     const owner = cluster.node(1)
     const member = new TestMember(await cluster.storeMember(KEEPER, NAME), { persistent: true })
     close(owner, (await owner.join(NAME, member)) as ClusterGroup, member)
-    const group = await cluster.node(2).shares.claim(SHARED)
+    const group = await cluster.node(2).shares.pin(SHARED)
     assert.ok(group)
     await group.recall({ uid: member.uid, epoch: 2 })
     cluster.kill(2)
@@ -131,7 +131,7 @@ test('D-529 a fenced broker that answers a takeover is not believed: a QoS 2 mes
   const cluster = await ShareCluster.start(3)
   t.after(() => cluster.stop())
   const [owner, guest, heir] = [cluster.node(1), cluster.node(2), cluster.node(3)]
-  await owner.shares.claim(SHARED)
+  await owner.shares.pin(SHARED)
   const uid = await cluster.storeMember(KEEPER, NAME)
   const member = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), qos: 2, persistent: true })
   member.isQuick = false
@@ -143,7 +143,7 @@ test('D-529 a fenced broker that answers a takeover is not believed: a QoS 2 mes
   await cluster.meta.service.saveCursors([{ uid, epoch: member.epoch, cursors: [{ log: LOG, next: 0, seen: 0, inFlight }] }])
   // The message was saved and not sent yet, so the session withdraws it when the group is lost.
   member.restore(group.number, [])
-  t.mock.method(guest.shares, 'deskGone', () => undefined)
+  t.mock.method(guest.shares, 'dispatcherLost', () => undefined)
   cluster.kill(owner.id)
   for (const { id } of [owner, guest]) cluster.fence(id)
 

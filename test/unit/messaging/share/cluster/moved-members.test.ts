@@ -21,7 +21,7 @@ class Connection {
 
   /** By default it has room for the saved message alone: what is given up does not come back to it. */
   static async open(node: ShareNode, epoch: number, windowMax = 1): Promise<Connection> {
-    const group = await node.shares.claim(SHARED)
+    const group = await node.shares.pin(SHARED)
     assert.ok(group)
     return new Connection(node, group, new TestMember(UID, { epoch, windowMax, qos: 2, persistent: true }))
   }
@@ -41,14 +41,14 @@ class Connection {
   /** `saved`: what it has found in its session. */
   async sit(saved: readonly HeldRecord[]): Promise<void> {
     this.member.restore(this.group.number, saved)
-    this.group.seat(this.member, this.member.target)
+    this.group.addMember(this.member, this.member.target)
     for (const group of this.#node.shares.returned(UID)) group.takeHeld(UID)
     await this.group.save()
   }
 
   async close(): Promise<void> {
     this.group.hold(UID, this.member.holds(this.group.number))
-    this.group.seatAway(UID, 2)
+    this.group.markOffline(UID, 2)
     this.#node.shares.left(UID, this.member.clientId, new Set([this.group]))
     await this.group.save()
   }
@@ -58,7 +58,7 @@ class Connection {
 async function start(t: TestContext, node: number) {
   const cluster = await ShareCluster.start(3)
   t.after(() => cluster.stop())
-  await cluster.node(1).shares.claim(SHARED)
+  await cluster.node(1).shares.pin(SHARED)
   const first = await Connection.open(cluster.node(node), 2, 2)
   first.member.hasRoom = true
   await first.sit([])
@@ -66,7 +66,7 @@ async function start(t: TestContext, node: number) {
   await until(() => first.member.got.length === 2)
   const own = cluster.node(1).own.named(NAME)
   assert.ok(own)
-  const givenUp = t.mock.method(own, 'giveUp')
+  const givenUp = t.mock.method(own, 'abandon')
   /** Only what the session has not saved has gone to others, and once. */
   const check = (): void => {
     assert.deepEqual(
@@ -128,7 +128,7 @@ suite('a session that is back twice', { timeout: 120_000 }, () => {
 
   test('a node that was out of reach tells of its seat between the recall and the seat of a later connection', async (t) => {
     const { cluster, first, check } = await start(t, 2)
-    const lookAgain = t.mock.method(cluster.node(2).shares, 'deskGone', () => undefined)
+    const lookAgain = t.mock.method(cluster.node(2).shares, 'dispatcherLost', () => undefined)
     cluster.breakStreams(1, 2)
     lookAgain.mock.restore()
     const later = await Connection.open(cluster.node(3), 3)

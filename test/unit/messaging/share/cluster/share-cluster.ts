@@ -11,7 +11,7 @@ import type { ShareClient } from '#contract/client/share-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Subscription } from '#contract/record/session'
-import { type JoinedGroup, mergeClaims, parseShared, type SharedFilter, type SharingMember, type Target } from '#messaging'
+import { type JoinedGroup, mergeSubscriptions, parseShared, type SessionMember, type SharedFilter, type Target } from '#messaging'
 import { ShareTable } from '../../../../../src/engine/interest/share-table.ts'
 import { CursorSaver } from '../../../../../src/messaging/consumer/cursor-saver.ts'
 import { ClusterShares } from '../../../../../src/messaging/share/cluster/cluster-shares.ts'
@@ -285,7 +285,7 @@ export class ShareNode {
         return this.table.open(
           filter,
           sink,
-          this.hasLateLog ? [source, { ...source, log: LATE_LOG, end: log.end, isOwn: true }] : [source],
+          this.hasLateLog ? [source, { ...source, log: LATE_LOG, end: log.end, isDedicated: true }] : [source],
           progress,
         )
       },
@@ -317,17 +317,17 @@ export class ShareNode {
     const registered = new Map<string, RpcService>()
     cluster.services.set(id, registered)
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }
-    const standing = {
+    const liveness = {
       hasMetadata: true,
       isIsolated: false,
-      life: this.life,
+      incarnation: this.life,
       renew: async () => this.life,
       isFenced: ({ node }: BrokerIdentity) => cluster.fenced.has(node),
-      follow: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
+      watch: ({ fenced }: { fenced(): void }) => void cluster.fencedListeners.push(fenced),
     }
     const others = (): readonly number[] => [...cluster.nodes.keys()].filter((node) => node !== id)
     this.shares = new ClusterShares(this.own, meta, services, {
-      standing,
+      liveness,
       sessionWatch: meta.sessionWatch,
       server,
       client: cluster.clientOf(id),
@@ -336,19 +336,19 @@ export class ShareNode {
   }
 
   async join(name: string, member: TestMember): Promise<JoinedGroup> {
-    const group = await this.shares.claim(parseShared(name) as SharedFilter)
+    const group = await this.shares.pin(parseShared(name) as SharedFilter)
     if (group === undefined) throw new Error('there are too many groups')
     member.node = this
-    group.seat(member, member.target)
-    this.shares.settle(group, member.persistent, member)
+    group.addMember(member, member.target)
+    this.shares.unpin(group, member.persistent, member)
     group.resume()
     return group
   }
 }
 
 /** Takes what it has room for, and finishes it at once or when it is told to. */
-export class TestMember implements SharingMember {
-  readonly appetiteBytes = 10_000
+export class TestMember implements SessionMember {
+  readonly creditBytes = 10_000
   readonly got: Position[] = []
   node: ShareNode | undefined
   isQuick = true
@@ -375,7 +375,7 @@ export class TestMember implements SharingMember {
 
   get target(): Target {
     const subscription: Subscription = { filter: 'x', qos: this.qos, noLocal: false, retainAsPublished: false, identifier: 0, since: [] }
-    return mergeClaims({ uid: this.uid, deliver: () => undefined }, [subscription])
+    return mergeSubscriptions({ uid: this.uid, deliver: () => undefined }, [subscription])
   }
 
   holds(group: number): readonly HeldRecord[] {

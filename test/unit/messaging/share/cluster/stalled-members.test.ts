@@ -13,7 +13,7 @@ const KEEPER = 'keeper'
 
 function close({ shares }: ShareNode, group: ClusterGroup, member: TestMember): void {
   group.hold(member.uid, member.holds(group.number))
-  group.seatAway(member.uid, member.qos)
+  group.markOffline(member.uid, member.qos)
   shares.left(member.uid, KEEPER, new Set([group]))
 }
 
@@ -22,7 +22,7 @@ async function stall(t: TestContext) {
   const cluster = await ShareCluster.start(3)
   t.after(() => cluster.stop())
   const [owner, stalled, next] = [cluster.node(1), cluster.node(2), cluster.node(3)]
-  await owner.shares.claim(SHARED)
+  await owner.shares.pin(SHARED)
   const uid = await cluster.storeMember(KEEPER, NAME)
   const first = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), windowMax: 1, qos: 2, persistent: true })
   first.isQuick = false
@@ -31,7 +31,7 @@ async function stall(t: TestContext) {
   cluster.publish(1, 2)
   await until(() => first.got.length === 1)
   first.hasRoom = false
-  t.mock.method(stalled.shares, 'deskGone', () => undefined)
+  t.mock.method(stalled.shares, 'dispatcherLost', () => undefined)
   cluster.breakStreams(owner.id, stalled.id)
 
   /** The client connects to node 3. Its session has nothing saved, and takes nothing new. */
@@ -40,7 +40,7 @@ async function stall(t: TestContext) {
     const member = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
     member.hasRoom = false
     await next.shares.recall(group, member)
-    group.seat(member, member.target)
+    group.addMember(member, member.target)
     for (const returned of next.shares.returned(uid)) returned.takeHeld(uid)
     return member
   }
@@ -76,7 +76,7 @@ suite('a node that stood still has no QoS 2 message handed out again', { timeout
         const { cluster, stalled, next, stale, group, closeFirst, killOwner, checkGotOnce } = await stall(t)
         if (isClosed) closeFirst()
         killOwner()
-        await until(() => next.own.named(NAME) !== undefined && group.desk?.isLocal === true)
+        await until(() => next.own.named(NAME) !== undefined && group.dispatcher?.isLocal === true)
         if (dies) {
           cluster.kill(stalled.id)
           cluster.fence(stalled.id)
@@ -86,11 +86,11 @@ suite('a node that stood still has no QoS 2 message handed out again', { timeout
 
     test(`when it takes the group over ${when}`, async (t) => {
       const { stalled, next, group, closeFirst, killOwner, checkGotOnce } = await stall(t)
-      const waits = t.mock.method(next.shares, 'deskGone', () => undefined)
+      const waits = t.mock.method(next.shares, 'dispatcherLost', () => undefined)
       if (isClosed) closeFirst()
       killOwner()
-      await until(() => group.desk === undefined)
-      await stalled.shares.claim(SHARED)
+      await until(() => group.dispatcher === undefined)
+      await stalled.shares.pin(SHARED)
       waits.mock.restore()
       await group.save()
       if (!isClosed) closeFirst()
@@ -116,7 +116,7 @@ for (const isClosed of [false, true]) {
     const cluster = await ShareCluster.start(3)
     t.after(() => cluster.stop())
     const [owner, stalled, next] = [cluster.node(1), cluster.node(2), cluster.node(3)]
-    await owner.shares.claim(SHARED)
+    await owner.shares.pin(SHARED)
     const uid = await cluster.storeMember(KEEPER, NAME)
     const first = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), windowMax: 1, qos: 2, persistent: true })
     first.isQuick = false
@@ -129,7 +129,7 @@ for (const isClosed of [false, true]) {
     other.isQuick = false
     const group = (await next.join(NAME, other)) as ClusterGroup
 
-    t.mock.method(stalled.shares, 'deskGone', () => undefined)
+    t.mock.method(stalled.shares, 'dispatcherLost', () => undefined)
     cluster.services.delete(stalled.id)
     cluster.kill(owner.id)
     cluster.fence(owner.id)
@@ -142,7 +142,7 @@ for (const isClosed of [false, true]) {
     const second = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
     second.hasRoom = false
     await next.shares.recall(group, second)
-    group.seat(second, second.target)
+    group.addMember(second, second.target)
     for (const returned of next.shares.returned(uid)) returned.takeHeld(uid)
     await group.save()
     cluster.publish(1, 2)

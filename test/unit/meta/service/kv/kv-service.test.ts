@@ -146,7 +146,7 @@ describe('a group without a leader', () => {
 describe('what is done once in a cluster', () => {
   it('is left alone by a node that leads nothing', async () => {
     const { service, data, offset, clock, idle } = await createMetaNode()
-    for (const group of [...data, ...offset]) group.leads = false
+    for (const group of [...data, ...offset]) group.isLeader = false
     await service.start()
     clock.timers.at(-1)?.fire()
     await idle()

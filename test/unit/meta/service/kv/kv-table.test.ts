@@ -19,7 +19,7 @@ async function setUp() {
   const { service } = await createMetaNode()
   const table: ClusterTable<Ban> = service.tables.table('bans', readBan)
   const told: string[] = []
-  const follow = (): Promise<void> => table.follow((changed) => void told.push([...changed].sort().join(' ')))
+  const follow = (): Promise<void> => table.watch((changed) => void told.push([...changed].sort().join(' ')))
   return { service, table, told, follow }
 }
 
@@ -58,8 +58,8 @@ describe('a table of the cluster', () => {
     const { service, metadata, clock } = await createMetaNode()
     const table = service.tables.table('bans', readBan)
     metadata.readIndex = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'there is no leader'))
-    const waiting: Component = { name: 'bans', start: () => table.follow(() => undefined), stop: async () => undefined }
-    service.waitedForBy([waiting])
+    const waiting: Component = { name: 'bans', start: () => table.watch(() => undefined), stop: async () => undefined }
+    service.awaitLeadersDuringStart([waiting])
     const start = waiting.start()
     await turn()
     waiting.interrupt?.()

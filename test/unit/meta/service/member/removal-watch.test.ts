@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Standing } from '#contract/client/meta-admin-client'
+import type { MembershipStatus } from '#contract/client/meta-admin-client'
 import { type AdministeredGroup, AdminService, RemovalWatch } from '#meta'
 import { HandClock } from '../../../hand-clock.ts'
 
@@ -17,7 +17,7 @@ class Bench {
   /** Whether it was removed, each time that this was said. */
   readonly told: boolean[] = []
   isLeftOut = true
-  answer: Standing | Error = 'removed'
+  answer: MembershipStatus | Error = 'removed'
   readonly ends: Error[] = []
   readonly watch = new RemovalWatch(
     { clock: this.clock, logger: SILENT, crash: (reason) => void this.ends.push(reason) },
@@ -25,8 +25,8 @@ class Bench {
       self: 3,
       isLeftOut: () => this.isLeftOut,
       others: () => [1, 2],
-      tell: (isRemoved) => void this.told.push(isRemoved),
-      ask: (node) => ({
+      onRemovalChange: (isRemoved) => void this.told.push(isRemoved),
+      adminOf: (node) => ({
         standing: async () => {
           this.asked.push(node)
           if (this.answer instanceof Error) throw this.answer

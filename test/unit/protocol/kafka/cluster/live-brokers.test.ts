@@ -6,7 +6,7 @@ import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { nodeInCharge } from '#base/rendezvous'
+import { rendezvousOwner } from '#base/rendezvous'
 import { CryptoRandom } from '#runtime'
 import { addressFor, endpointsOf } from '../../../../../src/protocol/kafka/cluster/advertised.ts'
 import { LiveBrokers } from '../../../../../src/protocol/kafka/cluster/live-brokers.ts'
@@ -59,16 +59,16 @@ class Nodes {
       config: () => config,
       ports: { clock: this.clock, random: new CryptoRandom(), network: {}, logger: { log: () => {} }, crash: assert.fail },
       nodes: { self, share },
-      tables: { table: () => ({ entries: this.#entries, follow: async () => {}, add }) },
+      tables: { table: () => ({ entries: this.#entries, watch: async () => {}, add }) },
       kv: { get },
-      standing: {
+      liveness: {
         get hasMetadata() {
           return !withoutMetadata.has(self)
         },
       },
     } as unknown as KafkaContext)
     this.brokers.set(self, brokers)
-    brokers.follow(() => this.changes++)
+    brokers.watch(() => this.changes++)
     await brokers.start()
     if (config.roles.includes('broker')) await brokers.announce(true)
   }
@@ -176,8 +176,8 @@ describe('live brokers', () => {
   test('keys are spread evenly, and only those of a node that goes move', () => {
     const keys = Array.from({ length: 3000 }, (_, at) => `group-${at}`)
     const nodes = [1, 2, 65_537]
-    for (const node of nodes) assert.ok(Math.abs(keys.filter((key) => nodeInCharge(nodes, key) === node).length - 1000) < 100)
-    for (const key of keys) assert.ok([2, nodeInCharge([1, 65_537], key)].includes(nodeInCharge(nodes, key)))
+    for (const node of nodes) assert.ok(Math.abs(keys.filter((key) => rendezvousOwner(nodes, key) === node).length - 1000) < 100)
+    for (const key of keys) assert.ok([2, rendezvousOwner([1, 65_537], key)].includes(rendezvousOwner(nodes, key)))
   })
 })
 

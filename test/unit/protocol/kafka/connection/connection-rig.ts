@@ -11,11 +11,11 @@ import { CryptoRandom, NodeHashing, NodeSources } from '#runtime'
 import { createSecurityMetrics } from '../../../../../src/broker/metric/security-metrics.ts'
 import { type Api, api } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { bytes, int32, type ReadShape, type Shape, type WrittenShape } from '../../../../../src/protocol/kafka/codec/field.ts'
-import { type ConnectionGround, KafkaConnection } from '../../../../../src/protocol/kafka/connection/connection.ts'
+import { KafkaConnection, type KafkaConnectionDeps } from '../../../../../src/protocol/kafka/connection/connection.ts'
 import { createConnectionMetrics } from '../../../../../src/protocol/kafka/connection/connection-metrics.ts'
 import { Dispatcher } from '../../../../../src/protocol/kafka/connection/dispatcher.ts'
-import { FrameMemory } from '../../../../../src/protocol/kafka/connection/frame-memory.ts'
-import { Frames } from '../../../../../src/protocol/kafka/connection/frames.ts'
+import { FramePool } from '../../../../../src/protocol/kafka/connection/frame-memory.ts'
+import { FrameDecoder } from '../../../../../src/protocol/kafka/connection/frames.ts'
 import { describeAcls } from '../../../../../src/protocol/kafka/security/describe-acls.ts'
 import { serve } from '../../../../../src/protocol/kafka/service.ts'
 import { readResponse, requestFrame } from '../../../../cluster/kafka/wire-client.ts'
@@ -42,7 +42,7 @@ export class ConnectionRig {
   readonly clock = new HandClock()
   readonly lines: string[] = []
   readonly stores: (() => void)[] = []
-  readonly ground: ConnectionGround
+  readonly ground: KafkaConnectionDeps
   workCount = 0
 
   /** `table`: the configuration file. */
@@ -75,7 +75,7 @@ export class ConnectionRig {
       share: new LoopShare(clock),
       requestPool: new MemoryPool(clock, 3 * MIB),
       responsePool: new MemoryPool(clock, 3 * MIB),
-      frameMemory: new FrameMemory(),
+      frameMemory: new FramePool(),
       requestBytesMax: 2.5 * MIB,
       metrics: createConnectionMetrics(NO_METRICS, { connections: new Map(), requestBytes: () => 0, responseBytes: () => 0 }),
       allowsPlaintextSecrets: () => false,
@@ -115,7 +115,7 @@ export class RigClient implements Channel {
   isClosed = false
   isReleased = false
   readonly #rig: ConnectionRig
-  readonly #frames = new Frames()
+  readonly #frames = new FrameDecoder()
   #unsent = Buffer.alloc(0)
   #unreadBytes = 0
   #correlationId = 0

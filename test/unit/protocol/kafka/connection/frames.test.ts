@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { FrameMemory } from '../../../../../src/protocol/kafka/connection/frame-memory.ts'
-import { Frames } from '../../../../../src/protocol/kafka/connection/frames.ts'
+import { FramePool } from '../../../../../src/protocol/kafka/connection/frame-memory.ts'
+import { FrameDecoder } from '../../../../../src/protocol/kafka/connection/frames.ts'
 
 const bodyOf = (length: number, seed: number): Buffer => createHash('shake128', { outputLength: length }).update(`${seed}`).digest()
 
@@ -13,7 +13,7 @@ function sizeOf(size: number): Buffer {
   return bytes
 }
 
-class WatchedMemory extends FrameMemory {
+class WatchedMemory extends FramePool {
   readonly lengths: number[] = []
 
   override take(length: number): Buffer {
@@ -26,7 +26,7 @@ test('frames come out as they were sent, wherever the chunks end, while chunks a
   const sizes = [0, 1, 14, 4091, 4092, 4093, 20, 8188, 8192, 66_000, 66_100, 0, 0, 30, 140_000, 9000, 2]
   const bodies = sizes.map(bodyOf)
   const stream = Buffer.concat(bodies.flatMap((body) => [sizeOf(body.length), body]))
-  const memory = new FrameMemory()
+  const memory = new FramePool()
   for (const [chunkBytes, chunksAtOnce] of [
     [3, 1],
     [7, 5000],
@@ -35,7 +35,7 @@ test('frames come out as they were sent, wherever the chunks end, while chunks a
     [65_536, 3],
     [stream.length, 1],
   ] as const) {
-    const frames = new Frames(memory)
+    const frames = new FrameDecoder(memory)
     const borrowed = Buffer.alloc(chunkBytes)
     const taken: Buffer[] = []
     for (let at = 0; at < stream.length; ) {
@@ -46,7 +46,7 @@ test('frames come out as they were sent, wherever the chunks end, while chunks a
         assert.equal(frames.nextSize, sizes[taken.length])
         const frame = frames.take()
         taken.push(Buffer.from(frame))
-        memory.giveBack(frame.fill(0xdd))
+        memory.recycle(frame.fill(0xdd))
       }
     }
     assert.ok(taken.length === bodies.length && taken.every((frame, at) => frame.equals(bodies[at] as Buffer)), `chunks of ${chunkBytes}`)
@@ -57,7 +57,7 @@ test('frames come out as they were sent, wherever the chunks end, while chunks a
 test('a size that is only announced takes little memory, and a negative one never makes a frame', () => {
   for (const size of [0x7fff_ffff, -1, -4]) {
     const memory = new WatchedMemory()
-    const frames = new Frames(memory)
+    const frames = new FrameDecoder(memory)
     frames.add(sizeOf(size))
     frames.add(Buffer.alloc(100_000))
     assert.deepEqual([frames.nextSize, frames.nextKey, memory.lengths], [size, undefined, [4096, 128 * 1024]])
@@ -65,7 +65,7 @@ test('a size that is only announced takes little memory, and a negative one neve
 })
 
 test('the memory of a frame is used again only after it was given back, and once', () => {
-  const memory = new FrameMemory()
+  const memory = new FramePool()
   const first = memory.take(66_000)
   const giveBack = memory.lend(first.subarray(4))
   assert.notEqual(memory.take(66_000).buffer, first.buffer)
@@ -77,9 +77,9 @@ test('the memory of a frame is used again only after it was given back, and once
 })
 
 test('no more than 8 MiB wait for their next use', () => {
-  const memory = new FrameMemory()
+  const memory = new FramePool()
   const takeMany = (): Buffer[] => Array.from({ length: 12 }, () => memory.take(1024 * 1024))
   const used = takeMany()
-  for (const bytes of used) memory.giveBack(bytes)
+  for (const bytes of used) memory.recycle(bytes)
   assert.equal(takeMany().filter(({ buffer }) => used.some((bytes) => bytes.buffer === buffer)).length, 7)
 })

@@ -12,8 +12,8 @@ import { ATTRIBUTE } from '#contract/record/record-batch'
 import { NO_UUID } from '../../../../../src/protocol/kafka/codec/field.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { FetchService } from '../../../../../src/protocol/kafka/fetch/fetch-service.ts'
-import { GrowthWaiters } from '../../../../../src/protocol/kafka/fetch/growth-waiters.ts'
-import { LossNotice } from '../../../../../src/protocol/kafka/fetch/loss-notice.ts'
+import { DelayedFetches } from '../../../../../src/protocol/kafka/fetch/growth-waiters.ts'
+import { BrokerLossNotifier } from '../../../../../src/protocol/kafka/fetch/loss-notice.ts'
 import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition-ends.ts'
 import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
@@ -34,8 +34,8 @@ function rig(filter?: string) {
   const metrics = new SimMetrics()
   const node = { hasMetadata: true, catchUp: async (): Promise<void> => {} }
   const topics = { ...logs, upToDate: async () => {} }
-  const waiters = new GrowthWaiters(logs, logs)
-  const brokers = { live: [1, 2], changed: (): void => {}, follow: (changed: () => void) => void Object.assign(brokers, { changed }) }
+  const waiters = new DelayedFetches(logs, logs)
+  const brokers = { live: [1, 2], changed: (): void => {}, watch: (changed: () => void) => void Object.assign(brokers, { changed }) }
   const service = new FetchService({
     ...{ clock, metrics, memory: {}, topics, waiters },
     ends: new PartitionEnds(
@@ -46,7 +46,7 @@ function rig(filter?: string) {
     ),
     reader: new PartitionReader(clock, logs, new ViewBatches()),
     share: new LoopShare(clock),
-    losses: new LossNotice(clock, brokers, waiters),
+    losses: new BrokerLossNotifier(clock, brokers, waiters),
     lookup: new PartitionLookup(topics, node, new Slicer(clock)),
   })
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */

@@ -25,8 +25,8 @@ import {
 } from '../../../../../src/protocol/kafka/group/message/member-messages.ts'
 import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from '../../../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { GroupMetrics } from '../../../../../src/protocol/kafka/group/operator/group-metrics.ts'
-import { LagSurvey } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
-import { OwnGroups } from '../../../../../src/protocol/kafka/group/operator/own-groups.ts'
+import { LagCalculator } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
+import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/own-groups.ts'
 import { type GroupNode, GroupWorld } from './group-nodes.ts'
 
 const DAY_MS = 86_400_000
@@ -317,7 +317,7 @@ describe('requests about groups', () => {
     const { topics } = await one.call(OFFSET_COMMIT, { ...OUTSIDER, topics: [{ name: 'wide', partitions }] })
     assert.deepEqual([topics[0]?.partitions[0]?.error, topics[0]?.partitions[299]?.error], [0, KAFKA_ERROR.invalidCommitOffsetSize])
     await one.call(DELETE_GROUPS, { groupIds: ['g'] })
-    assert.equal(one.side.coordinator.room, 1 << 20)
+    assert.equal(one.side.coordinator.freeBytes, 1 << 20)
   })
 
   it('obey the rights to groups and topics', async () => {
@@ -388,7 +388,7 @@ describe('an operator', () => {
   it('sees who reads what and how far behind, and resets the offsets once the members have left', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
-    const groups = new OwnGroups(one.side, { ends, search: { firstSince: async () => undefined } })
+    const groups = new LocalGroups(one.side, { ends, search: { firstSince: async () => undefined } })
     const sender = await member(one)
     await commit(one, 40, sender)
     const { lag, offsets } = await world.settle(groups.describe(JOIN.groupId))
@@ -419,7 +419,7 @@ describe('an operator', () => {
     await new GroupMetrics(
       { clock: world.clock, metrics: one.metrics },
       one.side.coordinator,
-      () => new LagSurvey(world.topics, ends),
+      () => new LagCalculator(world.topics, ends),
     ).start()
     const lag = (): number => one.metrics.value('robustmq_kafka_group_lag', { group: 'g', topic: 't' })
     await commit(one, 3)

@@ -11,7 +11,7 @@ import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.
 import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.ts'
 import { groupServices } from '../../../../../src/protocol/kafka/group/compose-groups.ts'
 import { Coordinator } from '../../../../../src/protocol/kafka/group/coordinator.ts'
-import type { GroupSide } from '../../../../../src/protocol/kafka/group/service/group-side.ts'
+import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-side.ts'
 import type { Caller, Service } from '../../../../../src/protocol/kafka/service.ts'
 import type { KafkaTopic, KafkaTopics } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
@@ -36,7 +36,7 @@ export class FakeTopics implements KafkaTopics {
   byId = (id: string): KafkaTopic | undefined => this.all().find((topic) => topic.id === id)
   all = (): readonly KafkaTopic[] => [...this.#topics.values()]
   upToDate = async (): Promise<void> => {}
-  follow = (changed: (removed: readonly KafkaTopic[]) => void): void => void this.#followers.push(changed)
+  watch = (changed: (removed: readonly KafkaTopic[]) => void): void => void this.#followers.push(changed)
   logOf = (): undefined => undefined
   createLog = (): never => assert.fail('groups create no logs')
 }
@@ -94,7 +94,7 @@ export class GroupWorld {
 }
 
 export class GroupNode {
-  readonly side: GroupSide
+  readonly side: GroupDeps
   readonly metrics = new SimMetrics()
   /** Names of topics and groups that the client may not use. */
   readonly denied = new Set<string>()
@@ -127,17 +127,17 @@ export class GroupNode {
       check: async () => {},
       addressesFor: () => this.#live.map((nodeId) => ({ nodeId, host: 'h', port: 1 })),
       pick: () => this.#picked,
-      follow: (changed) => void this.#followers.push(changed),
+      watch: (changed) => void this.#followers.push(changed),
     }
-    const context = { ports, config: () => loaded.config, kv, standing: undefined }
+    const context = { ports, config: () => loaded.config, kv, liveness: undefined }
     const coordinator = new Coordinator(context, brokers, world.topics, this.metrics.counter('rebalances', ''))
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
     this.#services = groupServices(this.side)
     const may = (name: string): boolean => !this.denied.has(name)
     const grants = (name: string) => ({ read: may(name), write: may(name) })
-    const rights = { grants, sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
+    const permissions = { grants, canDescribe: may, mayRead: may, mayWrite: may, mayManage: may, canDescribeGroup: may, mayUseGroup: may }
     const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }
-    this.#caller = { ...connection, rights, whenClosed: () => () => {}, close: () => {}, refused: () => {} }
+    this.#caller = { ...connection, permissions, whenClosed: () => () => {}, close: () => {}, refused: () => {} }
   }
 
   /** The live nodes, of which the first is picked for all groups. */

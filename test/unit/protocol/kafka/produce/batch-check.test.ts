@@ -78,7 +78,7 @@ test('a batch that may not be stored is refused with the code that Kafka has for
 })
 
 test('the records without a key are named when a compacted topic refuses their batch, up to 100 of them', () => {
-  const culpritsOf = (batch: Buffer): readonly number[] => (admit(batch, { isCompacted: true }) as BatchRefusal).culprits
+  const culpritsOf = (batch: Buffer): readonly number[] => (admit(batch, { isCompacted: true }) as BatchRefusal).invalidRecords
   assert.deepEqual(culpritsOf(sentBatch(['a', { key: 'k', value: 'b' }, 'c'])), [0, 2])
   assert.equal(culpritsOf(sentBatch(Array.from({ length: 150 }, String))).length, 100)
 })

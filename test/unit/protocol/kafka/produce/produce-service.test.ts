@@ -8,7 +8,7 @@ import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { NodeCompression } from '#runtime'
 import { PublisherHold } from '../../../../../src/broker/alarm/publisher-hold.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
-import { AlarmHold } from '../../../../../src/protocol/kafka/produce/alarm-hold.ts'
+import { AlarmGate } from '../../../../../src/protocol/kafka/produce/alarm-hold.ts'
 import { ProduceService } from '../../../../../src/protocol/kafka/produce/produce-service.ts'
 import { ENOUGH_MEMORY } from '../../../../sim/port/memory.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
@@ -26,7 +26,7 @@ function rig(filter?: string) {
   const alarm = new PublisherHold()
   /** What each append takes. */
   const cost = { ms: 0 }
-  const standing = { hasMetadata: true }
+  const liveness = { hasMetadata: true }
   /** Values that were handed to the logs, in order. */
   const appended: (string | null)[] = []
   const answers: ((outcome: AppendOutcome) => void)[] = []
@@ -49,8 +49,8 @@ function rig(filter?: string) {
     ports: { clock, compression: new NodeCompression(), memory: ENOUGH_MEMORY, metrics: new SimMetrics() },
     store: { append, extent: logs.extent },
     topics: { ...logs, upToDate: wait, createLog: (_topic, index) => wait().then(() => makeLog(index)) },
-    standing,
-    alarms: new AlarmHold([alarm]),
+    liveness,
+    alarms: new AlarmGate([alarm]),
   })
   /** Resolves with the error code. */
   const send = async (records: Buffer, { index = 0, name = 'orders', acks = -1 } = {}): Promise<number | undefined> => {
@@ -64,7 +64,7 @@ function rig(filter?: string) {
     await settled(clock)
     for (const done of answers.splice(0)) done(outcome)
   }
-  return { service, cost, clock, logs, caller, alarm, standing, appended, answers, waits, makeLog, send, answerAll }
+  return { service, cost, clock, logs, caller, alarm, standing: liveness, appended, answers, waits, makeLog, send, answerAll }
 }
 
 const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
@@ -151,7 +151,7 @@ test('while an alarm is raised batches wait, until it is lifted or their time is
   assert.equal(await early, requestTimedOut)
   await settled(clock)
   assert.deepEqual(appended, [])
-  alarm.lift()
+  alarm.clear()
   await answerAll()
   assert.deepEqual([await late, appended, caller.onClosed.size], [none, ['late'], 0])
 })

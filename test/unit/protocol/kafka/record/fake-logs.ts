@@ -5,7 +5,7 @@ import type { LogDescription, LogId, ReadRequest, ReadResult } from '#contract/c
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { BATCH_AT } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
-import type { Call, Caller, Rights } from '../../../../../src/protocol/kafka/service.ts'
+import type { Call, Caller, KafkaPermissions } from '../../../../../src/protocol/kafka/service.ts'
 import type { KafkaTopic, ProduceRules } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import type { HandClock } from '../../../hand-clock.ts'
 
@@ -31,7 +31,7 @@ export class FakeCaller implements Caller {
   readonly localHost = '127.0.0.1'
   readonly userName = undefined
   readonly isTls = false
-  readonly rights: Rights
+  readonly permissions: KafkaPermissions
   readonly onClosed = new Set<() => void>()
   isAllowed = true
   isClosed = false
@@ -39,7 +39,7 @@ export class FakeCaller implements Caller {
   constructor() {
     const may = (): boolean => this.isAllowed
     const grants = () => ({ read: may(), write: may() })
-    this.rights = { grants, sees: may, mayRead: may, mayWrite: may, mayManage: may, seesGroup: may, mayUseGroup: may }
+    this.permissions = { grants, canDescribe: may, mayRead: may, mayWrite: may, mayManage: may, canDescribeGroup: may, mayUseGroup: may }
   }
 
   call(version: number): Call {
@@ -86,7 +86,7 @@ export class FakeLogs {
     partition: { topic: 'orders', topicId: '1'.repeat(32), index: id },
   })
 
-  readonly follow = (grown: (log: LogId) => void): void => {
+  readonly watch = (grown: (log: LogId) => void): void => {
     this.#grown = grown
   }
 

@@ -9,11 +9,11 @@ import { CODEC } from '../../../../../src/protocol/kafka/record/compression/deco
 import { BATCH_AT, checksumOf, codecOf, KAFKA_HEADER_BYTES, readInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { encodeHeaders, KafkaBatchWriter } from '../../../../../src/protocol/kafka/record/kafka-batch-writer.ts'
 import { openRecords } from '../../../../../src/protocol/kafka/record/kafka-record-cursor.ts'
-import { thinBatch } from '../../../../../src/protocol/kafka/record/thin-batch.ts'
+import { compactBatch } from '../../../../../src/protocol/kafka/record/thin-batch.ts'
 import { NodeCompression } from '../../../../../src/runtime/node-compression.ts'
 
 const compression = new NodeCompression()
-const thin = (batch: Buffer, keeps: KeepsMessage) => runSync(thinBatch(compression, batch, keeps))
+const thin = (batch: Buffer, keeps: KeepsMessage) => runSync(compactBatch(compression, batch, keeps))
 
 /** Five records, a second apart: the third has no key, the fourth an empty key and no value. */
 function batchOf(codec: number): Buffer {

@@ -112,19 +112,19 @@ describe('logging in', () => {
 describe('rights', () => {
   const rule = (permission: string, action: string, topics: readonly string[], more = {}) => ({ permission, action, topics, ...more })
   const rigOf = (...acl: readonly object[]) => new ConnectionRig({ security: { users: USERS, acl } })
-  const rightsOf = async (...acl: readonly object[]) => (await loggedIn(rigOf(...acl))).connection.rights
+  const rightsOf = async (...acl: readonly object[]) => (await loggedIn(rigOf(...acl))).connection.permissions
   const DENY_REST = rule('deny', 'all', ['#'])
 
   test('to read is to subscribe, to write is to publish, and to manage needs both', async () => {
     const rights = await rightsOf(rule('allow', 'subscribe', ['in', 'own']), rule('allow', 'publish', ['out', 'own']), DENY_REST)
     const of = (topic: string) =>
-      [rights.sees(topic), rights.mayRead(topic), rights.mayWrite(topic), rights.mayManage(topic)].map(Number).join('')
+      [rights.canDescribe(topic), rights.mayRead(topic), rights.mayWrite(topic), rights.mayManage(topic)].map(Number).join('')
     assert.deepEqual(['in', 'out', 'own', 'other'].map(of), ['1100', '1010', '1111', '0000'])
   })
 
   test('a view needs the right to its whole filter, whatever its name', async () => {
     const rights = await rightsOf(rule('deny', 'subscribe', ['sensors/7/#']))
-    assert.deepEqual([rights.sees('view', 'sensors/+/temp'), rights.mayRead('view', 'sensors/+/temp')], [false, false])
+    assert.deepEqual([rights.canDescribe('view', 'sensors/+/temp'), rights.mayRead('view', 'sensors/+/temp')], [false, false])
     assert.ok(rights.mayRead('view', 'sensors/8/temp'))
   })
 
@@ -137,7 +137,7 @@ describe('rights', () => {
       DENY_REST,
     )
     assert.deepEqual(
-      ['hidden', 'by-id', 'wire-client', 'of-ann'].filter((topic) => rights.sees(topic)),
+      ['hidden', 'by-id', 'wire-client', 'of-ann'].filter((topic) => rights.canDescribe(topic)),
       ['of-ann'],
     )
   })
@@ -153,10 +153,10 @@ describe('rights', () => {
 
   test('what was decided under other rules counts no more', async () => {
     const rig = rigOf()
-    const { rights } = (await loggedIn(rig)).connection
-    assert.ok(rights.mayManage('orders'))
+    const { permissions } = (await loggedIn(rig)).connection
+    assert.ok(permissions.mayManage('orders'))
     await rig.ground.security.reload(settingsOf({ security: { users: USERS, acl: [DENY_REST] } }))
-    assert.equal(rights.sees('orders'), false)
+    assert.equal(permissions.canDescribe('orders'), false)
   })
 
   test('superusers are shown the rules that Kafka has words for', async () => {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
-import type { LogPlace } from '#contract/client/partition-client'
-import { PartitionPlaces } from '../../../../../src/protocol/kafka/topic/partition-places.ts'
+import type { LogReplicaSet } from '#contract/client/partition-client'
+import { PartitionPlacements } from '../../../../../src/protocol/kafka/topic/partition-places.ts'
 import { configOf } from './topic-nodes.ts'
 
 const CONFIG = configOf()
@@ -19,9 +19,9 @@ const TOPIC = {
 }
 
 /** The last live broker is the one that is picked. */
-const placeOf = (live: readonly number[], log: LogPlace | undefined, roster?: ClusterRoster) =>
-  new PartitionPlaces(
-    { config: () => CONFIG, roster, partitions: { placeOf: () => log as LogPlace } },
+const placeOf = (live: readonly number[], log: LogReplicaSet | undefined, roster?: ClusterRoster) =>
+  new PartitionPlacements(
+    { config: () => CONFIG, roster, partitions: { replicaSetOf: () => log as LogReplicaSet } },
     { logOf: () => (log === undefined ? undefined : 20) },
     { live, pick: () => live.at(-1) ?? 0 },
   ).of(TOPIC, 0)

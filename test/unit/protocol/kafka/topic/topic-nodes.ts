@@ -22,7 +22,7 @@ export async function topicNodes(config = configOf()) {
   const { service, clock } = await createMetaNode()
   const node = async () => {
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
-    await table.follow(() => {})
+    await table.watch(() => {})
     const host = { isView: (name: string) => name === 'a-view', removed: () => {} }
     return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT }, () => config, table, host) }
   }

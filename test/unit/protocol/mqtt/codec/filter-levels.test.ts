@@ -2,7 +2,7 @@
 // The limit on the levels of all filters in one packet, which bounds the time to decode it.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { PROBLEM, PropertyCursor, READER_LIMITS } from '../../../../../src/protocol/mqtt/codec/index.ts'
+import { PropertyCursor, READER_LIMITS, VIOLATION } from '../../../../../src/protocol/mqtt/codec/index.ts'
 import { decodeUnsubscribe } from '../../../../../src/protocol/mqtt/codec/read/subscribe.ts'
 
 const FILTER = '/'.repeat(249)
@@ -15,5 +15,5 @@ function decode(count: number): unknown {
 
 it('a packet may have 2,000,000 filter levels, and no more', () => {
   assert.deepEqual(decode(8_000), { packetId: 1, filters: new Array(8_000).fill(FILTER), userProperties: [] })
-  assert.equal(decode(8_001), PROBLEM.filterLevels)
+  assert.equal(decode(8_001), VIOLATION.filterLevels)
 })

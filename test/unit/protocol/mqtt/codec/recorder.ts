@@ -7,7 +7,7 @@ import {
   type DisconnectPacket,
   type PacketHandler,
   PacketReader,
-  type ProtocolProblem,
+  type ProtocolViolation,
   type PublishView,
   READER_LIMITS,
   type ReaderLimits,
@@ -37,7 +37,7 @@ export type Recorded =
   | { readonly call: 'pingreq' }
   | { readonly call: 'disconnect'; readonly packet: DisconnectPacket }
   | { readonly call: 'auth'; readonly packet: AuthPacket }
-  | { readonly call: 'malformed'; readonly problem: ProtocolProblem }
+  | { readonly call: 'malformed'; readonly problem: ProtocolViolation }
 
 export class Recorder implements PacketHandler {
   readonly calls: Recorded[] = []
@@ -92,7 +92,7 @@ export class Recorder implements PacketHandler {
     this.#note({ call: 'auth', packet })
   }
 
-  onMalformed(problem: ProtocolProblem): void {
+  onMalformed(problem: ProtocolViolation): void {
     this.#note({ call: 'malformed', problem })
   }
 

@@ -2,29 +2,29 @@
 // Output buffers are used again, within a bound.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { PacketWriter, SpareBuffers } from '../../../../../src/protocol/mqtt/codec/index.ts'
+import { BufferPool, PacketWriter } from '../../../../../src/protocol/mqtt/codec/index.ts'
 
 suite('spare buffers', () => {
   test('one that was given back serves the next who needs about as much, and only one', () => {
-    const spares = new SpareBuffers()
+    const spares = new BufferPool()
     const first = spares.take(5_000)
     assert.equal(first.length, 8_192)
-    spares.give(first)
+    spares.release(first)
     assert.notEqual(spares.take(8_193), first)
     assert.equal(spares.take(8_192), first)
     assert.notEqual(spares.take(8_192), first)
   })
 
   test('a burst to many leaves four megabytes behind at most', () => {
-    const spares = new SpareBuffers()
+    const spares = new BufferPool()
     const burst = new Set(Array.from({ length: 200 }, () => spares.take(65_536)))
-    for (const buffer of burst) spares.give(buffer)
+    for (const buffer of burst) spares.release(buffer)
     const next = Array.from({ length: 200 }, () => spares.take(65_536))
     assert.equal(next.filter((buffer) => burst.has(buffer)).length, 64)
   })
 
   test('writers that grow in turns do not write into the output of each other', () => {
-    const spares = new SpareBuffers()
+    const spares = new BufferPool()
     const writers = [1, 2, 3].map((mark) => ({ mark, writer: new PacketWriter(spares) }))
     for (let round = 0; round < 300; round++) for (const { mark, writer } of writers) writer.append(Buffer.alloc(mark * 333, mark))
     for (const { mark, writer } of writers) assert.ok(writer.take().equals(Buffer.alloc(300 * mark * 333, mark)))

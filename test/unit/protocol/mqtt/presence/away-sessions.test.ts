@@ -10,7 +10,7 @@ import { EXPIRY_NEVER, type Session, type Will } from '#contract/record/session'
 import { ShardRouter } from '#messaging'
 import { durableLogsOf } from '../../../../../src/messaging/directory/durable-logs.ts'
 import { Publisher } from '../../../../../src/messaging/producer/publish.ts'
-import { AwaySessions, type SharedPresence } from '../../../../../src/protocol/mqtt/presence/away-sessions.ts'
+import { OfflineSessions, type SharedPresence } from '../../../../../src/protocol/mqtt/presence/away-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
 import { DURABLE, FakeShardStore, settled } from '../../../messaging/shard-store-fake.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
@@ -73,7 +73,7 @@ function setUp(stored: readonly Session[] = [], cluster?: SharedPresence) {
   const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
   const wills = new WillPublisher(new Publisher(store, clock, () => {}), router, store, durableLogsOf(store), meta, clock, () => true)
   const shares = { ending: async () => undefined, ended: () => undefined }
-  const away = new AwaySessions(meta, store, wills, shares, { tell: () => undefined }, clock, SILENT, cluster)
+  const away = new OfflineSessions(meta, store, wills, shares, { emit: () => undefined }, clock, SILENT, cluster)
   /** The client goes away; what is due at once is under way. */
   const leave = async (session: Session): Promise<void> => {
     if (session.will !== undefined) held.add(keyOf(session))
@@ -139,7 +139,7 @@ test('Q13 a clean start while the will comes due waits for the same publish', as
   assert.deepEqual(story, [])
   await pass(5_000)
   let settledBefore = false
-  void away.settleBefore({ tenant: 'default', clientId: 'c' }, true).then(() => {
+  void away.prepareOpen({ tenant: 'default', clientId: 'c' }, true).then(() => {
     settledBefore = true
   })
   await pass(0)
@@ -147,7 +147,7 @@ test('Q13 a clean start while the will comes due waits for the same publish', as
   await commit()
   await pass(0)
   assert.deepEqual([story, settledBefore], [['append', 'take', 'release'], true])
-  await away.settleBefore({ tenant: 'default', clientId: 'c' }, true)
+  await away.prepareOpen({ tenant: 'default', clientId: 'c' }, true)
   assert.equal(story.length, 3)
 })
 
@@ -155,9 +155,9 @@ test('Q12 Q13 a clean start publishes the will before its delay has passed; goin
   const { story, away, leave, pass, commit } = setUp()
   const key = { tenant: 'default', clientId: 'c' }
   await leave(sessionOf(willOf({ delaySeconds: 5 })))
-  await away.settleBefore(key, false)
+  await away.prepareOpen(key, false)
   assert.deepEqual(story, [])
-  const settling = away.settleBefore(key, true)
+  const settling = away.prepareOpen(key, true)
   await pass(0)
   await commit()
   await settling
@@ -167,7 +167,7 @@ test('Q12 Q13 a clean start publishes the will before its delay has passed; goin
 test('Q13 a client that is back before the delay has passed has no will, and its later one is its own', async () => {
   const { story, away, leave, pass } = setUp()
   await leave(sessionOf(willOf({ delaySeconds: 5 })))
-  away.returned({ tenant: 'default', clientId: 'c' })
+  away.reconnected({ tenant: 'default', clientId: 'c' })
   await leave(sessionOf(willOf({ delaySeconds: 9 }), { epoch: 4 }))
   await pass(5_000)
   assert.deepEqual(story, [])
@@ -191,7 +191,7 @@ test('Q13 a will that could not be stored is tried again, and until then its cli
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await pass(0)
   assert.deepEqual(story, ['append'])
-  const settling = assert.rejects(away.settleBefore({ tenant: 'default', clientId: 'c' }, true), /was not stored/)
+  const settling = assert.rejects(away.prepareOpen({ tenant: 'default', clientId: 'c' }, true), /was not stored/)
   await pass(0)
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await settling
@@ -210,7 +210,7 @@ for (const [what, hours] of [
     clock.set(1e12 + hours * 3_600_000)
     await pass(4_999)
     assert.deepEqual(story, [])
-    assert.equal(await away.settleBefore({ tenant: 'default', clientId: 'c' }, false), 1e12 + 4_999, 'meta would go on with the session')
+    assert.equal(await away.prepareOpen({ tenant: 'default', clientId: 'c' }, false), 1e12 + 4_999, 'meta would go on with the session')
     await pass(1)
     assert.deepEqual(story, ['append'])
     await commit()
@@ -238,7 +238,7 @@ test('Q13 in a cluster the will of a client that says goodbye leaves its session
   const alone = setUp()
   alone.away.dropWill(sessionOf(willOf()))
   assert.deepEqual(alone.story, [])
-  const { story, away } = setUp([], { watch: {}, standing: {}, onChange: () => undefined } as unknown as SharedPresence)
+  const { story, away } = setUp([], { watch: {}, liveness: {}, onChange: () => undefined } as unknown as SharedPresence)
   away.dropWill(sessionOf(undefined))
   assert.deepEqual(story, [])
   away.dropWill(sessionOf(willOf()))

@@ -8,8 +8,8 @@ import { type RegisteredSession, SessionRegistry } from '../../../../../src/prot
 const served = (ends: (inFavourOf: 'client' | 'node') => void, epoch = 1): RegisteredSession => ({
   epoch,
   takenOver: async () => ends('client'),
-  giveUp: async () => ends('node'),
-  tellClaims: () => true,
+  yieldToPeer: async () => ends('node'),
+  reportRetentionHolds: () => true,
 })
 
 /** Connections of one client; the first is in the middle of opening until `opened`. */

@@ -3,12 +3,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import type { ClusterStanding, StandingFollower } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-standing'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Session } from '#contract/record/session'
-import { durableLogsOf, handoverService, LateSequences, Publisher, SEQUENCE_SERVICE, SequenceHandover, ShardRouter } from '#messaging'
+import {
+  DeferredReleases,
+  durableLogsOf,
+  Publisher,
+  SEQUENCE_SERVICE,
+  SequenceTransfer,
+  ShardRouter,
+  sequenceTransferService,
+} from '#messaging'
 import type { MetaService } from '#meta'
-import { AwaySessions } from '../../../../../src/protocol/mqtt/presence/away-sessions.ts'
+import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/away-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
 import { FakeShardStore, payloadOf } from '../../../messaging/shard-store-fake.ts'
 import { CURRENT_PROGRAM, createMetaNode, opening, will } from '../../../meta/meta-node.ts'
@@ -46,13 +54,13 @@ class Logs {
   }
 }
 
-function sequencesOf(node: number, store: FakeShardStore, mesh: RpcMesh, clock: ManualClock): LateSequences {
+function sequencesOf(node: number, store: FakeShardStore, mesh: RpcMesh, clock: ManualClock): DeferredReleases {
   const { client, server } = mesh.endpoint(node)
   const others = (): readonly number[] => [1, 2, 3].filter((other) => other !== node)
-  const sequences = new LateSequences(store, new SequenceHandover({ client, others, isAlone: () => false }), clock, SILENT)
+  const sequences = new DeferredReleases(store, new SequenceTransfer({ client, others, isAlone: () => false }), clock, SILENT)
   server.register(
     SEQUENCE_SERVICE,
-    handoverService((releases) => sequences.takeOver(releases)),
+    sequenceTransferService((releases) => sequences.takeOver(releases)),
   )
   return sequences
 }
@@ -65,10 +73,10 @@ async function createCluster() {
   const mesh = new RpcMesh()
   const state = { leader: 1 }
   const fenced: BrokerIdentity[] = []
-  const followers: StandingFollower[] = []
-  const standing: Pick<ClusterStanding, 'isFenced' | 'follow'> = {
+  const followers: LivenessListener[] = []
+  const liveness: Pick<ClusterLiveness, 'isFenced' | 'watch'> = {
     isFenced: ({ node: id, bootEpoch }) => fenced.some((life) => life.node === id && bootEpoch <= life.bootEpoch),
-    follow: (follower) => followers.push(follower),
+    watch: (follower) => followers.push(follower),
   }
   const createBroker = async (id: number) => {
     const broker = { isMute: false }
@@ -82,8 +90,8 @@ async function createCluster() {
     /** By client, the latest that this broker was told. */
     const epochs = new Map<string, number>()
     const onChange = ({ clientId, epoch }: Session): unknown => epochs.set(clientId, epoch)
-    const cluster = { watch: meta.sessionWatch, standing, onChange }
-    const away = new AwaySessions(meta, sequences, wills, shares, { tell: () => undefined }, clock, SILENT, cluster)
+    const cluster = { watch: meta.sessionWatch, liveness, onChange }
+    const away = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, cluster)
     await away.start({ node: id, bootEpoch: 1 })
     const open = async (clientId: string, delaySeconds: number, expirySeconds = 3600): Promise<Session> => {
       const owner = { node: id, bootEpoch: 1 }
@@ -163,7 +171,7 @@ test('a broker publishes a will and stops while the one to which the client has 
   const session = await on(3).takeOver('c')
   await on(2).wills.publishHeld(earlier, will('c', 0))
   await on(2).sequences.stop()
-  await on(3).away.settleOwed(session)
+  await on(3).away.publishOwedWill(session)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
 })
@@ -174,7 +182,7 @@ test('a client comes to a broker that has not heard for minutes that its will is
   await on(2).away.leave(session, true)
   await pass(120)
   on(3).away.changed(session, { ...session, owner: undefined }, true)
-  await on(3).away.settleBefore(session, false)
+  await on(3).away.prepareOpen(session, false)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
 })
@@ -250,7 +258,7 @@ test('a broker dies after it has published the will of the connection before, or
     await on(2).open('c', 0)
     const session = await on(3).takeOver('c')
     on(3).broker.isMute = true
-    if (hasPublished) void on(3).away.settleOwed(session)
+    if (hasPublished) void on(3).away.publishOwedWill(session)
     await pass(1)
     assert.deepEqual(logs.stored, hasPublished ? ['will of c'] : [])
     await fence(3)

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FeedTurns } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
+import { FeedScheduler } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
 
 test('a client with many filters does not hold up the retained messages of another one', async () => {
-  const turns = new FeedTurns()
+  const turns = new FeedScheduler()
   const order: string[] = []
   const greedy = { name: 'greedy' }
   const modest = { name: 'modest' }

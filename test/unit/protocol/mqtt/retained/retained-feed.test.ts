@@ -5,7 +5,7 @@ import { it } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import type { RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
-import { FeedTurns } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
+import { FeedScheduler } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
 import { RetainedFeed } from '../../../../../src/protocol/mqtt/retained/retained-feed.ts'
 import { TouchedTopics } from '../../../../../src/protocol/mqtt/retained/touched-topics.ts'
 
@@ -56,7 +56,7 @@ const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resol
 
 /** A client that takes as many messages as it has room for. */
 class Client {
-  readonly appetite = 1000
+  readonly credit = 1000
   storesQos0 = false
   readonly got: string[] = []
   room = 0
@@ -83,7 +83,7 @@ class Client {
   }
 }
 
-function feedOf(view: View, client: Client, turns: FeedTurns): RetainedFeed {
+function feedOf(view: View, client: Client, turns: FeedScheduler): RetainedFeed {
   const clock = { realtime: () => 0 } as unknown as Clock
   const store = { retainedUpTo: async () => {} }
   const durableLogs = new Set([0, LATER])
@@ -94,7 +94,7 @@ it('D10: a client that takes everything gets every topic once, in order', async 
   const view = new View()
   const client = new Client()
   client.room = Number.POSITIVE_INFINITY
-  feedOf(view, client, new FeedTurns()).resume()
+  feedOf(view, client, new FeedScheduler()).resume()
   await settled()
   while (view.asked.length > 0) await view.answer()
   assert.ok(client.done)
@@ -105,7 +105,7 @@ it('D10: a client that takes everything gets every topic once, in order', async 
 it('back-pressure: no page is asked for while the client has no room, and nothing is lost or comes twice at the seams', async () => {
   const view = new View()
   const client = new Client()
-  const feed = feedOf(view, client, new FeedTurns())
+  const feed = feedOf(view, client, new FeedScheduler())
   while (!client.done) {
     client.room = 700
     const before = client.got.length
@@ -123,7 +123,7 @@ it('back-pressure: no page is asked for while the client has no room, and nothin
 
 it('fairness: of many feeds two read at a time, each one page, and all come to their end', async () => {
   const view = new View()
-  const turns = new FeedTurns()
+  const turns = new FeedScheduler()
   const clients = Array.from({ length: 10 }, () => new Client())
   for (const client of clients) {
     client.room = Number.POSITIVE_INFINITY
@@ -141,7 +141,7 @@ it('fairness: of many feeds two read at a time, each one page, and all come to t
 
 it('fairness: a feed that is closed while it waits passes its turn on', async () => {
   const view = new View()
-  const turns = new FeedTurns()
+  const turns = new FeedScheduler()
   const clients = Array.from({ length: 4 }, () => new Client())
   const feeds = clients.map((client) => {
     client.room = Number.POSITIVE_INFINITY
@@ -163,7 +163,7 @@ it('D10: what is retained in a log that came after the subscription was live com
   view.log = (topic) => (topic === 't/0007' ? LATER : 0)
   const client = new Client()
   client.room = Number.POSITIVE_INFINITY
-  feedOf(view, client, new FeedTurns()).resume()
+  feedOf(view, client, new FeedScheduler()).resume()
   await settled()
   while (view.asked.length > 0) await view.answer()
   assert.deepEqual(
@@ -186,7 +186,7 @@ it('D10: a feed that goes on leaves out what the session is owed from the logs s
     client.storesQos0 = storesQos0
     const meta = { retainedReader: async () => async () => ({ values, isLast: true }) }
     const clock = { realtime: () => 0 } as unknown as Clock
-    const source = { store: { retainedUpTo: async () => {} }, meta, clock, turns: new FeedTurns(), durableLogs: new Set([0, LATER]) }
+    const source = { store: { retainedUpTo: async () => {} }, meta, clock, turns: new FeedScheduler(), durableLogs: new Set([0, LATER]) }
     const ends = [0, LATER].map((log) => ({ log, position: 100 }))
     new RetainedFeed(source, client, subscription, ends).resume()
     await settled()
@@ -200,7 +200,7 @@ it('a topic of which a message was sent live is left out by the feeds that were 
   const clients = ['t/0001', 't/0002'].map((topic) => {
     const client = new Client()
     client.room = Number.POSITIVE_INFINITY
-    const feed = feedOf(view, client, new FeedTurns())
+    const feed = feedOf(view, client, new FeedScheduler())
     feed.watch(touched)
     touched.touch(topic)
     feed.resume()

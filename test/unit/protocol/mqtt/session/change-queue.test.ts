@@ -16,8 +16,8 @@ function queueByHand() {
       end = (error) => (error === undefined ? resolve() : reject(error))
     })
   const handlers = { subscribe: handlerOf('subscribe'), unsubscribe: handlerOf('unsubscribe') }
-  const add = (kind: keyof typeof handlers, packet: number, filterCount = 1, mayJoin = true): boolean =>
-    queue.add({ handle: handlers[kind], packet, filterCount, mayJoin })
+  const add = (kind: keyof typeof handlers, packet: number, filterCount = 1, isBatchable = true): boolean =>
+    queue.add({ handle: handlers[kind], packet, filterCount, isBatchable })
   const endStep = async (error?: Error): Promise<void> => {
     await settled()
     end(error)
@@ -50,12 +50,12 @@ it('a packet joins those before it that are of its kind and have not begun, unle
 it('has no room while many filters wait, and refuses a packet only far beyond that', async () => {
   const { queue, add, endAll } = queueByHand()
   let count = 0
-  while (queue.hasRoom) add('subscribe', count++)
+  while (queue.hasCapacity) add('subscribe', count++)
   assert.equal(count, 1001)
   while (add('subscribe', count)) count++
   assert.equal(count, 50_000)
   await endAll()
-  assert.ok(queue.hasRoom && add('subscribe', count))
+  assert.ok(queue.hasCapacity && add('subscribe', count))
 })
 
 it('a failure is told to the session, and what has not begun when the queue is closed is dropped', async () => {

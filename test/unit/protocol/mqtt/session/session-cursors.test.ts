@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cursor, Subscription } from '#contract/record/session'
-import { Consumer, type Outlet } from '../../../../../src/messaging/consumer/consumer.ts'
-import { ConcernedLogs } from '../../../../../src/messaging/directory/concerned-logs.ts'
+import { Consumer, type ConsumerSink } from '../../../../../src/messaging/consumer/consumer.ts'
+import { MatchingLogs } from '../../../../../src/messaging/directory/concerned-logs.ts'
 import { durableLogsOf } from '../../../../../src/messaging/directory/durable-logs.ts'
 import { SessionCursors } from '../../../../../src/protocol/mqtt/session/session-cursors.ts'
 import { OutboundWindow } from '../../../../../src/protocol/mqtt/window/outbound-window.ts'
@@ -22,13 +22,13 @@ function setUp() {
       positions: () => followed.map((log) => ({ log, next: store.extent(log).end })),
       position: (log) => store.extent(log).end,
       seen: (log) => store.extent(log).end,
-      follow: (log) => void (followed.includes(log) || followed.push(log)),
-      follows: (log) => followed.includes(log),
+      track: (log) => void (followed.includes(log) || followed.push(log)),
+      isTracking: (log) => followed.includes(log),
       restore: (log, next, seen) => void restored.push(`${log}: ${next}, ${seen}`),
     },
     outbound,
     shared: { stored: (entry) => entry },
-    replays: { placesIn: () => [] },
+    replays: { positionsIn: () => [] },
   })
   const saved = (): number[] => cursors.unsaved().cursors.map(({ log }) => log)
   return { store, cursors, outbound, restored, followed, saved }
@@ -89,10 +89,10 @@ test('with the client goes the place in every durable log that it shares with ot
 
 test('a last save that is late has the places of when the client went: what came since is still owed', () => {
   const store = new FakeShardStore()
-  const consumer = new Consumer(store, {} as Outlet)
+  const consumer = new Consumer(store, {} as ConsumerSink)
   const owner = { context: { store, durableLogs: durableLogsOf(store) }, persistent: true, consumer, outbound: new OutboundWindow(10) }
-  const cursors = new SessionCursors({ ...owner, shared: { stored: (entry) => entry }, replays: { placesIn: () => [] } })
-  consumer.follow(DURABLE)
+  const cursors = new SessionCursors({ ...owner, shared: { stored: (entry) => entry }, replays: { positionsIn: () => [] } })
+  consumer.track(DURABLE)
   const before = store.createStripe()
   store.store(before, batchOf('a', ['1']))
   cursors.close()
@@ -120,7 +120,7 @@ test('a session goes on at its cursors, where its subscriptions began, and at th
   const unmatched = store.create('b')
   for (const log of [later, fleeting, unmatched]) store.store(log, batchOf('a', ['1']))
   const since = [DURABLE, known, begun].map((log) => ({ log, position: 1 }))
-  const concerned = new ConcernedLogs(store)
+  const concerned = new MatchingLogs(store)
   await concerned.register('a/+')
   const latest = store.create('a/latest')
   store.store(latest, batchOf('a', ['1']))
@@ -132,7 +132,7 @@ test('of overlapping subscriptions the one that began first decides, and a curso
   const { store, cursors, restored } = setUp()
   const own = store.create('a')
   store.store(own, batchOf('a', ['1', '2', '3', '4']))
-  const concerned = new ConcernedLogs(store)
+  const concerned = new MatchingLogs(store)
   await concerned.register('a')
   await concerned.register('+')
   const at = (position: number): Subscription['since'] => [{ log: own, position }]
@@ -147,7 +147,7 @@ test('Q20: what a session had not read of a log that was removed is read once mo
     store.store(log, batchOf('t', ['1', '2', '3']))
     store.remove(log)
   }
-  cursors.restore([cursorOf(behind, 1), cursorOf(read, 3)], [], new ConcernedLogs(store))
+  cursors.restore([cursorOf(behind, 1), cursorOf(read, 3)], [], new MatchingLogs(store))
   assert.deepEqual(restored, [`${behind}: 1, 1`])
   cursors.mark(behind)
   assert.deepEqual(saved(), [behind])
@@ -157,7 +157,7 @@ test('a log of one topic with nothing new is not followed: what comes is live', 
   const { store, cursors, restored } = setUp()
   const own = store.create('a')
   store.store(own, batchOf('a', ['1']))
-  const concerned = new ConcernedLogs(store)
+  const concerned = new MatchingLogs(store)
   await concerned.register('a')
   cursors.restore([cursorOf(own, 1)], [subscriptionTo('a', [])], concerned)
   assert.deepEqual(restored, [`${DURABLE}: 0, 0`])

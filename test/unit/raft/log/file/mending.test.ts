@@ -47,7 +47,7 @@ describe('a log that is damaged here and whole elsewhere', () => {
     const copies = newCopies()
     const store = await opened(disk, copies)
     const before = await write(store, disk)
-    await assert.rejects(async () => store.readOwn?.(1, 3), isDamage, 'another node is not given what it may have to give')
+    await assert.rejects(async () => store.readLocal?.(1, 3), isDamage, 'another node is not given what it may have to give')
     const found = await store.read(1, 1, 13, 100_000)
     assert.deepEqual(
       found.map(({ data }) => data),
@@ -55,7 +55,7 @@ describe('a log that is damaged here and whole elsewhere', () => {
     )
     assert.deepEqual(copies.asked, [3])
     assert.ok(disk.bytes(FIRST).equals(before))
-    assert.deepEqual(await store.readOwn?.(1, 3), DATA(3))
+    assert.deepEqual(await store.readLocal?.(1, 3), DATA(3))
   })
 
   it('the scrubber mends what nobody reads', async () => {

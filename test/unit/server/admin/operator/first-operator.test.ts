@@ -33,7 +33,7 @@ test('nodes that start together with the same password make one operator: a logi
       },
       remove: async () => false,
       refresh: async () => undefined,
-      follow: async () => undefined,
+      watch: async () => undefined,
     },
     prepare: async (role, password) => {
       const { cost, salt, key } = await hashWithScrypt(hashing, Buffer.from(password), random.bytes(SALT_BYTES))

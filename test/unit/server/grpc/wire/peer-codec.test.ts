@@ -13,11 +13,11 @@ import { ERROR_CODES } from '#base/error-code'
 import {
   decodeFrames,
   decodeHello,
-  decodeSealed,
+  decodeSignedHello,
   decodeSnapshotPart,
   encodeFrames,
   encodeHello,
-  encodeSealed,
+  encodeSignedHello,
   encodeSnapshotChunk,
   encodeSnapshotEnd,
   encodeSnapshotHeader,
@@ -69,7 +69,7 @@ describe('codec of peer.proto', () => {
     fc.assert(fc.property(hello, (value) => compare('Hello', named(value), encodeHello(value))))
     fc.assert(fc.property(fc.array(bytes(), { minLength: 1 }), (frame) => compare('Frames', { frame }, asOneBuffer(encodeFrames(frame)))))
     fc.assert(
-      fc.property(bytes(), bytes(), (first, seal) => compare('Sealed', { hello: first, seal }, encodeSealed({ hello: first, seal }))),
+      fc.property(bytes(), bytes(), (first, seal) => compare('Sealed', { hello: first, seal }, encodeSignedHello({ hello: first, seal }))),
     )
     fc.assert(fc.property(bytes(), (header) => compare('SnapshotPart', { header }, encodeSnapshotHeader(header))))
     fc.assert(fc.property(bytes(), (data) => compare('SnapshotPart', { chunk: { data, crc: crc32c(data) } }, encodeSnapshotChunk(data))))
@@ -110,7 +110,7 @@ describe('codec of peer.proto', () => {
   })
 
   it('takes any bytes for a message, or refuses them: it never does anything else', () => {
-    for (const decode of [decodeFrames, decodeHello, decodeSealed, decodeSnapshotPart])
+    for (const decode of [decodeFrames, decodeHello, decodeSignedHello, decodeSnapshotPart])
       fc.assert(
         fc.property(bytes(60), (message) => {
           try {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { KAFKA_ERROR } from '../../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { ClassicGroup } from '../../../../../../src/protocol/kafka/group/core/classic-group.ts'
-import type { Join, JoinAnswer, MemberOffer, SyncAnswer } from '../../../../../../src/protocol/kafka/group/core/classic-member.ts'
+import type { Join, JoinResult, MemberMetadata, SyncResult } from '../../../../../../src/protocol/kafka/group/core/classic-member.ts'
 import { encodeSubscription } from '../../../../../../src/protocol/kafka/group/core/consumer-protocol.ts'
 
 const SESSION_MS = 10_000
@@ -25,7 +25,7 @@ function pending<T>(): Pending<T> {
   return made
 }
 
-const speaking = (...names: string[]): Partial<MemberOffer> => ({
+const speaking = (...names: string[]): Partial<MemberMetadata> => ({
   protocols: new Map(names.map((name) => [name, encodeSubscription(['t'])])),
 })
 
@@ -35,8 +35,8 @@ class Story {
   rules = { membersMax: 10, bytesMax: 100_000, initialDelayMs: 0, isAfterLoss: false }
 
   /** A client without an id, which gets `name` as one. */
-  enter(name: string, offer: Partial<MemberOffer> = {}, join: Partial<Join> = {}): Pending<JoinAnswer> {
-    const request = pending<JoinAnswer>()
+  enter(name: string, offer: Partial<MemberMetadata> = {}, join: Partial<Join> = {}): Pending<JoinResult> {
+    const request = pending<JoinResult>()
     const timeouts = { sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: REBALANCE_MS }
     const whole = { instanceId: null, clientId: 'c', host: '/h', protocols: new Map(), ...timeouts, ...speaking('range'), ...offer }
     const usual = { memberId: '', freshId: name, protocolType: 'consumer', learnsIdFirst: false, canSkipAssignment: false }
@@ -44,13 +44,13 @@ class Story {
     return request
   }
 
-  rejoin(name: string, offer: Partial<MemberOffer> = {}): Pending<JoinAnswer> {
+  rejoin(name: string, offer: Partial<MemberMetadata> = {}): Pending<JoinResult> {
     return this.enter('unused', offer, { memberId: name })
   }
 
   /** The leader gives each member its own name. */
-  sync(memberId: string, suffix = ''): Pending<SyncAnswer> {
-    const request = pending<SyncAnswer>()
+  sync(memberId: string, suffix = ''): Pending<SyncResult> {
+    const request = pending<SyncResult>()
     const assignments = this.group.members.map(({ id }) => ({ memberId: id, assignment: Buffer.from(id + suffix) }))
     const sender = { memberId, instanceId: null, generation: this.group.generation }
     this.group.sync({ ...sender, protocolType: null, protocolName: null, assignments }, this.rules, this.nowMs, request.reply)
@@ -80,7 +80,7 @@ class Story {
 }
 
 /** 'a' leads, 'b' follows, in generation 2. */
-function stable(offers: { a?: Partial<MemberOffer>; b?: Partial<MemberOffer> } = {}): Story {
+function stable(offers: { a?: Partial<MemberMetadata>; b?: Partial<MemberMetadata> } = {}): Story {
   const story = new Story()
   story.enter('a', offers.a)
   story.enter('b', offers.b)

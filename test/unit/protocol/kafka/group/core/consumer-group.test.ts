@@ -5,7 +5,7 @@ import { describe, it } from 'node:test'
 import { must } from '#base/assert'
 import { KAFKA_ERROR } from '../../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { ConsumerGroup } from '../../../../../../src/protocol/kafka/group/core/consumer-group.ts'
-import { type ConsumerHeartbeat, EPOCH, type HeartbeatAnswer } from '../../../../../../src/protocol/kafka/group/core/consumer-member.ts'
+import { type ConsumerHeartbeat, EPOCH, type HeartbeatResult } from '../../../../../../src/protocol/kafka/group/core/consumer-member.ts'
 import { NO_PARTITIONS, type PartitionSet, partitionKey, without } from '../../../../../../src/protocol/kafka/group/core/partition-set.ts'
 import { decodeMembers, encodeMembers } from '../../../../../../src/protocol/kafka/group/store/group-codec.ts'
 import { SimRandom } from '../../../../../sim/world/random.ts'
@@ -29,7 +29,7 @@ class World {
     this.topics.set(name, { id, partitionCount: partitionCount + by })
   }
 
-  heartbeat(memberId: string, epoch: number, fields: Partial<ConsumerHeartbeat> = {}): HeartbeatAnswer {
+  heartbeat(memberId: string, epoch: number, fields: Partial<ConsumerHeartbeat> = {}): HeartbeatResult {
     const unchanged = { instanceId: null, rackId: null, rebalanceTimeoutMs: -1, topicNames: null, regex: null, assignor: null, owned: null }
     const first = epoch === EPOCH.joining ? { rebalanceTimeoutMs: REBALANCE_MS, topicNames: ['t'], owned: NO_PARTITIONS } : {}
     const regex = this.group.regexToMatch(memberId, fields.regex ?? null)

@@ -6,7 +6,7 @@ import { KAFKA_ERROR } from '../../../../../../src/protocol/kafka/codec/kafka-er
 import { Refusal } from '../../../../../../src/protocol/kafka/topic/refusal.ts'
 import {
   changeSettings,
-  keepingOf,
+  retentionOf,
   type SettingChange,
   TOPIC_SETTINGS,
 } from '../../../../../../src/protocol/kafka/topic/setting/topic-settings.ts'
@@ -22,7 +22,7 @@ const setAll = (values: Readonly<Record<string, string>>) =>
 
 describe('the settings of a topic', () => {
   it('accept all that they show, as tools that copy a topic send it back', () => {
-    const shown = Object.fromEntries([...TOPIC_SETTINGS].map(([name, { usual }]) => [name, usual(CONFIG)]))
+    const shown = Object.fromEntries([...TOPIC_SETTINGS].map(([name, { defaultValue }]) => [name, defaultValue(CONFIG)]))
     assert.deepEqual(setAll(shown), shown)
   })
 
@@ -64,7 +64,7 @@ describe('the settings of a topic', () => {
 
   it('limit age and size only with the policy "delete"', () => {
     const limitsOf = (own: Readonly<Record<string, string>>) => {
-      const { maxAgeMs, maxBytes, compaction } = keepingOf(own, CONFIG)
+      const { maxAgeMs, maxBytes, compaction } = retentionOf(own, CONFIG)
       return [maxAgeMs, maxBytes, compaction !== undefined]
     }
     assert.deepEqual(limitsOf({}), [3_600_000, 0, false])
