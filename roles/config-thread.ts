@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import type { ConfigOptions } from './arguments.ts'
-import { configChunks } from './configuration/config-pieces.ts'
+import { configChunks } from './configuration/config-chunks.ts'
 import { readConfig } from './configuration/configuration.ts'
 
 /** The `workerData` that `runThread` passes. */

@@ -12,10 +12,10 @@ import { CTL_USAGE, type CtlCommand, runAdminCommand, runBenchCommand, runMessag
 import { createSecretFile, NodeFileReader, readProgramFile } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
+import { promptForPassword } from './command/password-prompt.ts'
 import { openShell } from './command/shell.ts'
-import { promptForPassword } from './command/typed-password.ts'
 import { type ConfigResult, readConfig } from './configuration/configuration.ts'
-import { LARGE_CONFIG_BYTES, readLargeConfig } from './configuration/long-configuration.ts'
+import { LARGE_CONFIG_BYTES, readLargeConfig } from './configuration/large-configuration.ts'
 import { CrashPath } from './crash-path.ts'
 import { EXIT } from './exit.ts'
 
@@ -95,7 +95,7 @@ async function main(command: Command): Promise<void> {
 /** Whether the configuration, and the files that it names, are valid. */
 async function check(command: ConfigOptions): Promise<boolean> {
   const { checkFiles } = await import('./configuration/check-files.ts')
-  const { withStoredCounts } = await import('./cluster/shared-numbers.ts')
+  const { withStoredCounts } = await import('./cluster/cluster-counts.ts')
   const { withAssignedId } = await import('./cluster/assigned-id.ts')
   const files = new NodeFileReader()
   const loaded = await withAssignedId(files, await loadForNode(command))

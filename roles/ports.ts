@@ -34,7 +34,7 @@ import {
 import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
 import { recordRoles } from './cluster/role-change.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
-import { openDisk, storeSpace } from './disk-room.ts'
+import { openDisk, storeSpace } from './disk-space.ts'
 
 /** RocksDB's directory under data_path. The write-ahead log has a separate one. */
 const KV_DIRECTORY = 'kv'

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides whether the cluster assigns this node's id, and completes the configuration accordingly. Changes nothing on disk.
 import { hostOf, portOf } from '#base/address'
-import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/broker-node'
 import { mayBeAssignedId } from '#base/config/check/cluster-check'
+import { formatConfigError } from '#base/config/config-error'
 import { finalizeConfig, type LoadedConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/node-kind'
 import type { FileReader } from '#base/port/file-reader'
 import { isForwardedTo, reachesListener } from '#runtime'
+import { identityOf } from './cluster-counts.ts'
 import { IDENTITY_FILE } from './identity.ts'
-import { identityOf } from './shared-numbers.ts'
 
 /**
  * For an engine without `node_id`: the configuration with the id in its data or, before the first start, with the placeholder

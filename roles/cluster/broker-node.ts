@@ -6,8 +6,8 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { RpcAdminClient } from '#meta'
 import { emptyDirectory } from '#runtime'
-import { ADMISSION_MS, requestAdmission, type StartupPorts } from './asking-members.ts'
 import { IDENTITY_FILE } from './identity.ts'
+import { ADMISSION_MS, requestAdmission, type StartupPorts } from './member-query.ts'
 
 /** A separate subdirectory of data_path, so that emptying it cannot destroy the data of a node whose roles were changed. */
 const DIRECTORY = 'broker'

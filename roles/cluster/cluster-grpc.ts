@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Loads a node's certificates and peer file, and creates the gRPC server, transport and client for cluster traffic.
 import { joinAddress } from '#base/address'
-import { BROKER_NODES_FROM } from '#base/broker-node'
+import { groupCountsOf } from '#base/config/group-counts'
 import type { Config } from '#base/config/schema'
-import { groupCountsOf } from '#base/config/shared-numbers'
+import { BROKER_NODES_FROM } from '#base/node-kind'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
 import { directSocket } from '#runtime'

@@ -2,18 +2,17 @@
 // Before a node opens its data, it compares its disk with the records of every reachable member, so that it never votes with one
 // member while another holds evidence against the disk. A readmitted node also adopts its new generation here (D-050, D-051).
 
-import { isBrokerNode } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isBrokerNode } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
-import { lostNodeAdvice } from '#base/replacement'
+import { lostNodeAdvice } from '#base/recovery-advice'
 import type { RejoinState } from '#contract/client/cluster/rejoin-client'
 import { RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeDisk } from '#runtime'
 import { type Hello, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'
-import { queryMembers, type Reply, type StartupPorts } from './asking-members.ts'
 import {
   clearRefusal,
   firstLineage,
@@ -25,6 +24,7 @@ import {
   setAside,
 } from './data-directory.ts'
 import { acceptIdentity, IDENTITY_FILE } from './identity.ts'
+import { queryMembers, type Reply, type StartupPorts } from './member-query.ts'
 
 /** A member that takes longer counts as unreachable. The handshakes of the running node still apply its evidence. */
 const RESPONSE_TIMEOUT_MS = 3_000

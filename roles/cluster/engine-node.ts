@@ -4,20 +4,20 @@
 // The file `admission` is checked JSON {"version", "key"}. The random key is durable before an id is claimed for it, so a crash never
 // costs a second id. The id itself is stored in the identity file, which is created once the engine is a member.
 import { joinAddress } from '#base/address'
-import { ASSIGNED_ENGINES_FROM, isAssignedEngine, isBrokerOnly } from '#base/broker-node'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine, isBrokerOnly } from '#base/node-kind'
 import { replaceFile } from '#base/replace-file'
 import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
 import type { MetaMember } from '#contract/client/meta-admin-client'
 import { type AdmissionAccess, admitEngine, RpcAdminClient, RpcKvClient } from '#meta'
 import { CryptoRandom } from '#runtime'
 import type { OperatorClient } from '#server'
-import { openDisk } from '../disk-room.ts'
-import { ADMISSION_MS, requestAdmission, type StartupPorts } from './asking-members.ts'
+import { openDisk } from '../disk-space.ts'
 import { withMembership } from './assigned-id.ts'
+import { ADMISSION_MS, requestAdmission, type StartupPorts } from './member-query.ts'
 
 const ADMISSION_FILE = 'admission'
 const VERSION = 1

@@ -6,8 +6,8 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { createSecretFile } from '#runtime'
 import { JoinRequest } from '#server'
-import { retryUntilAnswered, type StartupPorts } from './asking-members.ts'
 import { readTls } from './cluster-grpc.ts'
+import { retryUntilAnswered, type StartupPorts } from './member-query.ts'
 
 const WAITING = { status: 'waiting for the cluster secret', logged: 'waiting for a member to send the cluster secret' }
 

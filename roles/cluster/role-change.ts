@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Remembers the roles of a node beside its data, and refuses a change that would abandon its replicas of the logs (D-021).
-import { hasLogs } from '#base/broker-node'
+
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { hasLogs } from '#base/node-kind'
 import type { Disk } from '#base/port/disk'
 import { replaceFile } from '#base/replace-file'
 import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'

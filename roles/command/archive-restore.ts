@@ -2,9 +2,9 @@
 // `robustmq ctl archive restore`: rebuilds a cluster's data from its archives in an empty data directory. The archives are only read.
 import { chooseCluster, type FoundCluster, findClusters, type RestoredGroup, requireEmpty, restoreStates, snapshotPairs } from '#backup'
 import { must } from '#base/assert'
+import { GROUP_COUNT_KEYS } from '#base/config/group-counts'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
-import { GROUP_COUNT_KEYS } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'

@@ -3,7 +3,7 @@
 import type { BenchShell } from '#cli'
 import { CryptoRandom, NodeClock, NodeFileReader, openSocket } from '#runtime'
 import { openMqtt } from './mqtt-client.ts'
-import { promptForPassword } from './typed-password.ts'
+import { promptForPassword } from './password-prompt.ts'
 
 /** The protocol's maximum; brokers usually accept less. */
 const PACKET_BYTES_MAX = 268_435_455

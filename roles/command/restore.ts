@@ -2,9 +2,9 @@
 // `robustmq restore`: restores a backup into an empty data directory, or only verifies it.
 
 import { type BackupHead, bootstrapGroups, contentsOf, restoreBackup } from '#backup'
+import { findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/group-counts'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
-import { findCountMismatch, groupCountsOf, withGroupCounts } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair } from '#base/port/kv'

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements the `Shell` of `robustmq ctl`: terminal, HTTP, saved logins and the local node's credentials.
 
-import { isBrokerOnly } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isBrokerOnly } from '#base/node-kind'
 import { hasReference } from '#base/secret/reference'
 import type { ConfiguredNode, Shell } from '#cli'
 import { ADMIN_PASSWORD_FILE, ADMIN_TOKEN_FILE } from '#contract/http/admin-files'
 import { downloadHttp, NodeClock, NodeFileReader, PrivateFile, readChunks, sendHttp } from '#runtime'
 import type { ConfigOptions } from '../arguments.ts'
-import { promptForPassword } from './typed-password.ts'
+import { promptForPassword } from './password-prompt.ts'
 
 /** The environment and standard streams of the process. */
 export interface Terminal {

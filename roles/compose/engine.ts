@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes the log engine, with a Raft group for each durable log.
-import { hasDurableLogs } from '#base/broker-node'
+
 import type { Config } from '#base/config/schema'
+import { hasDurableLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import {
   type ArchiveOptions,
@@ -16,7 +17,7 @@ import {
 import type { DiskReserve, EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 import { IndependentGroups, segmentPressure, storeOf } from '../wiring/independent-groups.ts'
-import { scrubTargets } from '../wiring/scrubbed-places.ts'
+import { scrubTargets } from '../wiring/scrub-targets.ts'
 
 const segmentStore = (host: RaftHost, segments: LogStore): SegmentStore => ({
   pressure: (wanted) => segmentPressure(segments.pressure(wanted), GROUP.log),

@@ -2,13 +2,13 @@
 // Composes the broker, protocols, connectors and searches of a node with the broker or engine role.
 
 import type { Alarms } from '#base/alarms'
+import { Slicer } from '#base/async/slicer'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { Slicer } from '#base/pace/slicer'
 import type { Ports } from '#base/port/ports'
 import { Broker, type ClusterDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type EngineService, engineRoutes, type ReplicaCounts, topicLimits } from '#engine'

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes the metadata service and its Raft groups, and adapts groups for the membership RPCs.
 import { must } from '#base/assert'
-import { isBrokerOnly } from '#base/broker-node'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import { type AdministeredGroup, type AdministeredLogGroup, AppliedSignal, createMetaMachine, type MetaGroupKind, MetaService } from '#meta'
 import type { RaftGroup, RaftHost } from '#raft'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a node's components in start order. This folder contains only wiring, which production and the simulator share.
 import { Alarms } from '#base/alarms'
-import { hasDurableLogs, hasLogs } from '#base/broker-node'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
+import { hasDurableLogs, hasLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the [[connector]] tables. Their keys depend on the connector type, which the configuration schema does not know.
+
+import { formatSource } from '#base/config/config-error'
 import type { LoadedConfig } from '#base/config/load'
-import { formatSource } from '#base/config/problem'
 import { rowPath } from '#base/config/schema'
 import { sourceInTable } from '#base/config/setting'
 import { checkTable } from '#connector'

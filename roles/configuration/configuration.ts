@@ -2,12 +2,12 @@
 // Loads the configuration from the file, environment and command line, at startup and on every reload.
 
 import { parse, TomlError } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { type ConfigFile, type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import type { SecretSources } from '#base/config/resolve-secrets'
 import { decodeText } from '#base/config/text/encoding'
 import { findInvisible } from '#base/config/text/stray-character'
-import { explainSyntaxError } from '#base/config/text/toml-fault'
+import { explainSyntaxError } from '#base/config/text/toml-error'
 import { messageOf } from '#base/error'
 import type { ConfigOptions } from '../arguments.ts'
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reloads the configuration on request and applies the reloadable keys to the running node.
+
+import { formatConfigError } from '#base/config/config-error'
 import type { LoadedConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import { NO_RUNTIME_VALUES, type RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'

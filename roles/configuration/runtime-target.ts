@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Applies cluster-wide runtime settings to this process. Each change is a full reload, so the file is reread as well.
-import { formatConfigError } from '#base/config/problem'
+import { formatConfigError } from '#base/config/config-error'
 import { planReload } from '#base/config/reload'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Disk } from '#base/port/disk'

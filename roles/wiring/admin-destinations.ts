@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which role serves a request on the admin port. Resources that are not listed here are served by every node.
-import { hasLogs } from '#base/broker-node'
+import { hasLogs } from '#base/node-kind'
 import type { Destination } from '#server'
 
 /** Engines can serve these too, but only brokers are sure to have the users, connectors and Kafka settings of the configuration file. */

@@ -2,8 +2,8 @@
 // Connects the backup service to the node's store and Raft logs.
 
 import { type BackupSource, Backups, backupRoutes, closedLogFiles, dedicatedLogDirectories, type Inventory } from '#backup'
+import { groupCountsOf } from '#base/config/group-counts'
 import type { Config } from '#base/config/schema'
-import { groupCountsOf } from '#base/config/shared-numbers'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates and removes the Raft groups of logs at runtime. A segment log dedicated to one topic has its own log store under data_path.
 
-import { Semaphore } from '#base/pace/slots'
+import { Semaphore } from '#base/async/semaphore'
 import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { StorageType } from '#contract/client/engine-client'

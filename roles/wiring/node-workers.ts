@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes a node's worker processes ([broker] workers): connection dispatch, supervision and metrics aggregation.
 import { must } from '#base/assert'
+import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import { asMember, workerConfig } from '#base/config/worker-config'
-import { inTurns } from '#base/pace/turns'
 import type { Logger } from '#base/port/logger'
 import type { Network } from '#base/port/network'
 import {
@@ -19,7 +19,7 @@ import {
 } from '#runtime'
 import type { MetricsSource } from '#server'
 import { WORKER_OPTION } from '../arguments.ts'
-import { configChunks } from '../configuration/config-pieces.ts'
+import { configChunks } from '../configuration/config-chunks.ts'
 import type { EarlyPorts, SharedProcess } from '../ports.ts'
 
 /** 32 characters of base64url. */

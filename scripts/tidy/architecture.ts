@@ -68,8 +68,8 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
     {
       part: 'host',
       mayImport: [
-        'late-groups',
-        'home/',
+        'dynamic-groups',
+        'location/',
         'lane',
         'group/',
         'peer/',
@@ -81,8 +81,8 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
         'state-machine.ts',
       ],
     },
-    { part: 'late-groups', mayImport: ['lane', 'group/', '', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },
-    { part: 'home/', mayImport: ['lane', 'group/', '', 'core/message.ts', 'log-store.ts'] },
+    { part: 'dynamic-groups', mayImport: ['lane', 'group/', '', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },
+    { part: 'location/', mayImport: ['lane', 'group/', '', 'core/message.ts', 'log-store.ts'] },
     { part: 'lane', mayImport: ['group/', '', 'core/message.ts', 'log-store.ts'] },
     { part: 'group/', mayImport: ['peer/', '', 'wire/', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },
     { part: 'peer/', mayImport: ['', 'wire/', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },

@@ -12,8 +12,8 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import type { CopiedFile, NodeCopy } from '#raft'
 import { type BackupHead, BackupWriter } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
-import type { Inventory } from './census.ts'
-import { pairRecords, RECORD_BYTES, Throttle } from './paced-records.ts'
+import type { Inventory } from './inventory.ts'
+import { pairRecords, RECORD_BYTES, Throttle } from './pair-records.ts'
 
 export interface BackupSource {
   readonly about: Omit<BackupHead, 'createdAt'>

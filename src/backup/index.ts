@@ -6,8 +6,8 @@ export { backupRoutes } from './admin/backup-admin.ts'
 export { reportArchiveAlarms } from './archive-alarms.ts'
 export { type BackupHead, contentsOf } from './backup-format.ts'
 export { type BackupSource, Backups } from './backups.ts'
-export type { Inventory } from './census.ts'
 export { DataReplacement } from './data-replacement.ts'
+export type { Inventory } from './inventory.ts'
 export { closedLogFiles, dedicatedLogDirectories, logDirectories } from './log-files.ts'
 export { type RestoreTarget, refuseUnfinished, removeRestored, requireEmpty, restoreBackup } from './restore.ts'
 export {
@@ -17,6 +17,6 @@ export {
   findClusters,
   type SnapshotVisitor,
   snapshotPairs,
-} from './snapshot/found-clusters.ts'
+} from './snapshot/cluster-discovery.ts'
 export { bootstrapGroups, type RestoredGroup, restoreStates } from './snapshot/restore-states.ts'
 export { Snapshots } from './snapshot/snapshots.ts'

@@ -2,12 +2,12 @@
 // The protocol-neutral broker. It constructs the services that all protocols share, and owns cluster membership, security, the listeners
 // and the order of startup and shutdown. It never reads a packet: protocols plug in through `ProtocolFactory`.
 import { must } from '#base/assert'
+import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import type { TopicRow } from '#base/config/topic-table'
-import { inTurns } from '#base/pace/turns'
-import type { RetentionHoldSink } from '#contract/client/claims'
 import type { LogId } from '#contract/client/engine-client'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity } from '#contract/record/session'
 import {

@@ -2,8 +2,8 @@
 // The broker's membership in a cluster: tracks its incarnation, and makes clients fail over when the broker is fenced or loses the metadata.
 import { errorOf, isPlatformError } from '#base/error'
 import type { Logger } from '#base/port/logger'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
 import type { BrokerIdentity } from '#contract/record/session'

@@ -2,9 +2,9 @@
 // Runs the listeners of one protocol: accepts within the limits, registers and counts connections, and drains them at shutdown.
 // Limits are counted per protocol, so a connection storm in one does not use up the allowance of another.
 import { hostOf } from '#base/address'
+import { inTurns, spread } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { ListenerSettings } from '#base/config/listener'
-import { inTurns, spread } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ConnectionSource } from './connection/connection-registry.ts'

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Options of the Raft host, and their defaults.
 import type { Alarms } from '#base/alarms'
-import { WRITE_BACKLOG_BYTES_MAX } from '#base/pace/write-budget'
+import { WRITE_BACKLOG_BYTES_MAX } from '#base/async/write-budget'
 import type { Ports } from '#base/port/ports'
 import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
 import type { LogStore } from './log-store.ts'
-import type { DiskQuota } from './peer/intake.ts'
+import type { DiskQuota } from './peer/disk-admission.ts'
 import type { StateMachine } from './state-machine.ts'
 
 export interface RaftHostPorts extends Pick<Ports, 'clock' | 'metrics' | 'logger' | 'crash' | 'probe' | 'random' | 'disk'> {

@@ -8,13 +8,13 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { PeerTransport } from '#base/port/peer-transport'
-import { lostNodeAdvice } from '#base/replacement'
+import { lostNodeAdvice } from '#base/recovery-advice'
+import { copyConsistently, type NodeCopy } from './consistent-copy.ts'
 import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
+import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers } from './dynamic-groups.ts'
 import { GroupDriver } from './group/driver.ts'
-import { LogLocation } from './home/group-home.ts'
-import { LogLocations } from './home/group-homes.ts'
 import {
   type CreateGroupOptions,
   DEFAULT_LIMITS,
@@ -27,16 +27,16 @@ import {
   TIMING,
 } from './host-options.ts'
 import { Lane } from './lane.ts'
-import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers } from './late-groups.ts'
+import { LogLocation } from './location/log-location.ts'
+import { LogLocations } from './location/log-locations.ts'
+import { registerLogGauges } from './log-gauges.ts'
 import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, Throttle } from './log-store.ts'
-import { isLoss, recordLoss } from './member/amnesia.ts'
+import { isLoss, recordLoss } from './member/lost-log-marker.ts'
 import { PeerHub } from './peer/peer-hub.ts'
 import { RejectionReport } from './peer/rejection-report.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { bootstrapWrite, checkLogMatchesState, newGroup, newReplicatedGroup, startLogAt } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
-import { copyConsistently, type NodeCopy } from './writing/held-logs.ts'
-import { registerLogGauges } from './writing/log-gauges.ts'
 
 /** Interval between warnings while the node waits for a quorum. */
 const WAITING_TICKS = 50

@@ -1,18 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // The public interface of the Raft layer.
+
+export type { NodeCopy } from './consistent-copy.ts'
 export type { ConfChange } from './core/conf-change.ts'
 export type { ConfState, Entry, EntryKind, GroupId, HardState, LogIndex, LogStart, NodeId, Term } from './core/message.ts'
 export type { RaftTiming } from './core/raft-core.ts'
-export type { GroupReader } from './home/group-homes.ts'
+export type { AddedGroup, AddGroupOptions, GroupMembers } from './dynamic-groups.ts'
 export { RaftHost } from './host.ts'
 export type { CreateGroupOptions, RaftHostLimits, RaftHostOptions, RaftHostPorts, RaftHostStores, StoreKind } from './host-options.ts'
-export type { AddedGroup, AddGroupOptions, GroupMembers } from './late-groups.ts'
+export type { GroupReader } from './location/log-locations.ts'
 export { BoundedDisk } from './log/bounded-disk.ts'
 export { DiskReserve } from './log/disk-reserve.ts'
 export { type FileLogOptions, FileLogStore } from './log/file/file-log-store.ts'
 export { MemoryLogStore } from './log/memory/memory-log-store.ts'
-export { RetryingDisk } from './log/patient-disk.ts'
-export { SpaceGuardedKv } from './log/patient-kv.ts'
+export { RetryingDisk } from './log/retrying-disk.ts'
+export { SpaceGuardedKv } from './log/space-guarded-kv.ts'
 export { SpareFile, waitForDiskSpace } from './log/spare-file.ts'
 export type {
   CopiedFile,
@@ -27,13 +29,12 @@ export type {
   RecoveredGroup,
   Throttle,
 } from './log-store.ts'
-export type { ReplicaModes } from './member/holding-match.ts'
-export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-spread.ts'
-export { type GroupPlacement, MembershipReconciler } from './member/member-match.ts'
+export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-balancer.ts'
+export { type GroupPlacement, MembershipReconciler } from './member/membership-reconciler.ts'
+export type { ReplicaModes } from './member/replica-modes.ts'
 export { createEmptyLogs, makeSoleMember } from './member/sole-member.ts'
 export { encodePairs, installPairs, type StoredPairs, validatePairs } from './pair-stream.ts'
 export { PeerCopies } from './peer/peer-copies.ts'
+export type { ProposalWaiter } from './pending-proposals.ts'
 export type { GroupStatus, RaftGroup } from './raft-group.ts'
 export { CONFLICTING_ENTRY, type InstalledSnapshot, type StateMachine, type StateSnapshot } from './state-machine.ts'
-export type { ProposalWaiter } from './waiting/pending-proposals.ts'
-export type { NodeCopy } from './writing/held-logs.ts'

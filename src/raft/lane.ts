@@ -3,9 +3,9 @@
 import type { Ports } from '#base/port/ports'
 import type { GroupId } from './core/message.ts'
 import type { GroupDriver } from './group/driver.ts'
+import { LogReclaimer } from './log-reclaimer.ts'
 import type { LogScrub, LogStore, LogUsage, RecoveredGroup, Throttle } from './log-store.ts'
-import { LogReclaimer } from './writing/log-reclaimer.ts'
-import { WritePipeline } from './writing/write-pipeline.ts'
+import { WritePipeline } from './write-pipeline.ts'
 
 export interface LaneOptions {
   /** The metric label. */

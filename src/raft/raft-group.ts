@@ -3,7 +3,7 @@
 import type { ConfChange } from './core/conf-change.ts'
 import { type ConfState, type GroupId, type LogIndex, NODE_NONE, type NodeId, TERM_NONE, type Term } from './core/message.ts'
 import type { Role } from './core/vote/election.ts'
-import type { ProposalWaiter } from './waiting/pending-proposals.ts'
+import type { ProposalWaiter } from './pending-proposals.ts'
 
 /** What a replica knows about its group. */
 export interface GroupStatus {

@@ -8,9 +8,9 @@ import * as path from 'node:path'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
+import { outcomeOf } from './admin-request.ts'
 import { fileError } from './file/file-error.ts'
 import { FileSystemSpace } from './file/file-system-space.ts'
-import { outcomeOf } from './http-caller.ts'
 import { pinnedTo } from './tls/pinned-certificate.ts'
 
 /** Generous, because the node may wait for other nodes and throttles its output. */

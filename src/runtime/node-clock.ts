@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Time from the operating system and the event loop.
 import { performance } from 'node:perf_hooks'
-import { IdleFastPath } from '#base/pace/lone-input'
-import { soon } from '#base/pace/soon'
+import { IdleFastPath } from '#base/async/idle-fast-path'
+import { soon } from '#base/async/soon'
 import type { Clock, Timer } from '#base/port/clock'
 
 /** The longest delay that setTimeout takes; anything above it fires at once. */

@@ -8,7 +8,7 @@ import { RecordCursor } from '#contract/record/record-batch'
 import { storedMessageOf } from '#contract/record/stored-message'
 import type { LogWalk, Slice } from './log-walk.ts'
 import type { Scan } from './scan.ts'
-import type { Matches, Tally } from './sieve-job.ts'
+import type { Matches, Tally } from './search-job.ts'
 
 /** A page ends with the message that brings its topics, properties and payloads to this size. */
 export const PAGE_BYTES_MAX = 2 * 1024 * 1024

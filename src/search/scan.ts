@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The state of one search request: its log walks, its budget and its worker jobs.
 
+import { withTimeout } from '#base/async/deadline'
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { withTimeout } from '#base/pace/deadline'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { EngineClient } from '#contract/client/engine-client'
 import type { InvalidQuery, SearchQuery, SearchRange } from '#contract/client/search-client'
 import { bytesOf, type LogSource, LogWalk, type Slice } from './log-walk.ts'
+import type { Criteria, Grouping, JobRecords, Matches, SearchJob, SearchJobResults, Sums } from './search-job.ts'
 import { type Bookmark, writeToken } from './search-token.ts'
-import type { Criteria, Grouping, JobRecords, Matches, SearchJob, SearchJobResults, Sums } from './sieve-job.ts'
-import type { SearchWorker } from './sieve-thread.ts'
+import type { SearchWorker } from './search-worker.ts'
 
 export interface ScanDeps {
   readonly clock: Clock

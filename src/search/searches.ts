@@ -17,8 +17,8 @@ import type {
 import { MessageSearch } from './message-search.ts'
 import { type Budget, Scan, type ScanDeps } from './scan.ts'
 import { readToken } from './search-token.ts'
+import { SearchWorker } from './search-worker.ts'
 import { buildSeries } from './series.ts'
-import { SearchWorker } from './sieve-thread.ts'
 
 export interface Budgets {
   /** For a paginated request. */

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts, sums, averages, minima and maxima of messages by interval.
 
+import { inTurns } from '#base/async/turns'
 import { formatDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { maxOf, minOf, type Operand, sumOf } from '#base/value/operand'
 import type { Aggregate, InvalidQuery, SearchRange, Series, SeriesPoint, SeriesQuery } from '#contract/client/search-client'
 import type { Scan } from './scan.ts'
-import type { Cell } from './sieve-job.ts'
+import type { Cell } from './search-job.ts'
 
 export const INTERVALS_MAX = 11_000
 export const TOPICS_MAX = 200

@@ -3,15 +3,15 @@
 import { createAdaptorServer } from '@hono/node-server'
 import { joinAddress, listenError } from '#base/address'
 import { assert } from '#base/assert'
+import { LoopShare } from '#base/async/loop-share'
+import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { paceRequests } from './answer-in-turn.ts'
 import { limitConnections } from './connection-limit.ts'
+import { paceRequests } from './request-pacing.ts'
 
 /** Tight limits defend against slow clients; health checks and scrapes are few and short. */
 const LIMITS = {

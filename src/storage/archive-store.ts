@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // The store of one archive, of any type. It opens the backend lazily, applies deadlines, retries transient failures and formats
 // errors.
+
+import { sleep } from '#base/async/sleep'
+import { untilAborted } from '#base/async/until-aborted'
 import { type ArchiveRow, CONNECTION_KEYS } from '#base/config/check/archive-check'
 import { isSame } from '#base/config/reload'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
-import { untilAborted } from '#base/pace/until-aborted'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
+import { resolveLocation, withoutSecrets } from './archive-location.ts'
 import { type ArchiveLocation, type ArchivePorts, type Backend, bytesOf, isObjectName, misconfigured, unreachable } from './backend.ts'
 import { openBackend } from './open-backend.ts'
-import { resolveLocation, withoutSecrets } from './place.ts'
 
 /** The configured `timeout` applies per this many bytes. */
 const BYTES_PER_TIMEOUT = 4 * 1024 * 1024

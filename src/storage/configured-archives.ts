@@ -6,9 +6,9 @@ import type { Config } from '#base/config/schema'
 import { ARCHIVE_DEFAULTS, type ArchiveType } from '#base/config/section/archive-schema'
 import type { TopicRow } from '#base/config/topic-table'
 import type { Archive, Archives } from '#contract/client/pack-store'
+import { describeLocation } from './archive-location.ts'
 import { ArchiveStore } from './archive-store.ts'
 import type { ArchivePorts } from './backend.ts'
-import { describeLocation } from './place.ts'
 
 export interface ArchiveDescription {
   readonly type: ArchiveType

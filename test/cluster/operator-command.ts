@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How commands of the operator are expected to go.
 import assert from 'node:assert/strict'
-import type { ClusterStatus } from '../../src/cli/cluster-look.ts'
+import type { ClusterStatus } from '../../src/cli/cluster/cluster-inspector.ts'
 import type { CommandOutcome, MetaCluster } from './meta-cluster.ts'
 
 /** What it said. */

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { SnapshotReport } from '../snapshot/snapshots.ts'
 

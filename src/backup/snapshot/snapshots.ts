@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes snapshots to archives, so that a cluster can be rebuilt from an archive alone. One node is the writer. It finds the last
 // snapshot by listing the archive, so failover needs no coordination (D-951).
+
+import { backoffMs } from '#base/async/backoff'
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { backoffMs } from '#base/pace/backoff'
-import { PeriodicTask } from '#base/pace/rounds'
 import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { type BackupHead, BackupWriter } from '../backup-format.ts'
-import type { Inventory } from '../census.ts'
-import { pairRecords } from '../paced-records.ts'
+import type { Inventory } from '../inventory.ts'
+import { pairRecords } from '../pair-records.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
 
 export interface SnapshotSource {

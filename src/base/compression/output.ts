@@ -2,9 +2,9 @@
 // The output buffer of the Snappy, LZ4 and Zstandard decoders. It grows with the bytes written, never with a size that the input
 // declares.
 
+import { LARGE, type Pause } from '../async/slicer.ts'
 import { PlatformError } from '../error.ts'
 import { ERROR_CODES } from '../error-code.ts'
-import { LARGE, type Pause } from '../pace/slicer.ts'
 
 /** Shorter runs are copied faster byte by byte than by a call into native code. */
 const LOOPED_BYTES_MAX = 32

@@ -3,7 +3,7 @@
 //
 //   block   := content length varint | element*
 //   element := tag u8, whose low two bits say: 0 literal | 1, 2, 3 back-reference with a distance of 11, 16, 32 bits, little-endian
-import type { Sliced } from '../pace/slicer.ts'
+import type { Sliced } from '../async/slicer.ts'
 import { type Output, requireBytes, undecodable } from './output.ts'
 
 /** For longer literals, the tag holds the size of the length field. */

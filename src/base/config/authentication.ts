@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Query order and validation of the [authentication] sources.
 
-import { findDuplicates } from './check/repetition.ts'
-import type { Conflict } from './problem.ts'
+import { findDuplicates } from './check/duplicates.ts'
+import type { Conflict } from './config-error.ts'
 import { type Config, rowPath } from './schema.ts'
 import { BUILT_IN_USERS } from './section/authentication-schema.ts'
 

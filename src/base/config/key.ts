@@ -5,7 +5,7 @@ import { isNodeAddress } from '../address.ts'
 import { must } from '../assert.ts'
 import { MASK } from '../secret/mask.ts'
 import { formatDuration, parseDuration } from './text/duration.ts'
-import { canonicalName, normalizeInput, splitList } from './text/plain.ts'
+import { canonicalName, normalizeInput, splitList } from './text/normalize.ts'
 import { formatSize, parseSize } from './text/size.ts'
 
 /** Parses and formats one type of value. */

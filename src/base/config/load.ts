@@ -2,22 +2,22 @@
 // Builds the configuration from layers: defaults, file, runtime overrides, environment, command line. Later layers win. Errors from
 // all layers are reported together.
 
-import { isBrokerOnly } from '../broker-node.ts'
+import { isBrokerOnly } from '../node-kind.ts'
 import { hasReference, referencesIn } from '../secret/reference.ts'
 import { SOURCE_LISTS } from './authentication.ts'
 import { checkLists, checkRelations } from './check/check.ts'
+import { type ConfigError, formatSource, type Source, showShape, showValue } from './config-error.ts'
 import { environmentName, isConfiguration, pathOfVariable } from './environment.ts'
 import { readJoinToken } from './join-token.ts'
 import { HIDDEN, type Key, type Section, type Tables } from './key.ts'
-import { type ConfigError, formatSource, type Source, showShape, showValue } from './problem.ts'
 import { isTable, type Row, readTables, type SourceOf } from './read-tables.ts'
 import { resolveSecrets, type SecretSources } from './resolve-secrets.ts'
 import type { RuntimeValues } from './runtime-keys.ts'
 import { buildConfig, type Config, keysOf, rowPath, SCHEMA, type SchemaKey, snakeCase, tablesOf } from './schema.ts'
 import { type Setting, sourceInTable } from './setting.ts'
 import { nearest } from './text/nearest.ts'
-import { withHome } from './text/place.ts'
-import { canonicalName, unquoted } from './text/plain.ts'
+import { canonicalName, unquoted } from './text/normalize.ts'
+import { withHome } from './text/path-and-host.ts'
 import { type TableLines, tomlLines } from './text/toml-lines.ts'
 
 export interface ConfigFile {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a parsed TOML array of tables against its schema, collecting its errors.
+
+import { type ConfigError, type Source, showShape, showValue } from './config-error.ts'
 import { HIDDEN, type Tables } from './key.ts'
-import { type ConfigError, type Source, showShape, showValue } from './problem.ts'
 import { rowPath, snakeCase } from './schema.ts'
 import { nearest, SUGGESTIONS_MAX } from './text/nearest.ts'
-import { withHome } from './text/place.ts'
-import { canonicalName } from './text/plain.ts'
+import { canonicalName } from './text/normalize.ts'
+import { withHome } from './text/path-and-host.ts'
 
 /** Tables after this many errors are not validated. */
 const PROBLEMS_MAX = 10_000

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Plans a configuration reload: which changes apply now and which need a restart.
+
+import { isInheritedCount } from './group-counts.ts'
 import { finalizeConfig, type LoadedConfig, type LoadOutcome } from './load.ts'
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
-import { isInheritedCount } from './shared-numbers.ts'
 
 export interface ReloadPlan {
   /** The running configuration plus the reloadable changes. Refused if those conflict with the remaining keys. */

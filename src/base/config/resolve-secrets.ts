@@ -11,12 +11,12 @@ import {
   secretOfVariable,
   secretPath,
 } from '../secret/reference.ts'
+import type { ConfigError, Source } from './config-error.ts'
 import type { Kind } from './key.ts'
-import type { ConfigError, Source } from './problem.ts'
 import type { Row } from './read-tables.ts'
 import { keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from './schema.ts'
 import { cellKey, type Setting, sourceInTable } from './setting.ts'
-import { withHome } from './text/place.ts'
+import { withHome } from './text/path-and-host.ts'
 
 export interface SecretSources {
   readonly environment?: Environment

@@ -4,7 +4,7 @@
 
 import { keysOf, SCHEMA, tablesOf } from './schema.ts'
 import { nearest } from './text/nearest.ts'
-import { canonicalName } from './text/plain.ts'
+import { canonicalName } from './text/normalize.ts'
 
 /** Runtime overrides by path, in the string form used by environment variables. */
 export interface RuntimeValues {

@@ -31,7 +31,7 @@ import { BROKER, LIMITS, MQTT_OPERATION } from './section/operation-schema.ts'
 import { PAYLOAD_SCHEMA } from './section/payload-schema.ts'
 import { SECURITY } from './section/security-schema.ts'
 import { SHARED } from './section/shared-schema.ts'
-import { DIRECTORY, HOST } from './text/place.ts'
+import { DIRECTORY, HOST } from './text/path-and-host.ts'
 
 /** The storage type names of the Rust RobustMQ. */
 const STORAGE_NAMES = { EngineSegment: 'segment', EngineRocksDB: 'rocksdb', EngineMemory: 'memory' } as const

@@ -2,7 +2,7 @@
 // Validates users and ACL rules from the admin API with the same rules as the configuration file.
 
 import { checkSecurity } from './check/security-check.ts'
-import type { ConfigError, Source } from './problem.ts'
+import type { ConfigError, Source } from './config-error.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
 

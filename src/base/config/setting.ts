@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The value of a key or list, together with where and how it was written.
-import type { Source } from './problem.ts'
+import type { Source } from './config-error.ts'
 import { lineInTable, type TableLines } from './text/toml-lines.ts'
 
 export interface Setting {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates topic settings from the admin API with the same rules as a [[topic]] table.
 import { conflictsInTopic } from './check/archive-check.ts'
-import { type ConfigError, type Source, showValue } from './problem.ts'
+import { type ConfigError, type Source, showValue } from './config-error.ts'
 import { readTables } from './read-tables.ts'
 import { type Config, SCHEMA } from './schema.ts'
-import { canonicalName } from './text/plain.ts'
+import { canonicalName } from './text/normalize.ts'
 
 /** One table of [[topic]]: durations in milliseconds, sizes in bytes. */
 export type TopicRow = Config['topic'][number]

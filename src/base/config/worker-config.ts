@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives a worker's configuration from its node's. A worker runs as a broker-only cluster member.
 import { joinAddress } from '../address.ts'
-import { isBrokerOnly } from '../broker-node.ts'
+import { isBrokerOnly } from '../node-kind.ts'
 import type { NodeAddress } from './key.ts'
 import type { LoadedConfig } from './load.ts'
 import { buildConfig, type Config } from './schema.ts'

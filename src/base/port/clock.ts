@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The only source of time, so that all higher layers run unchanged in the simulator's virtual time.
-import type { IdleFastPath } from '../pace/lone-input.ts'
+import type { IdleFastPath } from '../async/idle-fast-path.ts'
 
 export interface Timer {
   /** Does nothing if the timer has fired. */

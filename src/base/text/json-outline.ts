@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates large JSON (RFC 8259) and locates its top-level members without building values, so that they can be passed on byte for byte.
 // The work is linear, and the event loop gets a turn between slices. The encoding of strings is left to whoever decodes them.
-import type { LoopShare } from '../pace/loop-share.ts'
+import type { LoopShare } from '../async/loop-share.ts'
 
 export const SLICE_BYTES = 64 * 1024
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that streams client and session events.
 import { z } from 'zod'
+import { LiveFeed } from '#base/async/live-feed'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, eventRoute, NODE_QUERY, TIME } from '#contract/http/route'
 import { type BrokerEvent, type BrokerEvents, EVENT_NAMES, type EventName } from '../system/events.ts'
 

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin route that streams packet traces.
 import { z } from 'zod'
+import { LiveFeed } from '#base/async/live-feed'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LiveFeed } from '#base/pace/live-feed'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, eventRoute, NODE_QUERY, RequestProblem, TIME } from '#contract/http/route'
 import type { PacketTraces, Trace, TracedConnection, TracedPacket, TraceTarget } from '../trace/packet-traces.ts'
-import { PAYLOAD, payloadIn } from './message/payload-admin.ts'
+import { PAYLOAD, payloadIn } from './payload-admin.ts'
 
 /** Packets buffered for a slow reader. */
 const WAITING_MAX = 1_000

@@ -6,8 +6,8 @@ import { formatSize } from '#base/config/text/size'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Memory } from '#base/port/memory'
-import type { HeapBudget } from './heap-room.ts'
-import { MemoryEstimator } from './held-memory.ts'
+import type { HeapBudget } from './heap-budget.ts'
+import { MemoryEstimator } from './memory-estimator.ts'
 import { type PausedPublisher, PublisherHold } from './publisher-hold.ts'
 
 const MIB = 1024 * 1024

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The open client connections of this process, of all protocols, in the order in which they were accepted.
 import { must } from '#base/assert'
+import { LoopShare } from '#base/async/loop-share'
 import type { ListenerSettings } from '#base/config/listener'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 

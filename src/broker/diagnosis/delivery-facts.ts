@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The facts from which a delivery diagnosis is derived.
 import type { Session, Subscription } from '#contract/record/session'
-import type { DisconnectEntry, RefusalEntry } from '../metric/client-past.ts'
+import type { DisconnectEntry, RefusalEntry } from '../metric/client-history.ts'
 import type { ClientWindow } from '../network/connected-clients.ts'
 
 /** A client's subscriptions in relation to the topic. */

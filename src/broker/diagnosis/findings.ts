@@ -3,7 +3,7 @@
 
 import { EXPIRY_NEVER, type Subscription } from '#contract/record/session'
 import { parseShared } from '#messaging'
-import type { RefusalEntry } from '../metric/client-past.ts'
+import type { RefusalEntry } from '../metric/client-history.ts'
 import type { DeliveryFacts, NearName } from './delivery-facts.ts'
 
 export const FINDING_KINDS = ['cause', 'hint', 'good'] as const

@@ -4,7 +4,7 @@
 //
 // Only the publishers that feed a congested subscriber wait for it, and only briefly, so a slow subscriber cannot block them.
 
-import { BACKPRESSURE_BYTES } from '#base/pace/write-budget'
+import { BACKPRESSURE_BYTES } from '#base/async/write-budget'
 import type { Clock } from '#base/port/clock'
 
 export interface Pausable {

@@ -18,7 +18,7 @@ import {
   versionIn,
   versionsOf,
   visibleOf,
-} from './answers.ts'
+} from './responses.ts'
 
 const get = (path: string, answer: (request: RegistryRequest) => RegistryResponse | Promise<RegistryResponse>): RegistryRoute => ({
   method: 'get',

@@ -6,8 +6,8 @@ import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusa
 import type { SchemaGuards } from '../schema/schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from '../schema/schema-identity.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
-import { CODES } from './answers.ts'
 import { lookupRoutes } from './lookup-routes.ts'
+import { CODES } from './responses.ts'
 import { settingRoutes } from './setting-routes.ts'
 import { deleteRoutes, schemaBodyRoutes } from './subjects-admin.ts'
 

@@ -3,7 +3,7 @@
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import { ALL_SUBJECTS, COMPATIBILITIES, MODES, type SchemaSetting } from '../schema/schema-setting.ts'
-import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './answers.ts'
+import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './responses.ts'
 
 interface SettingForm<Value extends string> {
   readonly path: string

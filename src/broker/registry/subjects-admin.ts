@@ -20,7 +20,7 @@ import {
   subjectOf,
   versionIn,
   versionsOf,
-} from './answers.ts'
+} from './responses.ts'
 
 const INTEGER = z.number().int().max(NUMBER_MAX)
 /** Clients write "none" as null, 0 or -1. */

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Compiles schemas together with their references, in slices between which the event loop runs, and caches the stored ones in bounded memory.
+
+import type { LoopShare } from '#base/async/loop-share'
+import { Semaphore } from '#base/async/semaphore'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
-import { Semaphore } from '#base/pace/slots'
 import { demandReadable, type SchemaSource } from './schema-identity.ts'
 import type { Compilation, CompiledSchema, SchemaCompiler, UsedSchema } from './schema-language.ts'
 import { SCHEMA_LANGUAGES, type SchemaType } from './schema-languages.ts'

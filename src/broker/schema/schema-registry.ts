@@ -2,10 +2,11 @@
 // The schemas that the cluster keeps, as numbered versions of subjects: which versions may be added and deleted, and whether a payload fits.
 //
 //   payload := value  |  0x00, id u32, value          The second is what serializers for Kafka write.
+
+import { CoalescedCall } from '#base/async/coalesced-call'
+import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
-import { CoalescedCall } from '#base/pace/shared-call'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import { CompiledSchemas, INLINE_WEIGHT_MAX } from './compiled-schemas.ts'

@@ -3,9 +3,10 @@
 //
 // Entries are named by a serial number, and the next one is free only once: a node that adds an entry has seen all that were added before, on whichever node. So it
 // knows the next id and the next version. An entry without an id has its serial number as id.
+
+import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about the schemas of payloads. Administrators create them.
 import { z } from 'zod'
+import type { LoopShare } from '#base/async/loop-share'
 import { ON_INVALIDS, SCHEMA_NAME } from '#base/config/section/payload-schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { decodePayload, PAYLOAD_INPUT } from '#contract/http/given-payload'
+import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, COUNT_PARAM, firstOf, LIMIT_QUERY, listOf, route, TIME, withField } from '#contract/http/route'
 import type { SchemaGuards } from './schema-guards.ts'
 import { SUBJECT_NAME, SUBJECT_NAME_RULE } from './schema-identity.ts'

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The active ACL. Rules are replaced atomically, and a version number invalidates cached decisions.
+
+import { inTurns } from '#base/async/turns'
 import type { Config } from '#base/config/schema'
 import { filterLevels } from '#base/filter-relation'
-import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
-import { ClientPermissions, decidesSubscribe } from './client-rights.ts'
+import { ClientPermissions, decidesSubscribe } from './client-permissions.ts'
 import { RuleIndex } from './rule-index.ts'
 
 /** Whether a client may subscribe to a filter, and which rule decided. */

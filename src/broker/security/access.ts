@@ -3,7 +3,7 @@
 import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
-import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit } from './client-rights.ts'
+import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit } from './client-permissions.ts'
 import type { Account } from './user-table.ts'
 
 const SHARE_PREFIX = '$share/'

@@ -2,7 +2,7 @@
 // Slows password guessing with exponential backoff per user name and address. Concurrent checks are limited to the failures still
 // allowed, and further attempts queue behind them.
 import { assert } from '#base/assert'
-import { backoffMs } from '#base/pace/backoff'
+import { backoffMs } from '#base/async/backoff'
 import type { Clock } from '#base/port/clock'
 
 export interface ThrottleSettings {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Authenticates clients against the active users, sources and bans, and revalidates connected clients when these or the ACL change.
 
+import { inTurns } from '#base/async/turns'
 import { orderOf } from '#base/config/authentication'
 import { admissionOf, DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener'
 import { isSame } from '#base/config/reload'
@@ -8,7 +9,6 @@ import type { Config } from '#base/config/schema'
 import { BUILT_IN_USERS } from '#base/config/section/authentication-schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClientCertificate } from '#base/port/network'
@@ -24,12 +24,12 @@ import type { Credentials, Exchange, ExchangeStep } from './authenticator.ts'
 import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
 import { FailureLog } from './failure-log.ts'
-import { unmatchableRules } from './idle-rules.ts'
 import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './login-throttle.ts'
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { startScram } from './scram/scram-exchange.ts'
 import { SourceSet } from './source/source-set.ts'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from './source/token.ts'
+import { unmatchableRules } from './unmatchable-rules.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
 
 export type SecuritySettings = Config['security'] & {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The clients connected to any broker of the cluster. Requests about one client go to the node that owns its session.
 
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { ClientDirectory, ClientFilter, ClientPage, ConnectedClient } from '#contract/client/directory/client-directory'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ConnectedClients } from '../network/connected-clients.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster's shared subscriptions. Each is listed by the broker that dispatches it.
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
 import { compareKeys, mergePages } from './merged-page.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Merges the slowest subscribers of all brokers.
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { SlowDelivery, SlowestDeliveries } from '../admin/slow-subscriptions-admin.ts'
 
 interface LocalDeliveries {

@@ -2,7 +2,7 @@
 // Measures publish rates by topic across the cluster. Each broker counts the messages that it receives from clients.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { TopicCount, TopicTraffic } from '#messaging'
 import type { BusiestTopics, TopicFlow } from '../admin/topic-metrics-admin.ts'
 

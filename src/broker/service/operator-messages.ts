@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Publishes and reads messages for the admin API, on the clients' logs but without a session.
 
+import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { isValidTopic, matches } from '#base/topic-filter'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'

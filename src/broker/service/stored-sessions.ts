@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, shows and deletes sessions for the admin API, including their backlog.
 import { isPlatformError } from '#base/error'
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Session, SessionKey, Subscription } from '#contract/record/session'

@@ -3,7 +3,7 @@
 // service.
 import { lowest } from '#base/collection/lowest'
 import { matches } from '#base/topic-filter'
-import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type {
   ClientSubscription,
   SubscriptionDirectory,

@@ -5,7 +5,7 @@ import type { Clock } from '#base/port/clock'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { SystemPublisher } from '#messaging'
-import { ClientHistory } from '../metric/client-past.ts'
+import { ClientHistory } from '../metric/client-history.ts'
 import type { RefusalListener, RefusedClient } from '../metric/refusal-log.ts'
 
 /** Maps each key of [mqtt.events] to the last level of its topic. */

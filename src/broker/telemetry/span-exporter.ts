@@ -2,7 +2,7 @@
 // Exports spans as OTLP/HTTP JSON (opentelemetry.io/docs/specs/otlp). A slow collector causes no backpressure: excess spans are
 // dropped and counted.
 
-import { sleep } from '#base/pace/sleep'
+import { sleep } from '#base/async/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'

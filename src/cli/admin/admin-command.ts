@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs one `robustmq ctl` command against the admin API. Results go to standard output, everything else to standard error.
 
+import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
@@ -17,7 +17,7 @@ import { completionOf } from './completion.ts'
 import { helpText } from './help.ts'
 import { eventText, ListOutput } from './list-output.ts'
 import { deleteLogin, FIRST_OPERATOR, findTarget, findUrl, logIn, saveLogin } from './login.ts'
-import { SeriesMerger, type SeriesRow } from './series-parts.ts'
+import { SeriesMerger, type SeriesRow } from './series-merger.ts'
 import type { Shell } from './shell.ts'
 
 /** 0 success, 1 failure, 2 invalid usage or configuration. */

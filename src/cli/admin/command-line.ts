@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves `robustmq ctl NOUN VERB` in the command table and parses its arguments.
 import { nearest } from '#base/config/text/nearest'
-import { CLUSTER_OPTIONS } from '../arguments.ts'
+import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
 import { type Option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
 import { type Command, option } from './command.ts'
 import { COMMANDS, commandsOf, NOUNS } from './commands.ts'

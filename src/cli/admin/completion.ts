@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Generates self-contained bash and zsh completion scripts from the command table.
 
-import { CLUSTER_OPTIONS } from '../arguments.ts'
+import { CLUSTER_OPTIONS } from '../cluster/arguments.ts'
 import { optionsOf as messageOptions } from '../message/message-options.ts'
 import { longNames } from '../options.ts'
 import { optionsOf } from './command-line.ts'

@@ -2,7 +2,7 @@
 // Formats benchmark results as text and as JSON.
 import type { Workload } from './bench-options.ts'
 import type { BenchStats } from './bench-run.ts'
-import type { LatencyHistogram, LatencySummary } from './delays.ts'
+import type { LatencyHistogram, LatencySummary } from './latency-histogram.ts'
 
 /** The progress line for one second. `before` holds the previous second's counters. */
 export function progressLine(

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // One benchmark run: connects, subscribes, publishes at the target rate, and waits for outstanding messages.
 
-import { sleep } from '#base/pace/sleep'
+import { sleep } from '#base/async/sleep'
 import type { Clock } from '#base/port/clock'
 import { BenchClient, type BenchEvents } from './bench-client.ts'
 import type { Workload } from './bench-options.ts'
 import { type Login, type PublishTemplate, publishTemplate } from './bench-packets.ts'
 import type { BenchShell, SocketAddress } from './bench-shell.ts'
-import { LatencyHistogram } from './delays.ts'
+import { LatencyHistogram } from './latency-histogram.ts'
 
 /** The counters and latency histograms of a run. */
 export interface BenchStats {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq pub`: publishes a string, a file or standard input.
 
-import { sleep } from '#base/pace/sleep'
+import { sleep } from '#base/async/sleep'
 import type { ParsedArgs } from '../options.ts'
 import type { Address } from './connection.ts'
 import { qosOf, usageError } from './message-options.ts'

@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodeUtf8Start } from '#base/text/utf8'
 import { type ApiRoute, route, TIME } from '#contract/http/route'
-import type { DeadLetter } from '../run/letter/letter-box.ts'
+import type { DeadLetter } from '../run/dead-letter-reader.ts'
 import { NAME } from './connector-name.ts'
 import type { ConnectorService } from './connector-service.ts'
 

@@ -4,8 +4,8 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { compileExpression } from '#search'
 import { type ConnectorTable, schemaOf, TYPES } from './definition.ts'
-import { type SettingError, settingErrorsIn } from './mistake.ts'
 import { referenceErrorIn, resolveSecrets, type SecretStores } from './secrets.ts'
+import { type SettingError, settingErrorsIn } from './setting-error.ts'
 
 /**
  * Returns all errors in the table. A key whose secret is not in this process's `environment` is skipped, because the secret may exist

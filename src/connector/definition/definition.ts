@@ -2,9 +2,9 @@
 // Parses a connector's table of settings, from the configuration file or the API, into a runnable definition.
 
 import { z } from 'zod'
+import type { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import type { Redact } from '#base/secret/redaction'
 import { isValidFilter } from '#base/topic-filter'
 import { DURATION } from '../sink/setting.ts'
@@ -14,8 +14,8 @@ import { TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
-import { formatSettingError, settingErrorsIn } from './mistake.ts'
 import { resolveTable, type SecretStores } from './secrets.ts'
+import { formatSettingError, settingErrorsIn } from './setting-error.ts'
 import { templateDefects } from './template-defects.ts'
 
 export type ConnectorTable = Readonly<Record<string, unknown>>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The `where` and `set` of a connector.
-import type { LoopShare } from '#base/pace/loop-share'
+import type { LoopShare } from '#base/async/loop-share'
 import { compileExpression, type Expression, ExpressionFailure, WorkBudget } from '#search'
 import { RecordError, requireJson, requireWithinLimits } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'

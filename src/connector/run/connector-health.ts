@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What an operator must know about a connector, as sentences for alarms and health warnings.
-import type { ConnectorSupervisor } from './keeper.ts'
+import type { ConnectorSupervisor } from './connector-supervisor.ts'
 
 /** How long a message may be overdue, beyond its batch time. */
 const LAG_MS_MAX = 300_000

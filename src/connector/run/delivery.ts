@@ -5,10 +5,10 @@ import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 import { RecordError } from '../sink/record-error.ts'
 import type { Refusal, Sink, WriteOutcome } from '../sink/sink.ts'
-import type { DeadLetters } from './letter/dead-letters.ts'
+import type { ConnectorStatus } from './connector-status.ts'
+import type { DeadLetters } from './dead-letters.ts'
 import { PoisonEvidence } from './poison-evidence.ts'
 import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
-import type { ConnectorStatus } from './standing.ts'
 import type { StoredRecord } from './stored-record.ts'
 
 /** After this many consecutive rejections, the configuration is presumed wrong rather than the records. */

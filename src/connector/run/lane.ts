@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A queue with one batch in flight at a time. Records with the same key share a lane, which preserves their order.
 
-import { LoopShare } from '#base/pace/loop-share'
-import { sleep } from '#base/pace/sleep'
+import { LoopShare } from '#base/async/loop-share'
+import { sleep } from '#base/async/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import { hasJsonPayload } from '../sink/record-json.ts'
 import type { Delivery } from './delivery.ts'

@@ -2,8 +2,8 @@
 // Reads the logs for a sink connector, with backpressure from its buffer. The reader polls instead of subscribing, so connectors add
 // no cost to publishing.
 
+import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { matches } from '#base/topic-filter'

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Interruptible delays between attempts.
+
+import { backoffMs } from '#base/async/backoff'
+import { Sleeper } from '#base/async/sleep'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { backoffMs } from '#base/pace/backoff'
-import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 

@@ -2,7 +2,7 @@
 // The common interface of running sink and source connectors.
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Ingest } from '#contract/http/ingest'
-import type { DegradedState, LastError } from './standing.ts'
+import type { DegradedState, LastError } from './connector-status.ts'
 
 export interface RunStats {
   readonly trouble: DegradedState | undefined

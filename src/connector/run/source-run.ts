@@ -8,11 +8,11 @@ import type { PublishOwner } from '#messaging'
 import type { SourceDefinition } from '../definition/definition.ts'
 import type { ReceivedMessage } from '../source/received-message.ts'
 import type { Inlet, Receiver, Source, SourceEnd } from '../source/source.ts'
-import type { RunServices } from './connector-run.ts'
-import { DeadLetters } from './letter/dead-letters.ts'
+import { ConnectorStatus } from './connector-status.ts'
+import { DeadLetters } from './dead-letters.ts'
 import { BLOCKED_MS, classifyThrown, RetryWaits } from './retry-waits.ts'
 import type { Run, RunStats } from './run.ts'
-import { ConnectorStatus } from './standing.ts'
+import type { RunServices } from './sink-run.ts'
 
 /** Append rejections that a retry may overcome. */
 const TRANSIENT_REASONS: readonly string[] = ['busy', 'stopping', 'removed']

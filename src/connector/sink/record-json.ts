@@ -3,7 +3,7 @@
 //
 //   {"id", "topic", "time", "qos", "retain", "payload" | "payloadBase64", ["properties"], …fields}
 
-import type { LoopShare } from '#base/pace/loop-share'
+import type { LoopShare } from '#base/async/loop-share'
 import { isValidJson, outlineJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { RawJson, stringifyValue, trimJson } from '#base/value/json'

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Server URL and CA settings, and connection error classification, shared by sinks.
 import { z } from 'zod'
+import { withTimeout } from '#base/async/deadline'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isLinkLocal } from '#base/ip-network'
-import { withTimeout } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import { hostUrls } from '#base/text/host-urls'
 import type { WriteOutcome } from './sink.ts'

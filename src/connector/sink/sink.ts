@@ -9,7 +9,7 @@
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
 
 import type { z } from 'zod'
-import type { Semaphore } from '#base/pace/slots'
+import type { Semaphore } from '#base/async/semaphore'
 import type { Backends } from '#base/port/backends'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'

@@ -2,8 +2,8 @@
 // Cluster status, assembled from each node's report on itself and its Raft groups.
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
-import { type Polled, usePolled } from './polled.ts'
 import type { ClusterMember, ListResponse, NodeStatus, RaftGroup } from './types.ts'
+import { type Polled, usePolled } from './use-polled.ts'
 
 /** A replica counts as lagging if it has not applied the commit index of the previous poll. */
 const POLL_INTERVAL_MS = 3000

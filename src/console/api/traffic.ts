@@ -2,8 +2,8 @@
 // Cluster-wide traffic rates, computed from the differences between successive counter samples.
 import { useRef } from 'preact/hooks'
 import type { AdminApi } from './admin-api.ts'
-import { usePolled } from './polled.ts'
 import type { Stats } from './types.ts'
+import { usePolled } from './use-polled.ts'
 
 export const TRAFFIC_INTERVAL_MS = 2000
 /** Five minutes. */

@@ -2,7 +2,7 @@
 // Admin routes that list log replicas and remove corrupt ranges.
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, COUNT_PARAM, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
 
 interface LogReport {

@@ -6,7 +6,7 @@ import { PackList } from '../log/archived/pack-list.ts'
 import type { Series } from '../log/archived/series.ts'
 import type { ArchiveFailure } from './archive-access.ts'
 import type { ArchiveContext } from './archive-context.ts'
-import type { PackScheduler } from './write/packing.ts'
+import type { PackScheduler } from './write/pack-scheduler.ts'
 
 export interface ArchiveReport {
   readonly name: string

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Coordinates archiving on a node that stores records. Jobs run independently per kind and archive, so a hung backend blocks nothing
 // else.
+
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { NodeId } from '#base/port/peer-transport'
@@ -26,9 +27,9 @@ import { holdsBytes, LocalCopies } from './local-copies.ts'
 import { PackReader } from './pack/pack-reader.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
 import { ArchivedSearches } from './read/archived-searches.ts'
+import { PackScheduler } from './write/pack-scheduler.ts'
 import { Packer } from './write/packer.ts'
-import { PackScheduler } from './write/packing.ts'
-import { SeriesReconciler } from './write/series-keeper.ts'
+import { SeriesReconciler } from './write/series-reconciler.ts'
 import { Sweeper } from './write/sweeper.ts'
 
 const ROUND_MS = 500

@@ -2,10 +2,10 @@
 // Connects an engine to its cluster. Every node has a replica of each stored log. The local replica serves readers and subscribers;
 // appends go to the leader.
 import { must } from '#base/assert'
-import { isBrokerNode } from '#base/broker-node'
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
+import { isBrokerNode } from '#base/node-kind'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
@@ -17,10 +17,10 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers } from '#raft'
 import { AppendLanes, NO_LEADER } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
-import { type LogReads, type LogSearches, RemoteReads } from './distant-reads.ts'
 import { type BrokerIncarnations, encodeFences, FENCE_CALL, Fences } from './fences.ts'
+import { Forwarding, type MemoryLogs } from './forwarding.ts'
 import { createLogService, encodeLogPosition, fenceLocally, type LedLogs, RETAINED_CALL } from './log-service.ts'
-import { Forwarding, type MemoryLogs } from './passing.ts'
+import { type LogReads, type LogSearches, RemoteReads } from './remote-reads.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
 
 export interface EngineClusterOptions {

@@ -9,9 +9,9 @@ import type { Fence } from '../log/append/append-number.ts'
 import type { LocalReplica } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
 import { type AppendReply, decodeRequest, encodeReplies } from './append-wire.ts'
-import { type LogReads, type LogSearches, serveReads, serveSearches } from './distant-reads.ts'
 import { decodeFences, FENCE_CALL } from './fences.ts'
-import { FORWARDING_STREAM } from './passing-source.ts'
+import { FORWARDING_STREAM } from './forwarding-source.ts'
+import { type LogReads, type LogSearches, serveReads, serveSearches } from './remote-reads.ts'
 
 export const RETAINED_CALL = 'retainedUpTo'
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tracks the leader of each replicated log, and lets callers wait for the local replica to catch up.
 import { must } from '#base/assert'
+import { CoalescedCall } from '#base/async/coalesced-call'
 import { isPlatformError } from '#base/error'
-import { CoalescedCall } from '#base/pace/shared-call'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'

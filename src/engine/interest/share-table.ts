@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes committed batches to shared subscriptions. Routes are cached by topic until a subscription is added or removed.
 import { hasWildcard, matches } from '#base/topic-filter'
-import type { RetentionHoldSink } from '#contract/client/claims'
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { ShareProgress, ShareSink } from '#contract/client/share-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { CommitListener } from '../log/stripe-machine.ts'

@@ -2,9 +2,9 @@
 // Commits the entries of a log that is only in memory. Such a log has one replica and nothing to recover, so it needs no Raft group: an entry is applied
 // as soon as its proposer has returned, and is kept nowhere (D-407).
 import { assert } from '#base/assert'
+import type { IdleFastPath } from '#base/async/idle-fast-path'
+import { soon } from '#base/async/soon'
 import { errorOf } from '#base/error'
-import type { IdleFastPath } from '#base/pace/lone-input'
-import { soon } from '#base/pace/soon'
 import type { Entry, StateMachine } from '#raft'
 import type { ProposalWaiter, Proposer } from './append/append.ts'
 

@@ -2,9 +2,9 @@
 // Writes a log's retained messages to the meta service, in log order and one call at a time. A retained publish is acknowledged only
 // after that write. After a restart or failover, everything from the watermark on is replayed; the higher position wins.
 
+import { backoffMs } from '#base/async/backoff'
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, messageOf } from '#base/error'
-import { backoffMs } from '#base/pace/backoff'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { LogId, Position } from '#contract/client/engine-client'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The metrics that the logs of one storage type share. Their names are declared in service/engine-metrics.ts.
 import type { Counter, Histogram } from '#base/port/metrics'
-import type { PlanCounters } from './read/catch-up.ts'
+import type { PlanCounters } from './read/catch-up-reader.ts'
 
 export interface StripeMetrics {
   readonly appendedRecords: Counter

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The engine's admin API routes.
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { ApiRoute } from '#contract/http/route'
 import { type Storage, storageRoutes } from '../admin/storage-admin.ts'

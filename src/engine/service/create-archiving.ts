@@ -5,10 +5,10 @@ import { type ArchiveOptions, Archiving, type ArchivingPorts } from '../archive/
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
-import type { Maintenance } from './care/upkeep.ts'
 import type { EngineMeta } from './engine-options.ts'
 import type { LogTable } from './log-table.ts'
-import type { PartitionRegistry } from './partition/partition-care.ts'
+import type { Maintenance } from './maintenance/maintenance.ts'
+import type { PartitionRegistry } from './partition/partition-registry.ts'
 
 export interface ArchivingWiring {
   readonly table: LogTable

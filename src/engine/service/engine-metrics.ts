@@ -3,7 +3,7 @@
 import type { Counter, Metrics } from '#base/port/metrics'
 import type { StorageType } from '#contract/client/engine-client'
 import type { TailFeed } from '../interest/tail-feed.ts'
-import type { ScrubberMetrics } from '../log/care/scrubber.ts'
+import type { ScrubberMetrics } from '../log/maintenance/scrubber.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
 import type { LogTable } from './log-table.ts'

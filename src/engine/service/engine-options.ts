@@ -7,10 +7,10 @@ import type { MetaClient } from '#contract/client/meta-client'
 import type { StateMachine } from '#raft'
 import type { ArchiveOptions } from '../archive/archiving.ts'
 import type { AppendReserve } from '../log/append/append.ts'
-import type { ScrubTargets } from '../log/care/scrubber.ts'
-import type { TopicLimits } from '../log/care/topic-retention.ts'
-import type { RelocateLog } from './care/replica-care.ts'
-import type { DiskSpaceOptions } from './care/room-keeper.ts'
+import type { ScrubTargets } from '../log/maintenance/scrubber.ts'
+import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
+import type { RelocateLog } from './maintenance/replica-reconciler.ts'
+import type { DiskSpaceOptions } from './maintenance/space-reclaimer.ts'
 
 export interface EngineOptions {
   readonly node: NodeId

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Classifies a log by id, for offline tools such as restore.
 import type { LogId, StorageType } from '#contract/client/engine-client'
+import { stripeNamed } from './dynamic/dynamic-stripe.ts'
 import { STORAGE_TYPES } from './log-table.ts'
-import { stripeNamed } from './own/late-stripe.ts'
 
 export interface LogKind {
   readonly storage: StorageType

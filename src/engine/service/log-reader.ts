@@ -5,14 +5,14 @@ import { ERROR_CODES } from '#base/error-code'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Archiving } from '../archive/archiving.ts'
-import type { LogReads } from '../cluster/distant-reads.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
+import type { LogReads } from '../cluster/remote-reads.ts'
 import { FilterSet, FilterSetCache } from '../log/read/filter-set.ts'
 import { positionAt } from '../log/read/time-index.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
-import type { Maintenance } from './care/upkeep.ts'
 import type { LogTable } from './log-table.ts'
+import type { Maintenance } from './maintenance/maintenance.ts'
 
 export class LogReader implements LogReads {
   readonly #table: LogTable

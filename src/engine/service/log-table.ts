@@ -12,7 +12,7 @@ import {
   type StorageType,
 } from '#contract/client/engine-client'
 import type { Stripe } from '../log/stripe.ts'
-import { nameOfStripe, stripeNamed } from './own/late-stripe.ts'
+import { nameOfStripe, stripeNamed } from './dynamic/dynamic-stripe.ts'
 import { nameOfPartition, partitionNamed } from './partition/partition-name.ts'
 
 /** Stripe ids follow this order. Never change it: sessions store the ids. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects a clustered engine's logs to the forwarding of unstored messages.
-import type { Forwarding, MemoryLogs } from '../cluster/passing.ts'
+import type { Forwarding, MemoryLogs } from '../cluster/forwarding.ts'
 import type { CommitListener } from '../log/stripe-machine.ts'
 import type { LogTable } from './log-table.ts'
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-log statistics for operators.
 import type { LogDescription, LogId, Position, StorageModel, StorageType } from '#contract/client/engine-client'
-import type { CorruptRange } from '../log/care/scrubber.ts'
+import type { CorruptRange } from '../log/maintenance/scrubber.ts'
 import type { BlockedReader } from '../log/read/blocked-readers.ts'
-import type { ReadPlan } from '../log/read/catch-up.ts'
+import type { ReadPlan } from '../log/read/catch-up-reader.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
-import type { Maintenance } from './care/upkeep.ts'
+import type { Maintenance } from './maintenance/maintenance.ts'
 
 export interface LogReport {
   readonly log: LogId

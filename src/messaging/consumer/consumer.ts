@@ -8,9 +8,9 @@ import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Target } from '../delivery/subscription-table.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
-import type { LagTracker } from '../producer/laggards.ts'
-import { type BacklogOwner, type BacklogTrimmer, measureBacklog, type OfflineLimits, type OfflineReason } from './offline.ts'
-import { ReadAhead } from './pages.ts'
+import type { LagTracker } from '../producer/lag-tracker.ts'
+import { type BacklogOwner, type BacklogTrimmer, measureBacklog, type OfflineLimits, type OfflineReason } from './offline-backlog.ts'
+import { ReadAhead } from './read-ahead.ts'
 
 /** The receiving end of a consumer: a session. */
 export interface ConsumerSink {

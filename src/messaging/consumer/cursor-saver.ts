@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Saves session cursors to the meta service: dirty ones every 100 ms, or immediately on request.
+
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { MetaClient } from '#contract/client/meta-client'

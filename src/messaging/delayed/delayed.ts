@@ -22,7 +22,7 @@ import type { ShardRouter } from '../directory/shard-router.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
 import { Duty } from '../nodes/duty.ts'
 import type { PublishOwner } from '../producer/batch-owners.ts'
-import type { Publisher } from '../producer/publish.ts'
+import type { Publisher } from '../producer/publisher.ts'
 import { DelayedReceipts, type SessionPages } from './delayed-receipts.ts'
 
 export interface DelayedLimits {

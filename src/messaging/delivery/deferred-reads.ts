@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads deferred packed records for QoS 0 subscribers, which have no cursor of their own. A backlog is a position in a log, so it holds no messages (D-995).
+
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, messageOf } from '#base/error'
-import { sleep } from '#base/pace/sleep'
 import type { Ports } from '#base/port/ports'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'

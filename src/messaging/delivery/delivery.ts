@@ -6,7 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { LogId, Position, TailSink } from '#contract/client/engine-client'
 import { PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { DeferredReads } from './deferred-reads.ts'
-import type { FanOutScheduler } from './fan-out-turns.ts'
+import type { FanOutScheduler } from './fan-out-scheduler.ts'
 import type { Route, SubscriptionTable } from './subscription-table.ts'
 
 /** Approximate budget of inline copies per event-loop turn. The first copy of a message is free: it costs less than parsing did. */

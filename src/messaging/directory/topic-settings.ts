@@ -2,7 +2,7 @@
 // Computes the effective topic settings: those stored in the cluster, then the [[topic]] tables of the config file. Applies them to
 // every target at startup and on each change.
 import type { Component } from '#base/component'
-import { formatConfigError } from '#base/config/problem'
+import { formatConfigError } from '#base/config/config-error'
 import type { Config } from '#base/config/schema'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import type { Logger } from '#base/port/logger'

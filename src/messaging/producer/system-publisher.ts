@@ -2,7 +2,7 @@
 // Publishes the broker's own $SYS messages. They always use memory logs and are never stored for offline sessions.
 import { type Shard, UNPUBLISHED } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
-import type { Publisher } from './publish.ts'
+import type { Publisher } from './publisher.ts'
 
 /** No session has this uid. */
 export const SYSTEM_UID = 0

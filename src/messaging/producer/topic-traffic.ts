@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Measures per-topic publish rates on demand. With no measurement running, the cost is one empty loop per batch.
 
-import { sleep } from '#base/pace/sleep'
+import { sleep } from '#base/async/sleep'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'

@@ -17,7 +17,7 @@ import type { SharedFilter } from './share-filter.ts'
 import { ShareGroup, type ShareServices } from './share-group.ts'
 import { createSharePolicy, type SharePolicyName } from './share-policy.ts'
 import type { ShareRegistry } from './share-registry.ts'
-import { heldOf, progressOf, readStoredShares, type StoredMember, type StoredShare, unheld } from './share-start.ts'
+import { heldOf, progressOf, readStoredShares, type StoredMember, type StoredShare, unheld } from './stored-shares.ts'
 
 export interface ShareSettings {
   readonly sharedPolicy: SharePolicyName

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The interface through which sessions use shared subscriptions, on a single node or in a cluster.
-import type { RetentionHoldSink } from '#contract/client/claims'
+
 import type { LogId, Position } from '#contract/client/engine-client'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { SessionEpoch } from './held-record.ts'
 import type { SharedFilter } from './share-filter.ts'

@@ -6,8 +6,8 @@
 // Version 1 ends after the index. State created in that version never gets a hash.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION_UNHASHED = 1
 const VERSION = 2

@@ -4,8 +4,8 @@
 //   sessions := version-u8 opened-u64 count-u64
 //   session  := version-u8 last-use-ms-u64
 //   reply    := version-u8 sequence-u64 reply
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION = 1
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of the cluster version.
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION = 1
 /** The version of a cluster that has none stored. */

@@ -2,8 +2,8 @@
 // Storage format of session cursors and of the holder record that fences writes to them.
 import { readUint64 } from '#base/binary/bytes'
 import type { Cursor, InFlight, ReplayPosition } from '#contract/record/session'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const CURSOR_VERSION = 1
 /** Adds the shared subscription's uid to each in-flight message flagged SHARED. Written only when needed. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of a delayed message. Start-up and listings read only the head; the body holds the payload.
 import type { DelayedHead, DelayedKey, DelayedMessage } from '#contract/client/delayed-client'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 import { readAuthor, writeAuthor } from './session-codec.ts'
 
 const HEAD_VERSION = 1

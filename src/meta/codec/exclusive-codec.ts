@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of the owner of an exclusive subscription.
 import type { ExclusiveOwner } from '#contract/client/exclusive-client'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION = 1
 

@@ -5,8 +5,8 @@
 //   pair   := version-u8 create-revision-u64 mod-revision-u64 version-u64 value
 //   events := version-u8 count-u32 (kind-u8 key [create-revision-u64 version-u64] value previous-pair?)*
 import type { KvEvent, KvItem } from '#contract/client/kv-client'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION = 1
 const KIND = { put: 1, delete: 2 } as const

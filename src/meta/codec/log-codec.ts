@@ -10,8 +10,8 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogReplication } from '#contract/client/cluster/log-catalogue'
 import type { StorageType } from '#contract/client/engine-client'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const STANDALONE = 1
 const REPLICATED = 2

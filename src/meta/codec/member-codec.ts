@@ -2,8 +2,8 @@
 // Storage format of a cluster member's address.
 //
 //   member := 1-u8 address-text
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION = 1
 

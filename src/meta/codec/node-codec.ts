@@ -4,8 +4,8 @@
 //   node := 2-u8 boot-epoch-u64 registered-at-ms-u64 program-version-u32
 //
 // Version 1 has no program version field and implies program version 1.
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const VERSION_UNVERSIONED = 1
 const VERSION = 2

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Storage format of a retained message. Filtering and ordering read only the fixed-size head; the body holds the payload.
 import type { RetainedValue, RetainedWrite } from '#contract/client/meta-client'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 const HEAD_VERSION = 2
 const BODY_VERSION = 1

@@ -11,8 +11,8 @@ import type {
   Will,
   WillAuthor,
 } from '#contract/record/session'
-import { FieldReader } from './field/field-reader.ts'
-import { FieldWriter } from './field/field-writer.ts'
+import { FieldReader } from './field-reader.ts'
+import { FieldWriter } from './field-writer.ts'
 
 /** The lowest sufficient version is written, so that replicas running earlier releases store identical bytes. */
 const SESSION_VERSION = 1

@@ -3,8 +3,8 @@
 //
 //   open       := version-u8 now-ms-u64
 //   in-session := version-u8 session-u64 sequence-u64 now-ms-u64 type-u8 body
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command, type RawCommand } from './command.ts'
 
 const VERSION = 1

@@ -3,8 +3,8 @@
 //
 //   entry := version-u8 count-u16 (type-u8 length-u32 body)*
 //   body  := version-u8 fields
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 
 const ENTRY_VERSION = 1
 

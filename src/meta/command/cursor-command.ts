@@ -3,8 +3,8 @@
 import { assert } from '#base/assert'
 import type { Cursor } from '#contract/record/session'
 import { encodeCursor } from '../codec/cursor-codec.ts'
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1

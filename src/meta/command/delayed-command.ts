@@ -3,8 +3,8 @@
 import { assert } from '#base/assert'
 import type { DelayedKey, DelayedMessage, DelayedReceipt } from '#contract/client/delayed-client'
 import { encodeDelayedBody, encodeDelayedHead } from '../codec/delayed-codec.ts'
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1

@@ -2,8 +2,8 @@
 // Encoding and reply types of the exclusive subscription commands.
 import { assert } from '#base/assert'
 import type { ExclusiveClaim, ExclusiveOwner } from '#contract/client/exclusive-client'
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1

@@ -14,8 +14,8 @@ import {
   type KvTransaction,
   type KvTransactionReply,
 } from '#contract/client/kv-client'
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1

@@ -5,8 +5,8 @@
 //   remove := 1-u8 id-u32 storage-u8 topic
 //   enter  := 1-u8 first-id-u32 storage-u8 topic now-ms-u64 replication         the id is assigned on apply
 import type { CataloguedLog, LogCreation, LogEntry } from '#contract/client/cluster/log-catalogue'
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { readReplication, storageNumber, storageOf, writeReplication } from '../codec/log-codec.ts'
 import { COMMAND, type Command } from './command.ts'
 

@@ -3,8 +3,8 @@
 //
 //   set    := 1-u8 node-u32 address-text
 //   remove := 1-u8 node-u32
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const VERSION = 1

@@ -3,8 +3,8 @@
 //
 //   register := 2-u8 node-u32 now-ms-u64 program-version-u32        (version 1: without the program version, which was 1)
 //   raise    := 1-u8 version-u32 count-u16 (node-u32)*
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import { COMMAND, type Command } from './command.ts'
 
 const REGISTER_UNVERSIONED = 1

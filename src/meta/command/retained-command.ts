@@ -2,8 +2,8 @@
 // Encoding and reply types of the retained message commands.
 import { assert } from '#base/assert'
 import type { RetainedWrite } from '#contract/client/meta-client'
-import { FieldReader } from '../codec/field/field-reader.ts'
-import { FieldWriter } from '../codec/field/field-writer.ts'
+import { FieldReader } from '../codec/field-reader.ts'
+import { FieldWriter } from '../codec/field-writer.ts'
 import type { ExpiryEntry } from '../codec/key.ts'
 import { encodeBody } from '../codec/retained-codec.ts'
 import { COMMAND, type Command } from './command.ts'

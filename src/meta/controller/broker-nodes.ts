@@ -4,10 +4,11 @@
 //
 // A broker registers and sends heartbeats only once it has caught up, which can take much longer than a minute. Until then, answering
 // a probe counts as liveness.
-import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/broker-node'
+
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError, messageOf } from '#base/error'
-import { PeriodicTask } from '#base/pace/rounds'
+import { BROKER_NODES_FROM, brokerIdAfter, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'

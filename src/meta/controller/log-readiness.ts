@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Whether a broker or an engine can store messages, and what is missing if it cannot (D-022).
+
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
-import { PeriodicTask } from '#base/pace/rounds'
 import type { Ports } from '#base/port/ports'
 import type { RaftGroup } from '#raft'
-import type { MemberRoles } from './node-duties.ts'
+import type { MemberRoles } from './replica-planner.ts'
 
 const LOG_INTERVAL_MS = 5_000
 

@@ -3,7 +3,7 @@
 import { isPlatformError } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import { EMPTY_MESSAGE, HEARTBEAT_METHOD, HEARTBEAT_SERVICE } from './alive-wire.ts'
+import { EMPTY_MESSAGE, HEARTBEAT_METHOD, HEARTBEAT_SERVICE } from './heartbeat-wire.ts'
 
 /** As long as the leader waits before it fences a silent broker and closes its sessions anyway. */
 const SILENT_TICKS_MAX = 6

@@ -4,15 +4,16 @@
 // A node records its incarnation in a cluster table once it has started, and counts as serving until that incarnation is fenced or the node leaves. Every node
 // derives the assignment from this replicated state, so failover needs no messages of its own. While replicas differ, two nodes may act for one group, as two
 // leaders may: the logs deduplicate by sequence, and session writes are fenced by epoch (D-036).
-import { hasLogs } from '#base/broker-node'
+
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
-import { PeriodicTask } from '#base/pace/rounds'
+import { hasLogs } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import { rendezvousOwner } from '#base/rendezvous'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterRoster, ServingRole } from '#contract/client/cluster/cluster-roster'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 
 const ROUND_MS = 1_000

@@ -4,15 +4,16 @@
 // A stripe normally begins with the nodes of meta_addrs as voters. When too many of those are meta-only nodes, it can never elect a leader. One engine then claims the stripe in the
 // metadata and commits a configuration of engines to its own replica; all other replicas learn it from the log. A stripe has only one history because the claim is a
 // compare-and-set, and because an engine claims only after every other node with logs on disk has reported an empty replica.
+
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
-import { PeriodicTask } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { type RaftGroup, roundRobin } from '#raft'
-import type { MemberRoles } from './node-duties.ts'
+import type { MemberRoles } from './replica-planner.ts'
 
 const ROUND_MS = 500
 

@@ -2,9 +2,9 @@
 // A key-value client that fails over between nodes. Writes carry a client session and a sequence number, so a write with an unknown
 // outcome can be retried without being applied twice.
 import { must } from '#base/assert'
+import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type {
@@ -21,9 +21,9 @@ import type {
   KvWatchRequest,
   KvWriteOptions,
 } from '#contract/client/kv-client'
-import { KvWrites } from '../kv/kv-writes.ts'
-import { SequenceWindow } from './attempt-session.ts'
+import { KvWrites } from '../kv-writes.ts'
 import { ClusterKvWatch } from './cluster-kv-watch.ts'
+import { SequenceWindow } from './sequence-window.ts'
 
 const DEADLINE_MS = 10_000
 const RETRY_DELAY_MS = 50

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A watch that survives node failures by resuming on another node after the last revision it received.
+
+import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
 

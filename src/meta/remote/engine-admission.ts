@@ -4,11 +4,12 @@
 // the whole after any failure or crash (D-046).
 //
 //   key := 'engine-id/' id        value := the admission key of the data directory that owns the id
-import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/broker-node'
+
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
-import { removedNodeAdvice } from '#base/replacement'
+import { removedNodeAdvice } from '#base/recovery-advice'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MetaAdminClient, MetaMember } from '#contract/client/meta-admin-client'
 import { ASSIGNED_ENGINES_SINCE } from '../program-version.ts'

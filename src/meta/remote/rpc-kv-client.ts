@@ -19,7 +19,7 @@ import type {
   KvWriteOptions,
 } from '#contract/client/kv-client'
 import * as proto from '#contract/proto/generated/meta'
-import { KvWrites } from '../kv/kv-writes.ts'
+import { KvWrites } from '../kv-writes.ts'
 import * as wire from '../wire/kv-wire.ts'
 
 const DEADLINE_MS = 10_000

@@ -2,9 +2,9 @@
 // Client of one meta group. Batches the commands of an event-loop turn into Raft entries and provides a linearizable read barrier.
 // While the group has no leader, both are retried for a limited time, but only if the attempt certainly had no effect.
 import { assert, must } from '#base/assert'
+import type { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import type { Counter } from '#base/port/metrics'

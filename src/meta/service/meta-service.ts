@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Implements MetaClient on top of the meta groups that run in this process.
 import { assert } from '#base/assert'
+import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'

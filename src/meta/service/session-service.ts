@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // MQTT sessions and their cursors. Sessions are sharded across the data groups by client id, cursors across the offset groups by uid.
 import { must } from '#base/assert'
+import type { LoopShare } from '#base/async/loop-share'
 import { crc32c } from '#base/binary/crc32c'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type {

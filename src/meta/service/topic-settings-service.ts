@@ -3,11 +3,12 @@
 // made on any node.
 //
 //   key := 'topic-settings/' name        value := JSON {"version": 1, "order": integer, "table": {…}}
-import { formatConfigError } from '#base/config/problem'
+
+import { sleep } from '#base/async/sleep'
+import { formatConfigError } from '#base/config/config-error'
 import { readTopicTable, type TopicRow } from '#base/config/topic-table'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { parseJson } from '#base/text/json'

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the Kafka protocol on the broker's shared services.
+
+import { LoopShare } from '#base/async/loop-share'
 import { kafkaListenersOf } from '#base/config/listener'
-import { LoopShare } from '#base/pace/loop-share'
 import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
@@ -11,14 +12,14 @@ import { composeRecords } from './compose-records.ts'
 import { KafkaConnection, type KafkaConnectionDeps } from './connection/connection.ts'
 import { createConnectionMetrics } from './connection/connection-metrics.ts'
 import { Dispatcher } from './connection/dispatcher.ts'
-import { FramePool } from './connection/frame-memory.ts'
+import { FramePool } from './connection/frame-pool.ts'
 import type { KafkaContext } from './context.ts'
 import { composeGroups } from './group/compose-groups.ts'
 import { KafkaFormat } from './record/kafka-format.ts'
 import { describeAcls } from './security/describe-acls.ts'
 import type { Service } from './service.ts'
 import { topicServices } from './topic/request/topic-services.ts'
-import { topicDepsOf } from './topic/topic-side.ts'
+import { topicDepsOf } from './topic/topic-deps.ts'
 import { Topics } from './topic/topics.ts'
 
 const NAME = 'kafka'

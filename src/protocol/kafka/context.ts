@@ -3,10 +3,10 @@
 import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { SharedServices } from '#broker'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
 import type { KvClient } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Follower behaviour: handles the appends, heartbeats and snapshots of the current leader.
-import { acknowledgement, type Respond } from './answer.ts'
+
 import type { RaftLog } from './log.ts'
 import type { Membership } from './membership.ts'
 import {
@@ -14,6 +14,7 @@ import {
   type Term,
 } from './message.ts'
 import type { Outbox } from './outbox.ts'
+import { acknowledgement, type Respond } from './response.ts'
 
 export interface FollowerOptions {
   readonly node: NodeId

@@ -2,7 +2,6 @@
 // The Raft state machine of one replica. It takes messages, ticks and proposals; `ready` returns what must be persisted, and
 // `takeOutput` what may be sent at once. It is deterministic: no clock, promises or I/O.
 import { assert, assertNever } from '#base/assert'
-import { acknowledgement } from './answer.ts'
 import { BOOTSTRAP_TERM, bootstrapChanges } from './bootstrap.ts'
 import { type ConfChange, encodeConfChange, membersOf } from './conf-change.ts'
 import { Follower } from './follower.ts'
@@ -28,6 +27,7 @@ import { isFromLeader, raisesTerm } from './message-kind.ts'
 import type { ProposeOutcome, RaftCoreOptions, RaftLimits, RaftTiming, ReadOutcome } from './options.ts'
 import { Outbox, type Output } from './outbox.ts'
 import { Persisted, type Ready } from './ready.ts'
+import { acknowledgement } from './response.ts'
 import { MessageValidator, type Rejection } from './validation.ts'
 import { Candidacy } from './vote/candidacy.ts'
 import { Election, type Role } from './vote/election.ts'

@@ -3,6 +3,7 @@
 import { assert, must } from '#base/assert'
 import { errorOf } from '#base/error'
 import { Applier } from '../applier.ts'
+import { Conditions } from '../conditions.ts'
 import { type ConfChange, membersOf } from '../core/conf-change.ts'
 import {
   type Entry,
@@ -18,19 +19,18 @@ import {
 import { RaftCore } from '../core/raft-core.ts'
 import type { Ready } from '../core/ready.ts'
 import type { ReadLog, RecoveredGroup } from '../log-store.ts'
-import { stepOrCrash } from '../member/amnesia.ts'
-import { transferTo, transferToAny } from '../member/hand-over.ts'
+import { transferTo, transferToAny } from '../member/leadership-transfer.ts'
+import { stepOrCrash } from '../member/lost-log-marker.ts'
 import type { GroupPeers } from '../peer/group-peers.ts'
 import { Installation } from '../peer/installation.ts'
 import type { SnapshotGroup } from '../peer/snapshot-exchange.ts'
+import type { ProposalWaiter } from '../pending-proposals.ts'
 import { type GroupStatus, INITIAL_STATUS, type RaftGroup } from '../raft-group.ts'
 import type { StateMachine } from '../state-machine.ts'
-import { Conditions } from '../waiting/conditions.ts'
-import type { ProposalWaiter } from '../waiting/pending-proposals.ts'
 import type { PeerMessage } from '../wire/peer-message.ts'
-import { Pause } from '../writing/pause.ts'
 import { EntryLoads } from './entry-loads.ts'
 import type { GroupOptions } from './options.ts'
+import { Pause } from './pause.ts'
 import { GroupRequests } from './requests.ts'
 
 export class GroupDriver implements RaftGroup, SnapshotGroup {

@@ -4,7 +4,7 @@ import type { GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
 import type { RaftLimits, RaftTiming } from '../core/raft-core.ts'
 import type { Rejection } from '../core/validation.ts'
 import type { PeerLink } from '../peer/group-peers.ts'
-import type { WritingGroup } from '../writing/write-pipeline.ts'
+import type { WritingGroup } from '../write-pipeline.ts'
 
 /** How many election timeouts to wait for a peer's response. */
 export const RESPONSE_TIMEOUTS = 3

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // A ballast file that reserves disk space once free space gets low. It is deleted when the disk fills up, so that the node can still
 // write metadata, delete messages and open its stores. It is recreated when space returns.
+
+import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import { diskLimits, metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'

@@ -4,7 +4,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Entry, GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
-import { type PendingProposals, type ProposalWaiter, unknownError } from '../waiting/pending-proposals.ts'
+import { type PendingProposals, type ProposalWaiter, unknownError } from '../pending-proposals.ts'
 import type { PeerMessage, PeerRefusal, ProposeResponse, ReadResponse, RequestNumber } from '../wire/peer-message.ts'
 
 export interface ForwarderOptions {

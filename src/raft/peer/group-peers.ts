@@ -13,11 +13,11 @@ import {
   TERM_NONE,
   type Term,
 } from '../core/message.ts'
+import type { PendingProposals, ProposalWaiter } from '../pending-proposals.ts'
+import type { ReadWaiters } from '../read-waiters.ts'
 import type { StateMachine } from '../state-machine.ts'
-import type { PendingProposals, ProposalWaiter } from '../waiting/pending-proposals.ts'
-import type { ReadWaiters } from '../waiting/read-waiters.ts'
 import type { PeerMessage, PeerRefusal, ProposeRequest, ProposeResponse, ReadResponse, RequestNumber } from '../wire/peer-message.ts'
-import type { CatchUpPiece } from './catch-up-pace.ts'
+import type { CatchUpPiece } from './catch-up-throttle.ts'
 import { Forwarder } from './forwarder.ts'
 import { StateHashes } from './state-hashes.ts'
 

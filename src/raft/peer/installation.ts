@@ -2,8 +2,8 @@
 // Installs a received snapshot: first into the state machine, then as the new start of the log. After a crash in between, the
 // installation is repeated.
 import type { Applier } from '../applier.ts'
+import type { Conditions } from '../conditions.ts'
 import type { Ready } from '../core/ready.ts'
-import type { Conditions } from '../waiting/conditions.ts'
 import type { PeerLink } from './group-peers.ts'
 
 export interface InstallationOptions {

@@ -3,10 +3,11 @@
 //
 //   request := group u32 | index u64
 //   reply   := the data of the entry
+
+import { sleep } from '#base/async/sleep'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'

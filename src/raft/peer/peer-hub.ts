@@ -1,20 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // Multiplexes all groups of this node over the peer transport: batches their output at the end of each job, and routes incoming
 // messages.
+
+import { soon } from '#base/async/soon'
 import { messageOf } from '#base/error'
-import { soon } from '#base/pace/soon'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { GroupId, LogStart, NodeId } from '../core/message.ts'
-import { refuseLostLog } from '../member/amnesia.ts'
+import { refuseLostLog } from '../member/lost-log-marker.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { decodeFrame } from '../wire/message-codec.ts'
 import type { PeerMessage } from '../wire/peer-message.ts'
-import { CatchUpThrottle } from './catch-up-pace.ts'
+import { CatchUpThrottle } from './catch-up-throttle.ts'
+import { DiskAdmission, type DiskQuota } from './disk-admission.ts'
 import type { PeerLink } from './group-peers.ts'
-import { DiskAdmission, type DiskQuota } from './intake.ts'
 import { Outbox } from './outbox.ts'
 import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Transfers snapshots between nodes, and stages received ones on disk until their group installs them. Concurrent transfers are
 // limited per node, across all groups.
-import { isBrokerNode } from '#base/broker-node'
+
 import { messageOf } from '#base/error'
+import { isBrokerNode } from '#base/node-kind'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport } from '#base/port/peer-transport'
@@ -11,8 +12,8 @@ import { type ConfState, type GroupId, type LogIndex, type LogStart, NODE_NONE, 
 import type { StateMachine, StateSnapshot } from '../state-machine.ts'
 import { decodeSnapshotHeader, encodeSnapshotHeader } from '../wire/message-codec.ts'
 import type { SnapshotHeader } from '../wire/peer-message.ts'
-import type { CatchUpThrottle } from './catch-up-pace.ts'
-import type { DiskAdmission } from './intake.ts'
+import type { CatchUpThrottle } from './catch-up-throttle.ts'
+import type { DiskAdmission } from './disk-admission.ts'
 import { readSnapshotFile, writeSnapshotFile } from './snapshot-file.ts'
 
 /** Relative to the data directory. */

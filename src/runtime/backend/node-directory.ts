@@ -2,8 +2,8 @@
 // An external directory, such as a NAS mount. Each method holds one thread slot and makes its system calls sequentially.
 import { constants, promises as files } from 'node:fs'
 import { resolve } from 'node:path'
+import type { Semaphore } from '#base/async/semaphore'
 import { isPlatformError } from '#base/error'
-import type { Semaphore } from '#base/pace/slots'
 import type { DirectoryEntry, ExternalDirectory, FileStat } from '#base/port/backends'
 import { fileError } from '../file/file-error.ts'
 import { NodeFile } from '../file/node-file.ts'

@@ -7,7 +7,7 @@ import { assert } from '#base/assert'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 import { fileError } from './file-error.ts'
 import { FileSystemSpace } from './file-system-space.ts'
-import { InlineWritePolicy } from './loop-writes.ts'
+import { InlineWritePolicy } from './inline-write-policy.ts'
 import { NodeFile } from './node-file.ts'
 
 const OPEN_FLAGS = constants.O_RDWR

@@ -5,7 +5,7 @@ import { byteCountOf, withoutPrefix } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import type { DiskFile } from '#base/port/disk'
 import { fileError } from './file-error.ts'
-import { type InlineWritePolicy, NO_TRUST } from './loop-writes.ts'
+import { type InlineWritePolicy, NO_TRUST } from './inline-write-policy.ts'
 
 /** Buffers that one system call takes: IOV_MAX of Linux and macOS. */
 const VECTOR_COUNT_MAX = 1024

@@ -12,13 +12,13 @@
 
 import { type FileHandle, open, readdir, stat } from 'node:fs/promises'
 import * as path from 'node:path'
+import { runSync } from '#base/async/slicer'
 import { ByteReader } from '#base/binary/byte-reader'
 import { crc32c } from '#base/binary/crc32c'
 import { Output } from '#base/compression/output'
 import { decodeSnappyBlock } from '#base/compression/snappy-block'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { runSync } from '#base/pace/slicer'
 import { storeCorrupt } from './rocksdb-error.ts'
 
 /** Startup budget, newest tables first: about 3 s on a fast disk. Compactions verify the rest. */

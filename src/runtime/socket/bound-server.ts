@@ -3,7 +3,7 @@
 import type { Server } from 'node:net'
 import { joinAddress, listenError } from '#base/address'
 import type { Logger } from '#base/port/logger'
-import { RateLimitedLog } from '../complaint.ts'
+import { RateLimitedLog } from '../rate-limited-log.ts'
 
 /** The listen backlog; somaxconn may lower it. */
 const BACKLOG_COUNT = 4096

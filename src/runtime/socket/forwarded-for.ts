@@ -3,7 +3,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Logger } from '#base/port/logger'
 import { TrustedProxies } from '#base/proxy/trusted-proxies'
-import { RateLimitedLog } from '../complaint.ts'
+import { RateLimitedLog } from '../rate-limited-log.ts'
 import { clientOf } from './socket.ts'
 
 export const FORWARDED_FOR = 'x-forwarded-for'

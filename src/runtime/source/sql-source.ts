@@ -2,7 +2,7 @@
 // A PostgreSQL, MySQL or MariaDB database with a table of users. The first lookup opens a connection.
 import type { RecordClient, SourceLimits, SourceRecord, SqlPool } from '#base/port/source-client'
 import { openSqlPool } from '../sql/connect-sql.ts'
-import { InputLimitedSocket } from './watched-socket.ts'
+import { InputLimitedSocket } from './input-limited-socket.ts'
 
 export class SqlSource implements RecordClient {
   readonly #statement: string

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Opens connections to PostgreSQL, MySQL and MariaDB for sinks, archives and authentication: host selection and deadlines.
+
+import { ConnectionPool } from '#base/async/connection-pool'
+import { untilAborted } from '#base/async/until-aborted'
 import { isPlatformError, messageOf } from '#base/error'
-import { ConnectionPool } from '#base/pace/connection-pool'
-import { untilAborted } from '#base/pace/until-aborted'
 import type { DatabaseAddress, SqlConnection } from '#base/port/backends'
 import type { SourceLimits, SqlPool } from '#base/port/source-client'
 import { hostsOf, hostUrls } from '#base/text/host-urls'

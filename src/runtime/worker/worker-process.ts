@@ -2,9 +2,9 @@
 // The primary's handle on a worker: a child process of the same program that exits with its parent.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { isSingleBinary } from '../program/program-files.ts'
-import type { BalancerTarget } from './dealer.ts'
-import type { DelegatedConnection } from './dealt-network.ts'
+import type { BalancerTarget } from './connection-balancer.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
+import type { DelegatedConnection } from './primary-network.ts'
 
 export interface WorkerHandler {
   onMessage(message: FromWorker): void

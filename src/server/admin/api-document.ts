@@ -2,8 +2,8 @@
 // Generates the admin API's OpenAPI document from the schemas that validate its requests.
 import { OpenAPIRegistry, OpenApiGeneratorV31, type RouteConfig } from '@asteasolutions/zod-to-openapi'
 import { z } from 'zod'
+import type { LoopShare } from '#base/async/loop-share'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import { VERSION } from '#base/version'
 import type { ApiRoute } from '#contract/http/route'
 import { PROBLEM_TYPE } from './problem.ts'

@@ -2,9 +2,9 @@
 // The request pipeline shared by all admin API routes: authentication, authorization, body limits, the route's handler, the response
 // or problem document, and an audit log entry for every change.
 import { type Context, Hono } from 'hono'
+import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { type ApiRoute, type Caller, type FileReply, hasRole } from '#contract/http/route'

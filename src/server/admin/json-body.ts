@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // JSON bodies of requests and responses, with bounded work in each turn of the event loop (D-965).
+
+import type { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import { isJsonObject } from '#base/text/json'
 import { outlineJson, SLICE_BYTES } from '#base/text/json-outline'
 import { decodeUtf8 } from '#base/text/utf8'

@@ -5,7 +5,7 @@ import type { EffectiveSetting } from '#base/config/text/render'
 import type { LogLevel } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { VERSION } from '#base/version'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { ConfigTarget } from '../config/runtime-config.ts'
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // HTTP layer of the schema registry at /registry: authentication, authorization, body limits and Confluent-compatible responses.
 import { type Context, Hono } from 'hono'
+import { LoopShare } from '#base/async/loop-share'
 import type { RegistryAccessLevel } from '#base/config/section/admin-schema'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import {

@@ -10,10 +10,10 @@ import { GrpcPool, type PoolPorts } from './grpc-pool.ts'
 import { GrpcServer, type GrpcServerOptions } from './grpc-server.ts'
 import { GrpcTransport } from './grpc-transport.ts'
 import { Certificates } from './trust/certificates.ts'
-import { JoinService } from './trust/join-office.ts'
+import { JoinService } from './trust/join-service.ts'
 import type { KnownPeers } from './trust/known-peers.ts'
+import { PeerAuthenticator } from './trust/peer-authenticator.ts'
 import { type NodeIdentity, PeerRegistry } from './trust/peer-registry.ts'
-import { PeerAuthenticator } from './trust/reception.ts'
 import { PROTOCOL } from './wire/protocol-version.ts'
 
 export interface ClusterGrpc {

@@ -3,10 +3,10 @@
 // connection to avoid head-of-line blocking.
 
 import { must } from '#base/assert'
+import type { Backoff } from '#base/async/backoff'
 import { byteCountOf, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Backoff } from '#base/pace/backoff'
 import type { Clock, Timer } from '#base/port/clock'
 import type { GrpcLink } from './grpc-link.ts'
 import { encodeFrames } from './wire/peer-codec.ts'

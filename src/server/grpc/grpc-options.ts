@@ -3,9 +3,9 @@
 import { X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { ChannelCredentials, type ChannelOptions, experimental, ServerCredentials } from '@grpc/grpc-js'
-import { isAssignedEngine, isBrokerNode } from '#base/broker-node'
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isAssignedEngine, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Certificates, ClusterTls } from './trust/certificates.ts'
 

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Holds peer addresses and opens connections with backoff. Failures are logged at most once a minute per peer. A refusal showing that
 // this node has lost its disk ends the process.
+
+import { Backoff } from '#base/async/backoff'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Backoff } from '#base/pace/backoff'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Random } from '#base/port/random'
-import { lostNodeAdvice } from '#base/replacement'
+import { lostNodeAdvice } from '#base/recovery-advice'
 import { GrpcLink, type LinkOptions } from './grpc-link.ts'
 import type { GrpcMetrics } from './grpc-metrics.ts'
 import { isDiskLost, type PeerRegistry } from './trust/peer-registry.ts'

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Posts alarm changes to a webhook, one request at a time. Only the latest state of each alarm is queued, which bounds the backlog.
 import type { Alarm, AlarmName, Alarms } from '#base/alarms'
+import { backoffMs } from '#base/async/backoff'
+import { Sleeper } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { backoffMs } from '#base/pace/backoff'
-import { Sleeper } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { HttpClient } from '#base/port/http'
 import type { Logger } from '#base/port/logger'

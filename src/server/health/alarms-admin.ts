@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ALARM_NAMES, type Alarm, type Alarms } from '#base/alarms'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route, TIME } from '#contract/http/route'
 
 const ALARM = z

@@ -14,10 +14,10 @@ import type {
   NodeResponses,
   QueryHandlers,
   QueryServiceName,
-} from '#contract/client/cluster/every-node'
+} from '#contract/client/cluster/cluster-queries'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import { RequestProblem } from '#contract/http/route'
-import { MergedFeed, serveFeed } from './joined-feed.ts'
+import { MergedFeed, serveFeed } from './merged-feed.ts'
 import {
   decodeQuery,
   decodeReply,
@@ -28,7 +28,7 @@ import {
   type NodeReply,
   QUERY_METHOD,
   WATCH_METHOD,
-} from './question-wire.ts'
+} from './query-codec.ts'
 
 /** RPC access to the rest of the cluster. A standalone node has none. */
 export interface ClusterRpc {

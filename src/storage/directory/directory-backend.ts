@@ -6,7 +6,7 @@ import type { ExternalDirectory } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import { type ArchiveLocation, type Backend, type BackendDeps, misconfigured } from '../backend.ts'
 import { Listing } from './listing.ts'
-import { MountGuard } from './root.ts'
+import { MountGuard } from './mount-guard.ts'
 
 /** Holds the files that are being written, by any node. */
 const INCOMING = '+incoming'

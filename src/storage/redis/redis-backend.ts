@@ -4,8 +4,9 @@
 //   PREFIX:names             sorted set of the names, all with the score 0
 //   PREFIX:sizes             hash: bytes of each object
 //   PREFIX:chunk:NAME:N      string
+
+import { ConnectionPool } from '#base/async/connection-pool'
 import { messageOf } from '#base/error'
-import { ConnectionPool } from '#base/pace/connection-pool'
 import type { RedisConnection } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import {

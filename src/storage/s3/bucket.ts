@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Signed requests to one bucket, for archives and the S3 sink.
+
+import { Semaphore } from '#base/async/semaphore'
 import type { PlatformError } from '#base/error'
-import { Semaphore } from '#base/pace/slots'
 import type { WebClient, WebResponse } from '#base/port/backends'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
 import type { ArchiveLocation, BackendDeps } from '../backend.ts'
-import { s3ErrorOf } from './refusal.ts'
+import { s3ErrorOf } from './s3-error.ts'
 
 export interface BucketRequest {
   readonly method: 'GET' | 'PUT' | 'DELETE'

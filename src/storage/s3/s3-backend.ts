@@ -6,7 +6,7 @@ import type { WebResponse } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import { type ArchiveLocation, type Backend, type BackendDeps, isObjectName, PAGE_OBJECTS, unreachable } from '../backend.ts'
 import { archiveAddress, Bucket } from './bucket.ts'
-import { codeOf, elementOf } from './refusal.ts'
+import { codeOf, elementOf } from './s3-error.ts'
 
 /** Concurrent requests per call. */
 const REQUESTS_AT_ONCE = 4

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // An archive in a table: a row for each chunk, a transaction for each object. The first write creates the table; until then the archive is empty.
+
+import { ConnectionPool } from '#base/async/connection-pool'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError, messageOf } from '#base/error'
-import { ConnectionPool } from '#base/pace/connection-pool'
 import type { SqlConnection } from '#base/port/backends'
 import type { ByteRange, StoredObject } from '#contract/client/pack-store'
 import {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
 import { test } from 'node:test'
-import type { GroupSummary } from '../../../src/cli/cluster-look.ts'
+import type { GroupSummary } from '../../../src/cli/cluster/cluster-inspector.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { done, picture } from '../operator-command.ts'

@@ -6,7 +6,7 @@ import { API_VERSIONS_KEY, type Api, isFlexible } from '../../../src/protocol/ka
 import type { ReadShape, Shape, WrittenShape } from '../../../src/protocol/kafka/codec/field.ts'
 import { WireReader } from '../../../src/protocol/kafka/codec/wire-reader.ts'
 import { WireWriter } from '../../../src/protocol/kafka/codec/wire-writer.ts'
-import { FrameDecoder } from '../../../src/protocol/kafka/connection/frames.ts'
+import { FrameDecoder } from '../../../src/protocol/kafka/connection/frame-decoder.ts'
 import type { TestLife } from '../server-process.ts'
 
 export class WireClient {

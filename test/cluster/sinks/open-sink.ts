@@ -2,7 +2,7 @@
 // Sinks as the runtime opens them, with the real ports of a node.
 
 import type { TestContext } from 'node:test'
-import { Semaphore } from '#base/pace/slots'
+import { Semaphore } from '#base/async/semaphore'
 import type { SourceLimits } from '#base/port/source-client'
 import { NodeBackends, NodeClock, NodeDisk, NodeHashing, NodeHttp, NodeSources } from '#runtime'
 import type { Sink, SinkRecord, SinkServices, SinkType, WriteOutcome } from '../../../src/connector/sink/sink.ts'

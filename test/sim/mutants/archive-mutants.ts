@@ -18,7 +18,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-not-awaited-by-retention',
-    file: 'src/engine/log/care/retention.js',
+    file: 'src/engine/log/maintenance/retention.js',
     from: ', this.#machine.archive.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
@@ -26,7 +26,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-is-not-awaited-by-the-keeper-of-room',
-    file: 'src/engine/log/care/clearing.js',
+    file: 'src/engine/log/maintenance/log-purger.js',
     from: ', this.#machine.archive.unarchivedFrom)',
     to: ')',
     expected: ['lost', 'report', 'time'],
@@ -34,7 +34,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-copies-go-without-a-mark',
-    file: 'src/engine/log/care/run-removal.js',
+    file: 'src/engine/log/maintenance/run-removal.js',
     from: 'operations.unshift(this.#machine.archive.markEvicted(end))',
     to: 'void 0',
     expected: ['lost'],
@@ -50,7 +50,7 @@ const PLANTED: readonly ArchiveMutant[] = [
   },
   {
     name: 'archive-mark-is-not-set-by-filling',
-    file: 'src/engine/log/replica/filling.js',
+    file: 'src/engine/log/replica/backfill.js',
     from: 'this.#store.writer.add([this.#machine.archive.markEvicted(own.from)], 0);',
     to: '',
     expected: ['lost'],

@@ -30,7 +30,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'retention-passes-the-retained-watermark',
     rule: 'L28',
-    file: 'src/engine/log/care/retention.js',
+    file: 'src/engine/log/maintenance/retention.js',
     from: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom);',
     to: 'return Math.min(this.#machine.tail.storedEnd, this.#machine.archive.unarchivedFrom);',
     seedFirst: 80,
@@ -62,7 +62,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'catch-up-begins-one-record-late',
     rule: 'D6',
-    file: 'src/engine/log/read/catch-up.js',
+    file: 'src/engine/log/read/catch-up-reader.js',
     from: 'return Math.min(Math.max(from, kept), tail.end);',
     to: 'return Math.min(Math.max(from, kept) + 1, tail.end);',
     seedFirst: 2,
@@ -142,7 +142,7 @@ const PLANTED: readonly EngineMutant[] = [
   {
     name: 'removed-topic-leaves-chunks-behind',
     rule: 'R8',
-    file: 'src/engine/log/care/topic-retention.js',
+    file: 'src/engine/log/maintenance/topic-retention.js',
     from: 'if (topic.last >= cleared)',
     to: 'if (topic.last >= this.#removal.bound)',
     seedFirst: 29,

@@ -420,7 +420,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'failed-sync-is-forgiven',
     rule: 'R48',
-    file: 'src/raft/writing/write-pipeline.js',
+    file: 'src/raft/write-pipeline.js',
     from: '(error) => this.#options.crash(this.#writeError(error))',
     to: '() => this.#completed(groups)',
     hunt: 'cluster',
@@ -431,7 +431,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
   {
     name: 'write-without-sync',
     rule: 'D3 Q1 L14',
-    file: 'src/raft/writing/write-pipeline.js',
+    file: 'src/raft/write-pipeline.js',
     from: '.write(batch, { sync: mustSync })',
     to: '.write(batch, { sync: false })',
     hunt: 'cluster',

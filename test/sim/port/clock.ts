@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Clock port of one incarnation, on virtual time.
 import { must } from '#base/assert'
-import { IdleFastPath } from '#base/pace/lone-input'
+import { IdleFastPath } from '#base/async/idle-fast-path'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Life } from '../world/life.ts'
 import type { SimRandom } from '../world/random.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Packed records in a format of the tests: their payload is a JSON list of messages.
-import type { Sliced } from '#base/pace/slicer'
+import type { Sliced } from '#base/async/slicer'
 import type { LogId } from '#contract/client/engine-client'
 import type { KeepsMessage, PackedFormat, Remainder, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import type { Entry, GroupId, HardState, LogIndex, LogStart, Term } from '../../../src/raft/core/message.ts'
 import type { RaftHostPorts } from '../../../src/raft/host-options.ts'
 import type { GroupWrite, LogPressure, LogStore, RecoveredGroup, StoredGroup as StoredState } from '../../../src/raft/log-store.ts'
+import type { ProposalWaiter } from '../../../src/raft/pending-proposals.ts'
 import type { InstalledSnapshot, StateMachine, StateSnapshot } from '../../../src/raft/state-machine.ts'
-import type { ProposalWaiter } from '../../../src/raft/waiting/pending-proposals.ts'
 
 interface StoredGroup {
   hardState: HardState

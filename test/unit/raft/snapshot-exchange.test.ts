@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BROKER_NODES_FROM } from '#base/broker-node'
+import { BROKER_NODES_FROM } from '#base/node-kind'
 import type { SnapshotOffer } from '../../../src/raft/core/message.ts'
-import { CatchUpThrottle } from '../../../src/raft/peer/catch-up-pace.ts'
+import { CatchUpThrottle } from '../../../src/raft/peer/catch-up-throttle.ts'
 import { SnapshotExchange, type SnapshotGroup } from '../../../src/raft/peer/snapshot-exchange.ts'
 import { encodeSnapshotHeader } from '../../../src/raft/wire/message-codec.ts'
 import { SimDisk } from '../../sim/port/disk.ts'

@@ -3,11 +3,11 @@
 import { isLinkLocal } from '../../ip-network.ts'
 import { hasReference } from '../../secret/reference.ts'
 import { hostUrls } from '../../text/host-urls.ts'
-import type { Conflict } from '../problem.ts'
+import type { Conflict } from '../config-error.ts'
 import { type Config, rowPath, snakeCase } from '../schema.ts'
 import type { ArchiveType } from '../section/archive-schema.ts'
 import { nearest } from '../text/nearest.ts'
-import { findDuplicates } from './repetition.ts'
+import { findDuplicates } from './duplicates.ts'
 
 /** One table of [[archive]]: durations in milliseconds, sizes in bytes. */
 export type ArchiveRow = Config['archive'][number]

@@ -2,15 +2,15 @@
 // Cross-key validation. Each conflict names the key that the operator should change.
 
 import { checkOrders, checkSources } from '../authentication.ts'
-import type { Conflict } from '../problem.ts'
+import type { Conflict } from '../config-error.ts'
 import { type Config, rowPath } from '../schema.ts'
 import { formatSize } from '../text/size.ts'
 import { checkArchives } from './archive-check.ts'
 import { checkCluster } from './cluster-check.ts'
+import { findDuplicates } from './duplicates.ts'
 import { checkListeners } from './listener-check.ts'
 import { checkMessages } from './message-check.ts'
 import { checkPorts } from './port-check.ts'
-import { findDuplicates } from './repetition.ts'
 import { checkSecurity } from './security-check.ts'
 
 /** Checks constraints that span keys and lists. `isSet` tells an explicit value from a default. */

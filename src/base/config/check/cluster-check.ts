@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates the cluster keys.
 import { isLoopback } from '../../address.ts'
-import { isBrokerOnly } from '../../broker-node.ts'
-import type { Conflict } from '../problem.ts'
+import { isBrokerOnly } from '../../node-kind.ts'
+import type { Conflict } from '../config-error.ts'
 import type { Config } from '../schema.ts'
 import { formatDuration } from '../text/duration.ts'
 

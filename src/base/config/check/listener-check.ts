@@ -2,8 +2,8 @@
 // Validates the listener keys.
 import { isLoopback } from '../../address.ts'
 import { hasExternalSources } from '../authentication.ts'
+import type { Conflict } from '../config-error.ts'
 import { isTls, isWebSocket, kafkaListenersOf, type ListenerSettings, listenersOf } from '../listener.ts'
-import type { Conflict } from '../problem.ts'
 import { type Config, rowPath } from '../schema.ts'
 
 export function checkListeners(config: Config, isSet: (path: string) => boolean): readonly Conflict[] {

@@ -2,7 +2,7 @@
 // Validates [[mqtt.rewrite]] rules.
 import { LinearRegex } from '../../text/linear-regex.ts'
 import { hasWildcard } from '../../topic-filter.ts'
-import type { Conflict } from '../problem.ts'
+import type { Conflict } from '../config-error.ts'
 import { type Config, rowPath } from '../schema.ts'
 
 const REWRITE = 'mqtt.rewrite'

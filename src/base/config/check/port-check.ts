@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detects port collisions within a node. The operating system's bind error would name neither key.
 import { joinAddress } from '../../address.ts'
+import type { Conflict } from '../config-error.ts'
 import { kafkaListenersOf, listenersOf } from '../listener.ts'
-import type { Conflict } from '../problem.ts'
 import { type Config, rowPath } from '../schema.ts'
 
 interface Binding {

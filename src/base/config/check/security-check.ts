@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates users and ACL rules.
 import { userNameOf } from '../../text/saslprep.ts'
-import type { Conflict } from '../problem.ts'
+import type { Conflict } from '../config-error.ts'
 import { type Config, rowPath } from '../schema.ts'
-import { findDuplicates } from './repetition.ts'
+import { findDuplicates } from './duplicates.ts'
 
 const USERS = 'security.users'
 const ACL = 'security.acl'

@@ -3,8 +3,8 @@
 
 import { type Column, choice, duration, optional, size, tables, text } from '../key.ts'
 import { secret } from '../secret-key.ts'
-import { DIRECTORY, FILE } from '../text/place.ts'
-import { canonicalName } from '../text/plain.ts'
+import { canonicalName } from '../text/normalize.ts'
+import { DIRECTORY, FILE } from '../text/path-and-host.ts'
 
 export const ARCHIVE_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/
 

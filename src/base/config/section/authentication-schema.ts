@@ -3,7 +3,7 @@
 
 import { choice, duration, integer, optional, section, tables, text, texts } from '../key.ts'
 import { secret } from '../secret-key.ts'
-import { FILE } from '../text/place.ts'
+import { FILE } from '../text/path-and-host.ts'
 
 /** The source name that stands for [[security.users]] and the users stored in the cluster. */
 export const BUILT_IN_USERS = 'users'

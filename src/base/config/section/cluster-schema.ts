@@ -4,7 +4,7 @@
 import { readJoinToken } from '../join-token.ts'
 import { boolean, duration, integer, nodeAddresses, section, text } from '../key.ts'
 import { secret } from '../secret-key.ts'
-import { FILE_OR_NONE, HOST } from '../text/place.ts'
+import { FILE_OR_NONE, HOST } from '../text/path-and-host.ts'
 
 /** The secret's format, for error messages. */
 export const CLUSTER_SECRET = '16 to 256 ASCII characters without spaces'

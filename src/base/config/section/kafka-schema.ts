@@ -2,7 +2,7 @@
 // The keys of the listener for Kafka clients, and of its topics and consumer groups.
 import { isValidFilter } from '../../topic-filter.ts'
 import { boolean, duration, integer, section, size, tables, text } from '../key.ts'
-import { ADVERTISED, HOST } from '../text/place.ts'
+import { ADVERTISED, HOST } from '../text/path-and-host.ts'
 
 export const KAFKA_TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The keys of listeners and of their certificates.
 import { boolean, choice, integer, optional, section, size, tables, text, texts } from '../key.ts'
-import { FILE, FILE_OR_NONE, HOST } from '../text/place.ts'
+import { FILE, FILE_OR_NONE, HOST } from '../text/path-and-host.ts'
 
 const PATH = { pattern: /^\/[\x21\x22\x24-\x3e\x40-\x7e]*$/, expected: 'a path that begins with "/", without "?" and "#"' } as const
 const ORIGIN = {

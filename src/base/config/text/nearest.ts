@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // "Did you mean" suggestions for unknown names.
-import { equivalentKey } from './habits.ts'
+import { equivalentKey } from './foreign-names.ts'
 
 /** Maximum suggestions per input, since each one scans all known names. */
 export const SUGGESTIONS_MAX = 20

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Renders the effective configuration, as TOML or as a list of settings.
+
+import { formatSource, type Source } from '../config-error.ts'
 import { type OtherKeys, type Section, shownValue, type Tables } from '../key.ts'
 import type { Settings } from '../load.ts'
-import { formatSource, type Source } from '../problem.ts'
 import type { Row } from '../read-tables.ts'
 import { isRuntimeKey } from '../runtime-keys.ts'
 import { keysOf, rowPath, SCHEMA, snakeCase, tablesOf } from '../schema.ts'

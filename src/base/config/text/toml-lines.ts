@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the line number of each key in a TOML document. Syntax checking is left to the parser.
 import { rowPath } from '../schema.ts'
-import { canonicalName } from './plain.ts'
+import { canonicalName } from './normalize.ts'
 
 const NAME = String.raw`(?:[\w-]+|"[^"]*"|'[^']*')`
 const PATH = String.raw`${NAME}(?:\s*\.\s*${NAME})*`

@@ -6,7 +6,7 @@ import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
 import type { ServiceClient, SourceClients } from '#base/port/source-client'
 import { isJsonObject } from '#base/text/json'
-import { requestJson, TOO_MANY_REQUESTS } from './service-answer.ts'
+import { requestJson, TOO_MANY_REQUESTS } from './request-json.ts'
 import type { VerifyingKey } from './token.ts'
 
 export interface TokenKeys {

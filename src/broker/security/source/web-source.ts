@@ -4,7 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ServiceClient } from '#base/port/source-client'
 import type { Credentials, Verdict } from '../authenticator.ts'
-import { requestJson } from './service-answer.ts'
+import { requestJson } from './request-json.ts'
 import type { AccountFactory } from './token-source.ts'
 import { parsePermissions, type UserSource } from './user-source.ts'
 

@@ -7,7 +7,7 @@ import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { messageOf } from '#base/error'
 import { isLinkLocal } from '#base/ip-network'
 import { loadOptional } from '#base/optional-package'
-import type { BridgeRoute } from '../passage.ts'
+import type { BridgeRoute } from '../loop-detection.ts'
 import { CA_CERTIFICATE, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
 

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { loadOptional } from '#base/optional-package'
 import { byName } from '../headers.ts'
-import { type BridgeRoute, markLeaving, mayLeave } from '../passage.ts'
+import { type BridgeRoute, markLeaving, mayLeave } from '../loop-detection.ts'
 import { encodeEach } from '../record-error.ts'
 import { CA_CERTIFICATE, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
@@ -13,8 +13,8 @@ import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, 
 import { TEMPLATE } from '../template.ts'
 import { payloadFor } from '../template-bytes.ts'
 import { topicFor } from '../topic-name.ts'
+import { ConnectionLock } from './connection-lock.ts'
 import { SendWindow } from './send-window.ts'
-import { ConnectionLock } from './turns.ts'
 
 const SCHEMA = z.strictObject({
   url: z

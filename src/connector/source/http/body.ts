@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Turns a request body into payloads, which keep their bytes. The body decides before the content type does: many tools send JSON and call it a form.
+
+import type { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import { outlineJson } from '#base/text/json-outline'
 import { formFields, formJson } from './form.ts'
 

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forms (application/x-www-form-urlencoded). URLSearchParams would parse megabytes in one go and replace invalid UTF-8 silently.
+
+import type { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { LoopShare } from '#base/pace/loop-share'
 import { decodeUtf8 } from '#base/text/utf8'
 
 const FIELDS_MAX = 10_000

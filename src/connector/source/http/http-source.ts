@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Receives messages at POST /ingest/NAME, on every node.
+
+import { LoopShare } from '#base/async/loop-share'
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import { matches } from '#base/topic-filter'
 import type { MessageProperties } from '#contract/client/message-client'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Consumes Kafka topics and publishes locally. Together with a 'kafka' sink it forms a bidirectional bridge.
 import { bridgeRouteOf, CLUSTER_SECRETS } from '../../sink/kafka/kafka-client.ts'
-import { markEntering } from '../../sink/passage.ts'
+import { markEntering } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { type Source, sourceType } from '../source.ts'

@@ -3,11 +3,11 @@
 // stored locally.
 
 import type { Consumer, EachBatchPayload, KafkaMessage, TopicPartitionOffset } from 'kafkajs'
-import { waitAtMost } from '#base/pace/deadline'
-import { LoopShare } from '#base/pace/loop-share'
+import { waitAtMost } from '#base/async/deadline'
+import { LoopShare } from '#base/async/loop-share'
 import { bridgeRouteOf, causeOf, classifyKafkaError, type KafkaClient, openClient } from '../../sink/kafka/kafka-client.ts'
 import { HEADER, keyProperties, propertiesOf } from '../../sink/kafka/kafka-headers.ts'
-import { mayEnter } from '../../sink/passage.ts'
+import { mayEnter } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import type { Inlet, OpenInlet, SourceEnd, SourceServices } from '../source.ts'
 import type { Settings } from './settings.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Subscribes to a remote MQTT broker and publishes locally. Together with an 'mqtt' sink it forms a bidirectional bridge.
 import type { MessageProperties } from '#contract/client/message-client'
-import { markEntering } from '../../sink/passage.ts'
+import { markEntering } from '../../sink/loop-detection.ts'
 import { payloadFor } from '../../sink/template-bytes.ts'
 import { topicFor } from '../../sink/topic-name.ts'
 import { type OpenInlet, type Source, type SourceEnd, type SourceServices, sourceType } from '../source.ts'

@@ -11,12 +11,12 @@ import {
   type Packet,
   parser,
 } from 'mqtt-packet'
+import { LoopShare } from '#base/async/loop-share'
 import { messageOf } from '#base/error'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Timer } from '#base/port/clock'
 import type { OutgoingSocket, SocketHandler } from '#base/port/source-client'
 import type { MessageProperties } from '#contract/client/message-client'
-import { type BridgeRoute, mayEnter } from '../../sink/passage.ts'
+import { type BridgeRoute, mayEnter } from '../../sink/loop-detection.ts'
 import { ReceivedMessage } from '../received-message.ts'
 import type { Inlet, OpenInlet, Receiver, SourceEnd, SourceServices } from '../source.ts'
 import { ReplyQueue } from './reply-queue.ts'

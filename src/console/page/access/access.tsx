@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Access page, with tabs for client users, ACL rules and bans.
-import { Tabs, Title, tabIn } from '../../part/title.tsx'
+import { Tabs, Title, tabIn } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { Bans } from './bans.tsx'
 import { Rules } from './rules.tsx'

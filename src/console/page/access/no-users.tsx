@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Empty state of the user list. Warns if a client listener is reachable from other machines.
 import type { AdminApi } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { ClusterMember, ListResponse } from '../../api/types.ts'
+import { usePolled } from '../../api/use-polled.ts'
 
 const CLIENT_LISTENER = /^(mqtt|ws|kafka)/
 const LOOPBACK = / (127(\.\d+){3}|\[::1\]|localhost):\d+/

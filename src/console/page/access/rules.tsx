@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists ACL rules in evaluation order, and lets admins edit them.
 import { segmentOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { ListResponse, Rule } from '../../api/types.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { SHOWN_MAX, TruncationNotice } from '../../part/beginning.tsx'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, Field, listIn, SelectField, textIn } from '../../part/dialog-form.tsx'
-import { Failure } from '../../part/failure.tsx'
-import { type Column, Table } from '../../part/table.tsx'
-import { Outcome } from '../../part/title.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, Field, listIn, SelectField, textIn } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { type Column, Table } from '../../component/table.tsx'
+import { Outcome } from '../../component/title.tsx'
+import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 
 export function Rules({ api, role }: PageProps) {

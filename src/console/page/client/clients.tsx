@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The searchable list of connected clients, with one table for each protocol.
 
-import { type ListFilter, usePagedList } from '../../api/listed.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { Client, Connection, ConnectionTotals } from '../../api/types.ts'
-import { formatCount, formatRate, formatSince } from '../../part/format.ts'
-import { List } from '../../part/list.tsx'
-import { FilterSelect, Search, searchTextOf } from '../../part/search.tsx'
-import type { Column } from '../../part/table.tsx'
-import { Title } from '../../part/title.tsx'
+import { type ListFilter, usePagedList } from '../../api/use-paged-list.ts'
+import { usePolled } from '../../api/use-polled.ts'
+import { formatCount, formatRate, formatSince } from '../../component/format.ts'
+import { List } from '../../component/list.tsx'
+import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
+import type { Column } from '../../component/table.tsx'
+import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 

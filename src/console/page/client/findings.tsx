@@ -3,9 +3,9 @@
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
 import type { Diagnosis, Finding } from '../../api/types.ts'
-import { Failure } from '../../part/failure.tsx'
-import { formatSince, formatTime } from '../../part/format.ts'
-import { MissingNodes } from '../../part/missing-nodes.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { formatSince, formatTime } from '../../component/format.ts'
+import { MissingNodes } from '../../component/missing-nodes.tsx'
 
 interface FindingsProps {
   readonly api: AdminApi

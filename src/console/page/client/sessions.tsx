@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists MQTT sessions, by default only the offline ones.
 
-import { usePagedList } from '../../api/listed.ts'
 import type { Session } from '../../api/types.ts'
-import { formatSince, formatTime } from '../../part/format.ts'
-import { List } from '../../part/list.tsx'
-import { FilterSelect, Search, searchTextOf } from '../../part/search.tsx'
-import type { Column } from '../../part/table.tsx'
-import { Title } from '../../part/title.tsx'
+import { usePagedList } from '../../api/use-paged-list.ts'
+import { formatSince, formatTime } from '../../component/format.ts'
+import { List } from '../../component/list.tsx'
+import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
+import type { Column } from '../../component/table.tsx'
+import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 

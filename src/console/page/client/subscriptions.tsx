@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists subscriptions, searchable by client, filter or matching topic.
 
-import { usePagedList } from '../../api/listed.ts'
 import type { Subscription } from '../../api/types.ts'
-import { List } from '../../part/list.tsx'
-import { Search, searchTextOf } from '../../part/search.tsx'
-import type { Column } from '../../part/table.tsx'
-import { Title } from '../../part/title.tsx'
+import { usePagedList } from '../../api/use-paged-list.ts'
+import { List } from '../../component/list.tsx'
+import { Search, searchTextOf } from '../../component/search.tsx'
+import type { Column } from '../../component/table.tsx'
+import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 

@@ -2,12 +2,12 @@
 // Lists archives with their size, upload backlog and latest snapshot.
 
 import type { AdminApi } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { Archive, ListResponse } from '../../api/types.ts'
-import { Failure } from '../../part/failure.tsx'
-import { formatBytes, formatCount, formatSince } from '../../part/format.ts'
-import { MissingNodes } from '../../part/missing-nodes.tsx'
-import { type Column, Table } from '../../part/table.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { Failure } from '../../component/failure.tsx'
+import { formatBytes, formatCount, formatSince } from '../../component/format.ts'
+import { MissingNodes } from '../../component/missing-nodes.tsx'
+import { type Column, Table } from '../../component/table.tsx'
 
 const ago = (time: string | undefined): string => (time === undefined ? 'none' : `${formatSince(time)} ago`)
 

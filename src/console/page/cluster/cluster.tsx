@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for logs and archives.
 import { type ClusterView, type GroupView, type Replica, useCluster, warningsOf } from '../../api/cluster.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { Failure } from '../../part/failure.tsx'
-import { formatCount } from '../../part/format.ts'
-import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { formatCount } from '../../component/format.ts'
+import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { NodeCards } from '../overview/nodes.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { Archives } from './archives.tsx'

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Configuration page: effective values with their sources, runtime overrides and their history.
 
-import { usePolled } from '../../api/polled.ts'
 import type { ClusterMember, ConfigVersion, ListResponse, Setting } from '../../api/types.ts'
-import { type ActionRunner, useActionRunner } from '../../part/act.ts'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, Field } from '../../part/dialog-form.tsx'
-import { Failure } from '../../part/failure.tsx'
-import { formatTime } from '../../part/format.ts'
-import { FilterSelect, Search, searchTextOf } from '../../part/search.tsx'
-import { type Column, Table } from '../../part/table.tsx'
-import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, Field } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { formatTime } from '../../component/format.ts'
+import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
+import { type Column, Table } from '../../component/table.tsx'
+import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
+import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import type { PageProps } from '../page.ts'
 
 const PATH = ['configuration']

@@ -2,12 +2,12 @@
 // Lists each node's message logs with their size and corrupt ranges.
 
 import type { AdminApi } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { ListResponse, Log } from '../../api/types.ts'
-import { Failure } from '../../part/failure.tsx'
-import { formatBytes, formatCount } from '../../part/format.ts'
-import { MissingNodes } from '../../part/missing-nodes.tsx'
-import { type Column, Table } from '../../part/table.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { Failure } from '../../component/failure.tsx'
+import { formatBytes, formatCount } from '../../component/format.ts'
+import { MissingNodes } from '../../component/missing-nodes.tsx'
+import { type Column, Table } from '../../component/table.tsx'
 
 const SHOWN_MAX = 300
 const COLUMNS: readonly Column<Log>[] = [

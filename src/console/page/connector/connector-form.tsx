@@ -5,8 +5,8 @@ import { useRef, useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import { indented } from '../../api/exact-json.ts'
 import type { Connector, ConnectorType, Preview } from '../../api/types.ts'
-import type { ActionRunner } from '../../part/act.ts'
-import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
+import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
+import type { ActionRunner } from '../../component/use-action-runner.ts'
 import { readSettings, type Settings, SettingsFields } from './settings-fields.tsx'
 
 interface ConnectorFormProps {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists a connector's dead letters and lets operators replay them.
 import { segmentOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { DeadLetter, ListResponse } from '../../api/types.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { Failure } from '../../part/failure.tsx'
-import { formatTime } from '../../part/format.ts'
-import { PayloadLine } from '../../part/payload.tsx'
-import { type Column, Table } from '../../part/table.tsx'
-import { Outcome, Title } from '../../part/title.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { Failure } from '../../component/failure.tsx'
+import { formatTime } from '../../component/format.ts'
+import { PayloadLine } from '../../component/payload.tsx'
+import { type Column, Table } from '../../component/table.tsx'
+import { Outcome, Title } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 

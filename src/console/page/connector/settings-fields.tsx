@@ -3,8 +3,8 @@
 
 import type { ComponentChildren } from 'preact'
 import type { ConnectorType } from '../../api/types.ts'
+import { Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import type { Schema } from '../../docs/open-api.ts'
-import { Field, SelectField, textIn } from '../../part/dialog-form.tsx'
 
 export type Settings = Readonly<Record<string, unknown>>
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists Kafka consumer groups with their state and lag.
 
-import { usePagedList } from '../../api/listed.ts'
 import type { KafkaGroupSummary } from '../../api/types.ts'
-import { formatCount } from '../../part/format.ts'
-import { List } from '../../part/list.tsx'
-import type { Column } from '../../part/table.tsx'
-import { Title } from '../../part/title.tsx'
+import { usePagedList } from '../../api/use-paged-list.ts'
+import { formatCount } from '../../component/format.ts'
+import { List } from '../../component/list.tsx'
+import type { Column } from '../../component/table.tsx'
+import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // All Kafka topics, and the views that show MQTT messages to Kafka clients.
 
-import { usePagedList } from '../../api/listed.ts'
 import type { KafkaTopic } from '../../api/types.ts'
-import { DialogForm, Field, TextAreaField, textIn } from '../../part/dialog-form.tsx'
-import { formatBytes, formatCount } from '../../part/format.ts'
-import { List } from '../../part/list.tsx'
-import { Search, searchTextOf } from '../../part/search.tsx'
-import type { Column } from '../../part/table.tsx'
-import { Title } from '../../part/title.tsx'
+import { usePagedList } from '../../api/use-paged-list.ts'
+import { DialogForm, Field, TextAreaField, textIn } from '../../component/dialog-form.tsx'
+import { formatBytes, formatCount } from '../../component/format.ts'
+import { List } from '../../component/list.tsx'
+import { Search, searchTextOf } from '../../component/search.tsx'
+import type { Column } from '../../component/table.tsx'
+import { Title } from '../../component/title.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn } from './settings-text.ts'

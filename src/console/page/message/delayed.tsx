@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists pending delayed messages and lets operators cancel them.
 
-import { usePagedList } from '../../api/listed.ts'
 import type { DelayedMessage } from '../../api/types.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { formatBytes, formatCount, formatTime, formatUntil } from '../../part/format.ts'
-import { List } from '../../part/list.tsx'
-import type { Column } from '../../part/table.tsx'
-import { Outcome, Title } from '../../part/title.tsx'
+import { usePagedList } from '../../api/use-paged-list.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { formatBytes, formatCount, formatTime, formatUntil } from '../../component/format.ts'
+import { List } from '../../component/list.tsx'
+import type { Column } from '../../component/table.tsx'
+import { Outcome, Title } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { TopicLink } from './topics.tsx'

@@ -3,11 +3,11 @@
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { type AdminApi, queryOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { Message, MessagePage } from '../../api/types.ts'
-import { Failure } from '../../part/failure.tsx'
-import { formatCount, formatTime } from '../../part/format.ts'
-import { PAYLOAD_ENCODINGS, PayloadBlock, PayloadLine } from '../../part/payload.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { Failure } from '../../component/failure.tsx'
+import { formatCount, formatTime } from '../../component/format.ts'
+import { PAYLOAD_ENCODINGS, PayloadBlock, PayloadLine } from '../../component/payload.tsx'
 import { linkTo, type PageRoute, replaceRoute } from '../route.ts'
 
 interface BrowserProps {

@@ -3,7 +3,7 @@
 import type { TargetedPointerEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { SeriesPart, SeriesRow } from '../../api/types.ts'
-import { formatTime } from '../../part/format.ts'
+import { formatTime } from '../../component/format.ts'
 
 interface SeriesChartProps {
   readonly lines: readonly (readonly [name: string, rows: readonly SeriesRow[]])[]

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Operators page: accounts and API keys for the console and the admin API.
-import { useActionRunner } from '../../part/act.ts'
-import { DialogForm, Field, PasswordOwner } from '../../part/dialog-form.tsx'
-import { Outcome, Tabs, Title, tabIn } from '../../part/title.tsx'
+
+import { DialogForm, Field, PasswordOwner } from '../../component/dialog-form.tsx'
+import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { ApiKeys } from './api-keys.tsx'
 import { Operators } from './operators.tsx'

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits operator accounts.
 import { segmentOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { ListResponse, Operator } from '../../api/types.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, Field, PasswordOwner, textIn } from '../../part/dialog-form.tsx'
-import { Failure } from '../../part/failure.tsx'
-import { formatTime } from '../../part/format.ts'
-import { type Column, Table } from '../../part/table.tsx'
-import { Outcome } from '../../part/title.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, Field, PasswordOwner, textIn } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { formatTime } from '../../component/format.ts'
+import { type Column, Table } from '../../component/table.tsx'
+import { Outcome } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import type { PageProps } from '../page.ts'
 import { RoleField } from './role-field.tsx'
 

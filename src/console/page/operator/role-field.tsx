@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Form field that selects the role of an operator or API key.
 import type { Role } from '../../api/types.ts'
-import { SelectField } from '../../part/dialog-form.tsx'
+import { SelectField } from '../../component/dialog-form.tsx'
 
 const ROLES: readonly (readonly [Role, string])[] = [
   ['viewer', 'viewer: read-only'],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One list of all alarms, readiness failures and warnings in the cluster, most severe first.
 import type { Alarm, ClusterMember } from '../../api/types.ts'
-import { formatSince, formatTime } from '../../part/format.ts'
+import { formatSince, formatTime } from '../../component/format.ts'
 
 interface AlertsProps {
   readonly alarms: readonly Alarm[]

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A status card for each node of the cluster.
 import type { ClusterMember } from '../../api/types.ts'
-import { formatCount, formatSince } from '../../part/format.ts'
+import { formatCount, formatSince } from '../../component/format.ts'
 
 export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] }) => (
   <ul class="nodes" aria-label="Nodes">

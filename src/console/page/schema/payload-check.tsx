@@ -5,7 +5,7 @@ import type { TargetedSubmitEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { ValidationResult } from '../../api/types.ts'
-import { TextAreaField } from '../../part/dialog-form.tsx'
+import { TextAreaField } from '../../component/dialog-form.tsx'
 
 interface PayloadCheckProps {
   readonly api: AdminApi

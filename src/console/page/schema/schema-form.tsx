@@ -3,10 +3,10 @@
 import { useState } from 'preact/hooks'
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { SchemaVersion } from '../../api/types.ts'
-import type { ActionRunner } from '../../part/act.ts'
-import { DialogForm, Field, TextAreaField, textIn } from '../../part/dialog-form.tsx'
+import { DialogForm, Field, TextAreaField, textIn } from '../../component/dialog-form.tsx'
+import type { ActionRunner } from '../../component/use-action-runner.ts'
 import { linkTo } from '../route.ts'
-import { EXAMPLES, FORMAT_HINTS, prettyPrint, SCHEMA_TYPES } from './words.ts'
+import { EXAMPLES, FORMAT_HINTS, prettyPrint, SCHEMA_TYPES } from './labels.ts'
 
 interface SchemaFormProps {
   readonly api: AdminApi

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits a schema's topic bindings. A binding is part of a topic settings entry, which can hold other settings too.
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { ListResponse, Role, SchemaBinding, TopicSettings } from '../../api/types.ts'
-import type { ActionRunner } from '../../part/act.ts'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, Field, SelectField, textIn } from '../../part/dialog-form.tsx'
-import { Failure } from '../../part/failure.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import type { ActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { labelOf, ON_INVALID } from './words.ts'
+import { labelOf, ON_INVALID } from './labels.ts'
 
 interface SchemaTopicsPanelProps {
   readonly api: AdminApi

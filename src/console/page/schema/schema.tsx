@@ -2,20 +2,20 @@
 // Detail page of a schema: topic bindings, payload validation and versions.
 import { useState } from 'preact/hooks'
 import { segmentOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { SchemaDetail, SchemaVersion } from '../../api/types.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { DialogForm, SelectField } from '../../part/dialog-form.tsx'
-import { Failure } from '../../part/failure.tsx'
-import { formatTime } from '../../part/format.ts'
-import { Outcome, Title } from '../../part/title.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, SelectField } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { formatTime } from '../../component/format.ts'
+import { Outcome, Title } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
+import { COMPATIBILITIES, labelOf, prettyPrint, SCHEMA_TYPES } from './labels.ts'
 import { PayloadCheck } from './payload-check.tsx'
 import { SchemaForm } from './schema-form.tsx'
 import { SchemaTopicsPanel } from './schema-topics.tsx'
-import { COMPATIBILITIES, labelOf, prettyPrint, SCHEMA_TYPES } from './words.ts'
 
 export function SchemaPage({ api, role, name }: PageProps & { readonly name: string }) {
   const path = `/schemas/${segmentOf(name)}`

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists payload schemas and the topics that use them.
 import { segmentOf } from '../../api/admin-api.ts'
-import { usePolled } from '../../api/polled.ts'
 import type { ListResponse, SchemaSummary } from '../../api/types.ts'
-import { useActionRunner } from '../../part/act.ts'
-import { SHOWN_MAX, TruncationNotice } from '../../part/beginning.tsx'
-import { ConfirmedButton } from '../../part/confirmed-button.tsx'
-import { Failure } from '../../part/failure.tsx'
-import { type Column, Table } from '../../part/table.tsx'
-import { Outcome, Title } from '../../part/title.tsx'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { type Column, Table } from '../../component/table.tsx'
+import { Outcome, Title } from '../../component/title.tsx'
+import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
+import { labelOf, ON_INVALID, SCHEMA_TYPES } from './labels.ts'
 import { SchemaForm } from './schema-form.tsx'
-import { labelOf, ON_INVALID, SCHEMA_TYPES } from './words.ts'
 
 export function SchemasPage({ api, role }: PageProps) {
   const schemas = usePolled('schemas', 5_000, () => api.get<ListResponse<SchemaSummary>>(`/schemas?limit=${SHOWN_MAX}`))

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads packs for all logs of a node through one cache. All of its work shares a budget of a few milliseconds per event loop turn
 // (D-933).
+
+import { LoopShare } from '#base/async/loop-share'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'

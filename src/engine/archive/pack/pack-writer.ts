@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Encodes batches as a pack, in short steps. `format/pack-directory.ts` has the grammar.
+
+import { LoopShare } from '#base/async/loop-share'
 import { ByteCopier } from '#base/binary/byte-copier'
 import { writeVarint, zigzag } from '#base/binary/varint'
-import { LoopShare } from '#base/pace/loop-share'
 import type { Clock } from '#base/port/clock'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { PackMetadata } from '../../log/archived/pack.ts'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs long work as a generator of short steps, within a time budget per event loop turn.
 
+import type { LoopShare } from '#base/async/loop-share'
 import { crc32c } from '#base/binary/crc32c'
-import type { LoopShare } from '#base/pace/loop-share'
 
 /** Work that yields after each step of well under a millisecond. */
 export type Steps<T> = Generator<void, T, void>

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds one pack, uploads it and proposes it to the log's Raft group. The object is not part of the log until the group accepts it.
+
+import { backoffMs } from '#base/async/backoff'
+import { sleep } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { backoffMs } from '#base/pace/backoff'
-import { sleep } from '#base/pace/sleep'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A bounded queue of batches that wait for their log to be created.
 
-import { WRITE_BACKLOG_BYTES_MAX } from '#base/pace/write-budget'
+import { WRITE_BACKLOG_BYTES_MAX } from '#base/async/write-budget'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 

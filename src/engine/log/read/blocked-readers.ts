@@ -2,7 +2,7 @@
 // Tracks the readers that are blocked by a corrupt record. Records are never skipped silently, so operators need to see who is stuck.
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { CorruptRange } from '../care/scrubber.ts'
+import type { CorruptRange } from '../maintenance/scrubber.ts'
 
 /** Beyond this many readers, the oldest are forgotten. */
 const READERS_MAX = 10_000

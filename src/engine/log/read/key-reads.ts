@@ -2,7 +2,7 @@
 // Reads the records of one topic that have a given key, using the key index for stored records and a scan for the tail.
 import type { KeyReadRequest, Position, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { CatchUpReader, ReadableLog } from './catch-up.ts'
+import type { CatchUpReader, ReadableLog } from './catch-up-reader.ts'
 import { FilterSet } from './filter-set.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
 

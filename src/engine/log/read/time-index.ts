@@ -6,7 +6,7 @@ import { partitionPoint } from '#base/collection/binary-search'
 import type { Position } from '#contract/client/engine-client'
 import { CHUNK_SPAN_MS_MAX } from '../store/chunk-builder.ts'
 import type { Tail } from '../tail.ts'
-import type { ReadableLog } from './catch-up.ts'
+import type { ReadableLog } from './catch-up-reader.ts'
 
 /**
  * Where to begin to read in order to miss no record appended at or after `timeMs`. A chunk has the time of its first batch only, so up to

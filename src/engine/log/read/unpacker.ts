@@ -3,14 +3,14 @@
 // reads a few messages at a time and sessions often read the same records (D-802).
 
 import { must } from '#base/assert'
-import { LoopShare } from '#base/pace/loop-share'
-import { attempt, type Sliced, Slicer } from '#base/pace/slicer'
+import { LoopShare } from '#base/async/loop-share'
+import { attempt, type Sliced, Slicer } from '#base/async/slicer'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PackedFormat, Unpacked } from '#contract/client/partition-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { ATTRIBUTE, BATCH_HEADER_BYTES, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { Mutex } from '../care/exclusive.ts'
+import { Mutex } from '../maintenance/mutex.ts'
 
 const CACHE_BYTES_MAX = 32 * 1024 * 1024
 /** The estimated memory overhead of a cached range. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Coordinates snapshot installation with reads and maintenance, so that neither mixes a log's old state with its new one.
-import { Mutex } from '../care/exclusive.ts'
+import { Mutex } from '../maintenance/mutex.ts'
 
 export class Replacement {
   /** Resolves when the installation in progress ends; undefined when there is none. */

@@ -2,7 +2,7 @@
 // Finds the last record of a log whose topic matches a filter. The topic dictionary gives an upper bound, accurate to a batch or
 // chunk; reading the records gives the exact position.
 
-import { inTurns } from '#base/pace/turns'
+import { inTurns } from '#base/async/turns'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { Position, ReadResult } from '#contract/client/engine-client'

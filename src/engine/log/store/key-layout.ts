@@ -3,7 +3,7 @@
 //
 //   key      := 'e' log u32 kind
 //   kind     := 'c'                                     this replica's compaction progress (compaction/compaction-state.ts)
-//             | 'i' base position u64                   a span of packed records and its newest timestamp (search/packed-times.ts)
+//             | 'i' base position u64                   a span of packed records and its newest timestamp (search/timestamp-index.ts)
 //             | 'k' topic id u32 hash u32 position u64  a keyed record, by the crc32c of its key; the value is empty
 //             | 'm'                                     the log state
 //             | 'p' base position u64                   a chunk: consecutive records of the log

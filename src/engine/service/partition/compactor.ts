@@ -6,9 +6,9 @@ import type { Counter } from '#base/port/metrics'
 import { LogCompaction } from '../../log/compaction/log-compaction.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
-import type { Maintenance } from '../care/upkeep.ts'
 import type { EnginePorts } from '../engine-options.ts'
-import type { PartitionRegistry } from './partition-care.ts'
+import type { Maintenance } from '../maintenance/maintenance.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
 
 export class Compactor {
   readonly #ports: EnginePorts

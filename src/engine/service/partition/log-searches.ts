@@ -5,11 +5,11 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { ArchivedSearches } from '../../archive/read/archived-searches.ts'
-import type { LogSearches } from '../../cluster/distant-reads.ts'
+import type { LogSearches } from '../../cluster/remote-reads.ts'
 import { lastMatch, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
-import type { PartitionRegistry } from './partition-care.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
 
 /** Methods reject with notReady if the replica is partial or lagging, so that the caller tries another node. */
 export class LocalSearches implements LogSearches {

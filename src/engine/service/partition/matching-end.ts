@@ -2,7 +2,7 @@
 // Finds the end of a log's records that match one filter. The result is cached, so later calls scan only new batches (D-815).
 import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
-import { Mutex } from '../../log/care/exclusive.ts'
+import { Mutex } from '../../log/maintenance/mutex.ts'
 import { lastMatchInTail, type Range } from '../../log/search/last-match.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 

@@ -8,15 +8,15 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
 import type { LastProduced, LogReplicaSet, PartitionClient, PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { SEQUENCE_MAX } from '#contract/record/packed-record'
-import type { LogSearches } from '../../cluster/distant-reads.ts'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import type { LogSearches } from '../../cluster/remote-reads.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { DynamicLogs } from '../dynamic/dynamic-logs.ts'
 import type { LogTable } from '../log-table.ts'
-import type { DynamicLogs } from '../own/own-logs.ts'
 import type { LogGrowth } from './log-growth.ts'
 import { MatchingEnd } from './matching-end.ts'
-import type { PartitionRegistry } from './partition-care.ts'
 import { nameOfPartition, partitionNamed } from './partition-name.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
 
 /** Cached filter ends per log. The cache is cleared when full. */
 const FILTERS_MAX = 16_384

@@ -9,8 +9,8 @@ import type { Target } from '../../delivery/subscription-table.ts'
 import { asUnsent, type HeldRecord, type Holdings, type SessionEpoch, type SessionHeldRecord } from '../held-record.ts'
 import type { SharedFilter } from '../share-filter.ts'
 import type { DispatcherWatch, JoinedGroup, SessionMember } from '../share-group.ts'
-import type { Dispatcher, Membership } from './desk.ts'
-import type { DispatchReceiver } from './desk-line.ts'
+import type { DispatchReceiver } from './dispatch-client.ts'
+import type { Dispatcher, Membership } from './dispatcher.ts'
 
 /** Services shared by the groups of a node. */
 export interface ClusterGroupDeps {

@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shared subscriptions in a cluster. Each group is dispatched by one broker, the owner of its record in the meta service; other
 // brokers register their members there. If the owner fails, a broker with members takes over.
+
+import { sleep } from '#base/async/sleep'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import type { RetentionHoldSink } from '#contract/client/claims'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { SessionWatch } from '#contract/client/cluster/state-watch'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import { EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
 import type { Holdings, SessionEpoch } from '../held-record.ts'
 import { parseShared, type SharedFilter } from '../share-filter.ts'
@@ -19,11 +20,11 @@ import type { JoinedGroup, ShareGroup } from '../share-group.ts'
 import type { RegistryServices, ShareGroups } from '../share-groups.ts'
 import type { ShareRegistry, Subscribed } from '../share-registry.ts'
 import { ClusterGroup, type ClusterGroupDeps } from './cluster-group.ts'
-import { type Dispatcher, LocalDispatcher } from './desk.ts'
-import { DispatchClientPool } from './desk-lines.ts'
-import { EMPTY_STATE, type HoldingsReport, holdingsHandler, ShareRecovery, withoutSessions } from './left-behind.ts'
-import { DispatchServer } from './share-desk.ts'
+import { DispatchClientPool } from './dispatch-client-pool.ts'
+import { DispatchServer } from './dispatch-server.ts'
+import { type Dispatcher, LocalDispatcher } from './dispatcher.ts'
 import { type OwnersListener, ShareOwners } from './share-owners.ts'
+import { EMPTY_STATE, type HoldingsReport, holdingsHandler, ShareRecovery, withoutSessions } from './share-recovery.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
 
 /** The cluster services that shared subscriptions need. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tracks the owner of each shared subscription. Every node watches the group records in the meta service; a takeover is one
 // compare-and-set.
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { StateListener } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'

@@ -2,9 +2,9 @@
 // The cluster's key-value store on a node with a replica. Any such node accepts writes and linearizable reads; stale reads and watches
 // are served from local state.
 
+import { withTimeout } from '#base/async/deadline'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { withTimeout } from '#base/pace/deadline'
 import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import {
@@ -29,7 +29,7 @@ import { decodeKvHead, itemOf } from '../../codec/kv-codec.ts'
 import { inClientSession, openClientSession } from '../../command/client-session-command.ts'
 import type { Command } from '../../command/command.ts'
 import { checkKey, checkSpan, checkTransaction, transactKv } from '../../command/kv-command.ts'
-import { KvWrites } from '../../kv/kv-writes.ts'
+import { KvWrites } from '../../kv-writes.ts'
 import type { GroupClient } from '../group-client.ts'
 import { KvHistory } from './kv-history.ts'
 import { KvWatcher } from './kv-watch.ts'

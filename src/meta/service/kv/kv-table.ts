@@ -4,8 +4,8 @@
 //   key := 'table/' table '/' name        value := JSON {"version": 1, "entry": …}
 //   head := 'table/' table '.'            empty; a serial table rewrites it with every change
 import { assert, must } from '#base/assert'
+import { Sleeper, sleep } from '#base/async/sleep'
 import { isPlatformError, messageOf } from '#base/error'
-import { Sleeper, sleep } from '#base/pace/sleep'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'

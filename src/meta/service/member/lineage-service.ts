@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Keeps the cluster's id and the generation of each readmitted node in the metadata, and copies both to this node's peer file, where the
 // handshake finds them without a quorum (D-050, D-051).
+
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { errorOf, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { PeriodicTask } from '#base/pace/rounds'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'

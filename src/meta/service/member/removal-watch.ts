@@ -11,7 +11,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
-import { removedNodeAdvice } from '#base/replacement'
+import { removedNodeAdvice } from '#base/recovery-advice'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 
 const POLL_MS = 2_000

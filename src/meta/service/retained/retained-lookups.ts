@@ -2,8 +2,8 @@
 // Batches and deduplicates exact-topic lookups of retained messages in one group. Most filters have no wildcard, and a reconnecting
 // fleet sends thousands at once. Heads are read first, because their sizes determine how many bodies to load together.
 import { must } from '#base/assert'
+import type { LoopShare } from '#base/async/loop-share'
 import { Ring } from '#base/collection/ring'
-import type { LoopShare } from '#base/pace/loop-share'
 import type { RetainedValue } from '#contract/client/meta-client'
 import { type GroupKeys, TENANT_DEFAULT } from '../../codec/key.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Retained messages, sharded across the data groups by topic hash. A wildcard query reads every group and merges by topic.
 import { assert, must } from '#base/assert'
+import { CoalescedCall } from '#base/async/coalesced-call'
+import type { LoopShare } from '#base/async/loop-share'
 import { crc32c } from '#base/binary/crc32c'
-import type { LoopShare } from '#base/pace/loop-share'
-import { CoalescedCall } from '#base/pace/shared-call'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
 import { checkName, compareSuffix, expiryEntryOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../../codec/key.ts'

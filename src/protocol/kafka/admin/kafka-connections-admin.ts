@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { CONNECTION_FIELDS, CONNECTION_QUERY, ConnectionDirectory, type ConnectionRegistry } from '#broker'
-import type { ClusterQueries } from '#contract/client/cluster/every-node'
+import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, pageOf, route } from '#contract/http/route'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 

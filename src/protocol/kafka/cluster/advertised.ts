@@ -2,7 +2,7 @@
 // Advertised listeners. After bootstrapping, clients connect only to these addresses, so a wrong one looks like a hung node.
 import { isLoopback, isWildcard } from '#base/address'
 import type { Config } from '#base/config/schema'
-import { readAdvertised } from '#base/config/text/place'
+import { readAdvertised } from '#base/config/text/path-and-host'
 import type { Caller } from '../service.ts'
 import type { BrokerAddress } from './brokers.ts'
 

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Failure detector for Kafka brokers. In each round a node sends a heartbeat to all others; both heartbeat and reply carry the
 // sender's endpoints (D-850).
+
+import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import { isKafkaOn } from '#base/config/listener'
 import { errorOf, ignoreFailure } from '#base/error'
-import { sleep } from '#base/pace/sleep'
 import type { Timer } from '#base/port/clock'
 import { rendezvousOwner } from '#base/rendezvous'
 import { isCount, isString, objectOf, optional } from '#base/text/json-shape'
-import type { ClusterQueryClient } from '#contract/client/cluster/every-node'
+import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { KafkaContext } from '../context.ts'
 import type { Caller } from '../service.ts'
 import { addressFor, type Endpoints, endpointsOf } from './advertised.ts'

@@ -5,7 +5,7 @@
 //   response := size i32 | correlation id i32 | tags? | body                       tags: in flexible versions
 
 import { must } from '#base/assert'
-import type { Sliced } from '#base/pace/slicer'
+import type { Sliced } from '#base/async/slicer'
 import { type Field, type ReadShape, type Shape, struct, type WrittenShape } from './field.ts'
 import { ELEMENTS_MAX, WireReader } from './wire-reader.ts'
 import { WireWriter } from './wire-writer.ts'

@@ -4,7 +4,7 @@
 //   struct({ name: string, topicId: uuid.since(10, NO_UUID), partitions: list({ index: int32 }) })
 //
 // A field with a fallback takes that value in versions that lack the field, and is optional when writing.
-import type { Sliced } from '#base/pace/slicer'
+import type { Sliced } from '#base/async/slicer'
 import { malformed, type WireReader } from './wire-reader.ts'
 import type { WireWriter } from './wire-writer.ts'
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A Kafka client connection: starts requests in arrival order and sends responses in the same order.
 import { hostOf, unmapped } from '#base/address'
+import type { LoopShare } from '#base/async/loop-share'
 import { errorOf, isPlatformError } from '#base/error'
-import type { LoopShare } from '#base/pace/loop-share'
 import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
 import {
   type Access,
@@ -15,14 +15,14 @@ import {
   type SaslPeer,
 } from '#broker'
 import { readHeader } from '../codec/api.ts'
-import { AclPermissions, NO_PERMISSIONS } from '../security/rule-rights.ts'
+import { AclPermissions, NO_PERMISSIONS } from '../security/acl-permissions.ts'
 import { respondRaw, type SaslCaller } from '../security/sasl.ts'
 import type { KafkaPermissions } from '../service.ts'
 import type { ConnectionMetrics } from './connection-metrics.ts'
 import type { Dispatcher, Response } from './dispatcher.ts'
-import { type ConnectionControl, RequestReceiver, type RequestReceiverDeps } from './intake.ts'
-import { ResponseSender, type ResponseSenderDeps } from './outlet.ts'
+import { type ConnectionControl, RequestReceiver, type RequestReceiverDeps } from './request-receiver.ts'
 import { checkRequestSize } from './request-size.ts'
+import { ResponseSender, type ResponseSenderDeps } from './response-sender.ts'
 
 /** Dependencies shared by all connections. */
 export interface KafkaConnectionDeps extends SaslDeps, RequestReceiverDeps, ResponseSenderDeps {

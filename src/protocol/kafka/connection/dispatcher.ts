@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks a request's version and authentication, routes it to its handler and encodes the response.
-import { sleep } from '#base/pace/sleep'
-import { Slicer } from '#base/pace/slicer'
+import { sleep } from '#base/async/sleep'
+import { Slicer } from '#base/async/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Metrics } from '#base/port/metrics'
 import { API_VERSIONS_KEY, type ApiRange, type RequestHeader, readRequest, writeResponse, writeResponseSliced } from '../codec/api.ts'

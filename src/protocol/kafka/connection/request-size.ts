@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a request's size prefix, and recognizes clients of other protocols by those four bytes.
 import { resemblesProxyHeader } from '#base/proxy/proxy-header'
-import { SMALL_BYTES } from './intake.ts'
+import { SMALL_BYTES } from './request-receiver.ts'
 
 const HTTP_PREFIXES = ['GET ', 'POST', 'PUT ', 'HEAD', 'DELE', 'OPTI', 'PRI ']
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fetch: reads the requested partitions and long-polls until the minimum size is reached. Fetch sessions are not supported, so every
 // request is a full fetch.
-import { SLICE_ITEMS } from '#base/pace/slicer'
+import { SLICE_ITEMS } from '#base/async/slicer'
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import type { Counter, Metrics } from '#base/port/metrics'
@@ -9,9 +9,9 @@ import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { Call, Caller } from '../service.ts'
 import type { KafkaTopics } from '../topic/topic.ts'
+import { type BrokerLossNotifier, KAFKAJS_VERSION } from './broker-loss-notifier.ts'
+import { awaitedLogOf, type DelayedFetches } from './delayed-fetches.ts'
 import { type FETCH, FETCH_BY_ID_FROM } from './fetch-api.ts'
-import { awaitedLogOf, type DelayedFetches } from './growth-waiters.ts'
-import { type BrokerLossNotifier, KAFKAJS_VERSION } from './loss-notice.ts'
 import { PartitionFetch, type PartitionReadDeps, type ResponseBudget } from './partition-fetch.ts'
 import type { PartitionLookup } from './partition-lookup.ts'
 import { codeOfFailure } from './read-failure.ts'

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // ListOffsets and OffsetForLeaderEpoch. A response reflects every write acknowledged before the request, on any node.
 
-import type { LoopShare } from '#base/pace/loop-share'
-import { SLICE_ITEMS } from '#base/pace/slicer'
+import type { LoopShare } from '#base/async/loop-share'
+import { SLICE_ITEMS } from '#base/async/slicer'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The progress of one Fetch request on one partition.
-import type { LoopShare } from '#base/pace/loop-share'
+import type { LoopShare } from '#base/async/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'

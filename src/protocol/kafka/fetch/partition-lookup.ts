@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves and authorizes the partitions in a consumer's request.
-import { SLICE_ITEMS, type Sliced, type Slicer } from '#base/pace/slicer'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
+import { SLICE_ITEMS, type Sliced, type Slicer } from '#base/async/slicer'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import { NO_UUID } from '../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'

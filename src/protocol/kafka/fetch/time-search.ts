@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the first message of a partition at or after a timestamp.
 
+import type { LoopShare } from '#base/async/loop-share'
+import type { Sliced, Slicer } from '#base/async/slicer'
 import { isPlatformError } from '#base/error'
-import type { LoopShare } from '#base/pace/loop-share'
-import type { Sliced, Slicer } from '#base/pace/slicer'
 import type { Compression } from '#base/port/compression'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'

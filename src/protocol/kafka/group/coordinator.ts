@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // The group coordinator: loads and unloads groups and expires their offsets. A group stays with the node that claimed it while that
 // node is live, and otherwise moves to `Brokers.pick` (D-880).
+
+import { PeriodicTask } from '#base/async/periodic-task'
+import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { PeriodicTask } from '#base/pace/rounds'
-import { inTurns } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
 import type { Brokers } from '../cluster/brokers.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
-import { type GroupHost, LoadedGroup } from './held-group.ts'
+import { type GroupHost, LoadedGroup } from './loaded-group.ts'
 import { GROUP_ID_BYTES_MAX } from './store/group-keys.ts'
 import { GroupStore, type StoredClaim } from './store/group-store.ts'
 

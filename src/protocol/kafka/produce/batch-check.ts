@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates a produced batch, including compressed records (D-830), and extracts the fields that the log needs.
 
+import type { Sliced } from '#base/async/slicer'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Sliced } from '#base/pace/slicer'
 import type { Ports } from '#base/port/ports'
 import { NO_PRODUCER, type PackedFields } from '#contract/record/packed-record'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'

@@ -2,13 +2,13 @@
 // Produce: validates each batch and appends it unchanged to its partition's log. Batches are acknowledged on commit, regardless of
 // `acks`. A connection's requests are appended in order, even when one waits for a topic, a log or an alarm.
 
+import { sleep } from '#base/async/sleep'
+import { Slicer } from '#base/async/slicer'
+import { inTurns } from '#base/async/turns'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
-import { sleep } from '#base/pace/sleep'
-import { Slicer } from '#base/pace/slicer'
-import { inTurns } from '#base/pace/turns'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
-import type { ClusterLiveness } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'
@@ -17,7 +17,7 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
 import type { Call, Caller } from '../service.ts'
 import { hasPartition, type KafkaTopic, type KafkaTopics } from '../topic/topic.ts'
-import type { AlarmGate } from './alarm-hold.ts'
+import type { AlarmGate } from './alarm-gate.ts'
 import { admitBatch, producerSequenceOf } from './batch-check.ts'
 import {
   BatchRefusal,

@@ -2,8 +2,8 @@
 // Kafka batches as the messages that MQTT subscribers and connectors get: the value is the payload, at QoS 1 and never retained.
 
 import { must } from '#base/assert'
+import type { Sliced } from '#base/async/slicer'
 import { isPlatformError, messageOf } from '#base/error'
-import type { Sliced } from '#base/pace/slicer'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
@@ -11,9 +11,9 @@ import type { KeepsMessage, PackedFormat, Remainder, Unpacked } from '#contract/
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { ATTRIBUTE, PUBLISHER_NONE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { compactBatch } from './compact-batch.ts'
 import { openRecords } from './kafka-record-cursor.ts'
 import { isUtf8, propertiesOf } from './property-mapping.ts'
-import { compactBatch } from './thin-batch.ts'
 
 export type FormatPorts = Pick<Ports, 'clock' | 'compression' | 'logger' | 'metrics'>
 

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Steps over the records of a Kafka batch, and over the headers of each, without allocating. `kafka-batch` has the grammar.
+
+import type { Sliced } from '#base/async/slicer'
 import { SLICE_BYTES } from '#base/compression/output'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Sliced } from '#base/pace/slicer'
 import type { Compression } from '#base/port/compression'
 import { type DecompressOptions, decompress } from './compression/decompress.ts'
 import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, codecOf, KAFKA_HEADER_BYTES, readInt64 } from './kafka-batch.ts'

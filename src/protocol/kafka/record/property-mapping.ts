@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Maps MQTT message properties to Kafka record headers and back (D-834).
 
+import type { Sliced } from '#base/async/slicer'
 import { SLICE_BYTES } from '#base/compression/output'
-import type { Sliced } from '#base/pace/slicer'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
 import type { Header } from './kafka-batch-writer.ts'

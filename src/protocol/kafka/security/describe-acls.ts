@@ -2,9 +2,9 @@
 // DescribeAcls: shows superusers the ACL rules that Kafka's model can express. Rule order and rules with other conditions are omitted
 // (D-855).
 
+import { inTurns } from '#base/async/turns'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import type { RuleRow } from '#base/config/security-table'
-import { inTurns } from '#base/pace/turns'
 import type { Clock } from '#base/port/clock'
 import { IMPLIED_QOS } from '#broker'
 import { api, type RequestOf } from '../codec/api.ts'
@@ -12,7 +12,7 @@ import { int8, int16, int32, list, nullableString, string } from '../codec/field
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { ELEMENTS_MAX } from '../codec/wire-reader.ts'
 import { type Service, serve } from '../service.ts'
-import { CONSUMER_GROUP } from './rule-rights.ts'
+import { CONSUMER_GROUP } from './acl-permissions.ts'
 
 const ANY = 1
 const RESOURCE = Object.freeze({ topic: 2, group: 3 })

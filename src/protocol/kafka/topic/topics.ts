@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // This node's cache of stored topics and configured views. Also runs with Kafka disabled, since every replica applies its topic's
 // retention.
+
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import type { TopicRow } from '#base/config/topic-table'
-import { PeriodicTask } from '#base/pace/rounds'
 import type { LogDescription, LogId, PartitionName } from '#contract/client/engine-client'
 import type { KafkaContext } from '../context.ts'
 import { OrphanLogs } from './orphan-logs.ts'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The MQTT codec: bytes to values and back. No session, no clock.
 
+export { BufferPool } from './buffer-pool.ts'
 export { LARGE_PAYLOAD_BYTES_MIN, LargePayloads, QueuedPayloads } from './large-payloads.ts'
 export {
   type AckType,
@@ -18,8 +19,7 @@ export {
   type UnsubscribePacket,
   type UserProperty,
 } from './packet.ts'
-export { summarizePackets } from './packet-sight.ts'
-export { ProtocolViolation, VIOLATION } from './problem.ts'
+export { summarizePackets } from './packet-summary.ts'
 export { PropertyCursor } from './property.ts'
 export { PacketReader, READER_LIMITS, type ReaderLimits } from './read/reader.ts'
 export { connackReturnCode, isFailure, REASON, RETURN_CODE, subackReturnCode } from './reason-code.ts'
@@ -36,6 +36,6 @@ export {
   prepareReplies,
   type ReplyNotes,
 } from './reply.ts'
-export { BufferPool } from './spare-buffers.ts'
 export { traceparentIn, withTraceparent } from './trace-property.ts'
+export { ProtocolViolation, VIOLATION } from './violation.ts'
 export { type EncodedPublish, encodePublish, encodePublishHead, OutgoingPublish, PacketWriter } from './writer.ts'

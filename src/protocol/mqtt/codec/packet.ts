@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decoded client packets, and the interface of their handler.
 import type { ExpirySeconds, Will } from '#contract/record/session'
-import type { ProtocolViolation } from './problem.ts'
+import type { ProtocolViolation } from './violation.ts'
 
 /** Protocol levels: MQTT 3.1, 3.1.1 and 5.0. */
 export type ProtocolVersion = 3 | 4 | 5

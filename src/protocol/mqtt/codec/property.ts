@@ -3,9 +3,10 @@
 //
 //   section  := length varint | property*
 //   property := identifier u8 | value          value: u8, u16, u32, varint, text, binary, or a pair of texts
-import { type ProtocolViolation, VIOLATION } from './problem.ts'
+
 import { hasWildcardByte, isText } from './text.ts'
 import { readVariableInteger, variableIntegerSize } from './variable-integer.ts'
+import { type ProtocolViolation, VIOLATION } from './violation.ts'
 
 /** Identifiers of the properties that clients send. */
 export const PROPERTY = Object.freeze({

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates MQTT strings and topic names on their bytes, before decoding.
-import { type ProtocolViolation, VIOLATION } from './problem.ts'
+import { type ProtocolViolation, VIOLATION } from './violation.ts'
 
 const SLASH = 0x2f
 const PLUS = 0x2b

@@ -3,9 +3,9 @@
 //
 // Properties of a PUBLISH, MQTT 5:  subscription identifier* | [message expiry interval] | [topic alias] | [user property 'offset'] | headers as they were received
 import { ByteCopier, copyBytes } from '#base/binary/byte-copier'
+import type { BufferPool } from './buffer-pool.ts'
 import { type AckType, PACKET, type ProtocolVersion } from './packet.ts'
 import { PROPERTY } from './property.ts'
-import type { BufferPool } from './spare-buffers.ts'
 import { VARIABLE_INTEGER_MAX, variableIntegerSize, writeVariableInteger } from './variable-integer.ts'
 
 const EMPTY = Buffer.alloc(0)

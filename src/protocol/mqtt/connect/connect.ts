@@ -9,8 +9,8 @@ import type { MqttContext } from '../context.ts'
 import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
-import { openOwnSession } from './session-claim.ts'
-import { resumeSession } from './take-up.ts'
+import { resumeSession } from './resume-session.ts'
+import { openOwnSession } from './session-ownership.ts'
 
 /** The result of an accepted CONNECT. */
 export interface Accepted {

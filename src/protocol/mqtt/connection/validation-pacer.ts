@@ -2,7 +2,7 @@
 // Time-slices a connection's schema validation. Each payload has a work budget, but one chunk can hold hundreds of payloads.
 import type { PacketReader } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
-import type { InboundLimits } from './intake-limits.ts'
+import type { InboundLimits } from './inbound-limits.ts'
 
 const SLICE_MS = 10
 

@@ -2,7 +2,7 @@
 // The sessions connected to this node, by client id. Serializes concurrent connections with the same id.
 
 import type { DeliverySample } from '#broker'
-import type { RetentionHoldSink } from '#contract/client/claims'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { SessionUser } from '#contract/record/session'
 
 /** What the registry needs of a session. */

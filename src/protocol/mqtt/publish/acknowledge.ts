@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // PUBACK, PUBREC, PUBREL and PUBCOMP from the client (MQTT 5 sections 3.4 to 3.7, 4.3).
 import { type AckType, isFailure, PACKET, REASON } from '../codec/index.ts'
-import { settleRelease } from '../session/publish-answers.ts'
+import { settleRelease } from '../session/publish-acks.ts'
 import type { SessionCore } from '../session/session-core.ts'
 
 /**

@@ -4,7 +4,7 @@ import type { LogId } from '#contract/client/engine-client'
 import { DELAYED_LOG } from '#messaging'
 import { PACKET, type PublishView, REASON } from '../codec/index.ts'
 import type { Destination } from '../session/destination.ts'
-import { drainInbound } from '../session/publish-answers.ts'
+import { drainInbound } from '../session/publish-acks.ts'
 import { logRefusedMessage } from '../session/refused-message.ts'
 import type { SessionCore } from '../session/session-core.ts'
 

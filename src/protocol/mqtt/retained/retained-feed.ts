@@ -12,7 +12,7 @@ import type { MetaClient, RetainedReader, RetainedValue } from '#contract/client
 import { positionIn } from '#contract/record/positions'
 import type { Subscription } from '#contract/record/session'
 import { type LogSet, type ShardStore, startPositionIn } from '#messaging'
-import type { FeedScheduler } from './feed-turns.ts'
+import type { FeedScheduler } from './feed-scheduler.ts'
 import type { TouchedTopics } from './touched-topics.ts'
 
 export interface RetainedOutlet {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a session's SUBSCRIBE and UNSUBSCRIBE packets in order. Each waits for the disk or other nodes, and many clients send one
 // packet per filter, so consecutive packets of one kind are batched (D-519).
-import type { LoopShare } from '#base/pace/loop-share'
+import type { LoopShare } from '#base/async/loop-share'
 
 /** Maximum filters in a batch of several packets, which is handled in one event-loop turn. */
 const BATCH_FILTERS_MAX = 128

@@ -2,13 +2,13 @@
 // The state of a connected session, and the delivery of messages to its client. Incoming packets are handled in the files named after
 // them.
 
+import { sleep } from '#base/async/sleep'
 import { LazyMap } from '#base/collection/lazy-map'
-import { sleep } from '#base/pace/sleep'
 import { type Access, DeliverySample } from '#broker'
-import type { RetentionHoldSink } from '#contract/client/claims'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import { exactly, type Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Cursor, Session, Subscription } from '#contract/record/session'
 import {
@@ -36,8 +36,8 @@ import { ChangeQueue } from './change-queue.ts'
 import type { DestinationCache } from './destination.ts'
 import { reportExpired, reportMissed, reportQueueFull, reportRemoved } from './dropped-messages.ts'
 import type { Link } from './link.ts'
-import { acknowledgePublish } from './publish-answers.ts'
-import { reportConnectedHolds } from './session-claims.ts'
+import { acknowledgePublish } from './publish-acks.ts'
+import { reportConnectedHolds } from './retention-holds.ts'
 import { SessionCursors } from './session-cursors.ts'
 import { SessionFeeds } from './session-feeds.ts'
 import { SessionReplays } from './session-replays.ts'

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Log replication on the leader: tracks each replica's progress, advances the commit index, and sends missing entries.
 import { assert, must } from '#base/assert'
-import { isBrokerNode } from '#base/broker-node'
+import { isBrokerNode } from '#base/node-kind'
 import { membersOf } from '../conf-change.ts'
 import { entryCostBytes, type RaftLog } from '../log.ts'
 import { AcknowledgedMarks } from '../log-lost.ts'

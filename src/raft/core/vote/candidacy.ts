@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Leader election: when a replica campaigns, and how it handles votes and pre-votes.
-import type { Respond } from '../answer.ts'
+
 import type { RaftLog } from '../log.ts'
 import type { Membership } from '../membership.ts'
 import {
@@ -13,6 +13,7 @@ import {
   type VoteResponse,
 } from '../message.ts'
 import type { Outbox } from '../outbox.ts'
+import type { Respond } from '../response.ts'
 import type { Election } from './election.ts'
 import type { LogEnd, VoteGuard } from './vote-guard.ts'
 

@@ -3,9 +3,9 @@
 // and one fsync per batch (D1, D7). See frame.ts for the format, check/recover.ts for recovery, and docs/decisions/log-files.md for
 // the reasons.
 import { assert, must } from '#base/assert'
+import type { Semaphore } from '#base/async/semaphore'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Semaphore } from '#base/pace/slots'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Entry, GroupId, LogIndex, Term } from '../../core/message.ts'

@@ -2,7 +2,7 @@
 // Reads byte ranges of entries, coalesced into few disk reads. The caller verifies them with its own checksums.
 import { must } from '#base/assert'
 import type { EntryPiece } from '../../log-store.ts'
-import { corruptLogError } from './damage.ts'
+import { corruptLogError } from './corruption.ts'
 import type { GroupLog } from './group-table.ts'
 import type { SegmentRange } from './index/group-entries.ts'
 import type { IndexPages } from './index/index-pages.ts'

@@ -5,7 +5,7 @@
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { Entry, LogIndex } from '../../core/message.ts'
-import { corruptLogError } from './damage.ts'
+import { corruptLogError } from './corruption.ts'
 import { entryKindOf, type LogPosition } from './frame.ts'
 import type { GroupLog } from './group-table.ts'
 import type { SegmentRange } from './index/group-entries.ts'

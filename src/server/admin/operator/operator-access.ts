@@ -4,10 +4,10 @@
 //   Authorization: Bearer token    Authorization: Bearer key-name ':' secret    Authorization: Basic base64(key-name ':' secret)
 //   token := base64url(JSON {"name", "revision", "expires": seconds since 1970}) '.' base64url(HMAC-SHA256)
 import { z } from 'zod'
+import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { sleep } from '#base/pace/sleep'
 import { formatStoredPassword, hashWithScrypt, parseStoredPassword, SALT_BYTES, verifyPassword } from '#base/password'
 import type { LogFields } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'

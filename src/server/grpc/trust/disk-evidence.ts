@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides from a handshake whether either node runs on an empty, stale or foreign disk, and whether this node must stop. A node that
 // has lost its votes or log must not take part in Raft (D-050).
-import { isBrokerNode } from '#base/broker-node'
+import { isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 
 /** What a node durably remembers of one peer. */

@@ -2,9 +2,9 @@
 // The `peers` file: this node's lineage and boot epoch, and its peers' disks and addresses. It has two lines, `Content` as JSON and
 // that line's CRC-32C in hexadecimal, and is replaced atomically.
 
-import { isBrokerNode } from '#base/broker-node'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isBrokerNode } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { NodeId } from '#base/port/peer-transport'

@@ -2,12 +2,12 @@
 // Decides which peers to accept, for both incoming and outgoing connections. A peer must belong to the same cluster, run on the disk
 // recorded for it, and be its newest incarnation.
 import { must } from '#base/assert'
-import { isBrokerNode } from '#base/broker-node'
-import { type ClusterGroupCounts, findCountMismatch } from '#base/config/shared-numbers'
+import { type ClusterGroupCounts, findCountMismatch } from '#base/config/group-counts'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
-import { lostNodeAdvice } from '#base/replacement'
+import { lostNodeAdvice } from '#base/recovery-advice'
 import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
 import { compareDisks, type DiskEvidence, type DiskVerdict, UNKNOWN_PEER } from './disk-evidence.ts'

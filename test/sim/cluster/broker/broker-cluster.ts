@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The nodes of a cluster that serves MQTT clients: who runs, who leads, where clients connect, and since when nothing has disturbed them.
-import { isBrokerNode } from '#base/broker-node'
+import { isBrokerNode } from '#base/node-kind'
 import type { NodeId, PeerTransport } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { runCtl } from '#cli'

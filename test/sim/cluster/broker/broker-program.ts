@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node of a cluster: production's composition, on a simulated transport and simulated calls.
 import { must } from '#base/assert'
-import { BROKER_NODES_FROM, isBrokerNode } from '#base/broker-node'
 import { loadConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
 import { fitToDisk } from '#base/disk-limits'
+import { BROKER_NODES_FROM, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import { EngineService } from '#engine'

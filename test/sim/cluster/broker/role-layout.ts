@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which roles the nodes of a simulated cluster have. Layouts come from a random stream of their own, so a seed draws the same faults and clients with or without one.
-import { isBrokerNode } from '#base/broker-node'
+import { isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { SimRandom } from '../../world/random.ts'
 import type { BrokerConfiguration } from './broker-configuration.ts'

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { environmentName } from '#base/config/environment'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { type Config, keysOf, SCHEMA, tablesOf } from '#base/config/schema'
 import { nearest } from '#base/config/text/nearest'
-import { canonicalName } from '#base/config/text/plain'
+import { canonicalName } from '#base/config/text/normalize'
 import { renderEffective } from '#base/config/text/render'
 
 const file = (text: string) => ({ name: 'c.toml', text, table: parse(text) })

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { renderEffective } from '#base/config/text/render'
 
 const META = 'roles = ["meta"]\n'

@@ -2,9 +2,9 @@
 // What a join token stands for in the configuration.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { formatConfigError } from '#base/config/config-error'
 import { formatJoinToken, readJoinToken } from '#base/config/join-token'
 import { loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 
 const token = { id: 'one', endsMs: 1000, key: Buffer.alloc(32, 7), members: [{ node: 1, address: '10.0.0.1:1228' }] }
 const TEXT = formatJoinToken(token)

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { closedListeners, DEFAULT_ADMISSION, type ListenerSettings, listenersOf } from '#base/config/listener'
 import { loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import type { Config } from '#base/config/schema'
 
 const load = (text: string) => loadConfig({ file: { name: 'c', text, table: parse(text) } })

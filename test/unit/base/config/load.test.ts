@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { environmentName } from '#base/config/environment'
 import { type ConfigFile, type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { type Config, keysOf, SCHEMA } from '#base/config/schema'
 
 const file = (text: string): ConfigFile => ({ name: 'config.toml', text, table: parse(text) })

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 
 function load(text: string): LoadedConfig {

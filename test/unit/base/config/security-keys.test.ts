@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { type LoadedConfig, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { planReload } from '#base/config/reload'
 import { renderEffective } from '#base/config/text/render'
 

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parse } from 'smol-toml'
+import { formatConfigError } from '#base/config/config-error'
 import { duration, integer, optional, tables } from '#base/config/key'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { readTables } from '#base/config/read-tables'
 import { renderEffective } from '#base/config/text/render'
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { formatConfigError } from '#base/config/config-error'
 import { loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { readTopicTable } from '#base/config/topic-table'
 
 const problemsOf = (table: Readonly<Record<string, unknown>>): readonly string[] => {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { formatJoinToken } from '#base/config/join-token'
 import { keysOf, SCHEMA, snakeCase, tablesOf } from '#base/config/schema'
 import { CryptoRandom } from '#runtime'
-import { generateJoinToken } from '../../../../src/server/grpc/trust/join-office.ts'
+import { generateJoinToken } from '../../../../src/server/grpc/trust/join-service.ts'
 
 export const MARKER = 'Marker4711Marker4711Marker4711ab'
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { formatConfigError } from '#base/config/config-error'
 import { type ConfigLayers, loadConfig } from '#base/config/load'
-import { formatConfigError } from '#base/config/problem'
 import { listEffective, renderEffective } from '#base/config/text/render'
-import { explainSyntaxError } from '#base/config/text/toml-fault'
+import { explainSyntaxError } from '#base/config/text/toml-error'
 import { maskUrl } from '#base/secret/mask'
 import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import { fillSecrets, hasMistypedReference } from '#base/secret/reference'

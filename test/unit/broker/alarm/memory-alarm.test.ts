@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import { HeapBudget } from '../../../../src/broker/alarm/heap-room.ts'
+import { HeapBudget } from '../../../../src/broker/alarm/heap-budget.ts'
 import { MemoryAlarm } from '../../../../src/broker/alarm/memory-alarm.ts'
 import { HandClock } from '../../hand-clock.ts'
 

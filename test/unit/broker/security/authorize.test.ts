@@ -5,7 +5,7 @@ import { loadConfig } from '#base/config/load'
 import { Access } from '../../../../src/broker/security/access.ts'
 import { AccessList } from '../../../../src/broker/security/access-list.ts'
 import { authorize, type ResourceKind } from '../../../../src/broker/security/authorize.ts'
-import { CONSUMER_GROUP } from '../../../../src/protocol/kafka/security/rule-rights.ts'
+import { CONSUMER_GROUP } from '../../../../src/protocol/kafka/security/acl-permissions.ts'
 
 const QUEUE: ResourceKind = { prefix: '$test/queue/' }
 const rule = (permission: string, action: string, topic: string) => ({ permission, action, topics: [topic] })

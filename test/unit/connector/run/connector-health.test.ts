@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Definition } from '../../../../src/connector/definition/definition.ts'
 import { deliveryProblems, lagProblems } from '../../../../src/connector/run/connector-health.ts'
-import type { ConnectorStats } from '../../../../src/connector/run/keeper.ts'
+import type { ConnectorStats } from '../../../../src/connector/run/connector-supervisor.ts'
 
 const keeperWith = (figures: Partial<ConnectorStats>) => ({
   problem: undefined,

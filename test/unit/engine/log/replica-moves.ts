@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { FilterSet } from '../../../../src/engine/log/read/filter-set.ts'
 import { positionAt } from '../../../../src/engine/log/read/time-index.ts'
-import { Backfill, type FullReplica } from '../../../../src/engine/log/replica/filling.ts'
+import { Backfill, type FullReplica } from '../../../../src/engine/log/replica/backfill.ts'
 import { GROUP, type Replica, type StripeCluster } from './stripe-cluster.ts'
 
 export async function order(cluster: StripeCluster, holding: 'newest' | 'filling', node = 4): Promise<void> {

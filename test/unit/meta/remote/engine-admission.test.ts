@@ -2,7 +2,7 @@
 // Admission of engines against a model of the cluster in which the reply to any write can be lost.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerIdAfter, isBrokerNode } from '#base/broker-node'
+import { brokerIdAfter, isBrokerNode } from '#base/node-kind'
 import type { KvItem } from '#contract/client/kv-client'
 import { PROGRAM_VERSION } from '../../../../src/meta/program-version.ts'
 import { type AdmissionAccess, admitEngine, type JoiningEngine } from '../../../../src/meta/remote/engine-admission.ts'

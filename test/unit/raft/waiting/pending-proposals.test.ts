@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Entry } from '../../../../src/raft/core/message.ts'
-import { PendingProposals } from '../../../../src/raft/waiting/pending-proposals.ts'
+import { PendingProposals } from '../../../../src/raft/pending-proposals.ts'
 import { Outcomes } from '../fakes.ts'
 
 const entry = (index: number, term: number): Entry => ({ index, term, kind: 'normal', data: Buffer.alloc(0) })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { START_NONE } from '../../../../src/raft/core/message.ts'
-import { WritePipeline, type WritingGroup } from '../../../../src/raft/writing/write-pipeline.ts'
+import { WritePipeline, type WritingGroup } from '../../../../src/raft/write-pipeline.ts'
 import { FakeLogStore, fakePorts, settled } from '../fakes.ts'
 
 test('a group that begins while others are written is durable only with the next write', async () => {

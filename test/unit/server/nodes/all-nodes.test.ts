@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { LiveFeed } from '#base/async/live-feed'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { LiveFeed } from '#base/pace/live-feed'
 import { AllNodes } from '#server'
 import { HandClock } from '../../hand-clock.ts'
 import { NodeHub } from './node-hub.ts'

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The disk cache: a few append-only files, evicted whole in LRU order (D-932). The index is in memory only, so nothing is synced and
 // startup deletes the files. Disk errors surface as cache misses.
+
+import { Semaphore } from '#base/async/semaphore'
 import { ignoreFailure, isPlatformError } from '#base/error'
-import { Semaphore } from '#base/pace/slots'
 import type { Clock } from '#base/port/clock'
 import type { Disk, DiskFile } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
-import { Mutex } from '../../../log/care/exclusive.ts'
+import { Mutex } from '../../../log/maintenance/mutex.ts'
 
 /** The owner of a byte range in a cache file. */
 export interface CacheEntry {

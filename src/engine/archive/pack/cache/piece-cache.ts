@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A shared cache of verified, decoded pieces. Concurrent requests for a piece share one load.
-import type { LoopShare } from '#base/pace/loop-share'
+import type { LoopShare } from '#base/async/loop-share'
 import { corruptPack, type Piece } from '../format/pack-directory.ts'
 import type { Decoded } from '../format/piece-codec.ts'
 import type { PackMetrics } from '../pack-metrics.ts'

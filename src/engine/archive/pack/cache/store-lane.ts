@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Concurrency limits for one archive store. Limits are per store, so a hung store blocks no other.
+
+import { Semaphore } from '#base/async/semaphore'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { Semaphore } from '#base/pace/slots'
 import type { ByteRange, PackStore } from '#contract/client/pack-store'
 import type { PackMetrics } from '../pack-metrics.ts'
 

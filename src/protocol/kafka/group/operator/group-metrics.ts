@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Gauges of the groups that this node coordinates. They are measured in rounds, so a scrape only copies numbers.
+
+import { LoopShare } from '#base/async/loop-share'
+import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
-import { LoopShare } from '#base/pace/loop-share'
-import { PeriodicTask } from '#base/pace/rounds'
 import type { LabelledValue } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
 import type { Coordinator } from '../coordinator.ts'

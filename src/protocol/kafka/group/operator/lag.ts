@@ -2,7 +2,7 @@
 // Consumer lag.
 import type { Ends, PartitionEnds } from '../../fetch/partition-ends.ts'
 import type { KafkaTopic, KafkaTopics } from '../../topic/topic.ts'
-import type { LoadedGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
 
 /** Computes lag for many groups, reading each topic's offsets once. Methods reject if a log read fails. */
 export class LagCalculator {

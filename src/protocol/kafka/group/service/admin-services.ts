@@ -4,11 +4,11 @@ import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { GROUP_OPERATIONS, OPERATIONS_OMITTED } from '../../topic/request/operations.ts'
-import type { LoadedGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
 import { assignorOf, memberViews, namedPartitions } from '../member-views.ts'
 import { CONSUMER_GROUP_DESCRIBE, DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from '../message/admin-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupDeps } from './group-side.ts'
+import type { GroupDeps } from './group-deps.ts'
 
 type Described = ResponseOf<typeof DESCRIBE_GROUPS>['groups'][number]
 type ConsumersDescribed = ResponseOf<typeof CONSUMER_GROUP_DESCRIBE>['groups'][number]

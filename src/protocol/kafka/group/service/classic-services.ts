@@ -5,9 +5,9 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, type Caller, type Service, serve } from '../../service.ts'
 import type { ClassicGroup } from '../core/classic-group.ts'
 import { type Join, type JoinResult, joinError, type SyncResult, syncError } from '../core/classic-member.ts'
-import type { LoadedGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
 import { HEARTBEAT, JOIN_GROUP, LEAVE_GROUP, SYNC_GROUP } from '../message/member-messages.ts'
-import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-side.ts'
+import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-deps.ts'
 
 /** Maximum length of the client or instance id that prefixes a member id. */
 const ID_PREFIX_MAX = 200

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsumerGroupHeartbeat: how KIP-848 members join, stay in and leave a group.
+
+import { LoopShare } from '#base/async/loop-share'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
-import { LoopShare } from '#base/pace/loop-share'
 import { LinearRegex } from '#base/text/linear-regex'
 import type { RequestOf, ResponseOf } from '../../codec/api.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
@@ -9,9 +10,9 @@ import { type Call, type Caller, type Service, serve } from '../../service.ts'
 import { ASSIGNORS } from '../core/assignors.ts'
 import { EPOCH, type Matches } from '../core/consumer-member.ts'
 import { listPartitions, partitionSetOf } from '../core/partition-set.ts'
-import type { LoadedGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
 import { CONSUMER_GROUP_HEARTBEAT } from '../message/member-messages.ts'
-import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-side.ts'
+import { asMember, type GroupDeps, hostOfMember, logRejection, randomId } from './group-deps.ts'
 
 type Request = RequestOf<typeof CONSUMER_GROUP_HEARTBEAT>
 type Response = ResponseOf<typeof CONSUMER_GROUP_HEARTBEAT>

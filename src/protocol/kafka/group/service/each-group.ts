@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Bounded concurrency for requests that address many groups.
 
-import { sleep } from '#base/pace/sleep'
-import { inTurns } from '#base/pace/turns'
-import type { GroupDeps } from './group-side.ts'
+import { sleep } from '#base/async/sleep'
+import { inTurns } from '#base/async/turns'
+import type { GroupDeps } from './group-deps.ts'
 
 const CONCURRENCY = 64
 

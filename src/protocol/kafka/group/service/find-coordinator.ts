@@ -6,7 +6,7 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { FIND_COORDINATOR } from '../message/member-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupDeps } from './group-side.ts'
+import type { GroupDeps } from './group-deps.ts'
 
 type Found = NonNullable<ResponseOf<typeof FIND_COORDINATOR>['coordinators']>[number]
 

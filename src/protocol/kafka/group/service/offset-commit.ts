@@ -6,9 +6,9 @@ import { type Caller, type Service, serve } from '../../service.ts'
 import type { KafkaTopic } from '../../topic/topic.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import { OFFSET_METADATA_BYTES_MAX } from '../core/offset-table.ts'
-import type { LoadedGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
 import { OFFSET_COMMIT } from '../message/offset-messages.ts'
-import { type GroupDeps, logRejection } from './group-side.ts'
+import { type GroupDeps, logRejection } from './group-deps.ts'
 import { knowsAll, refreshTopics } from './named-topics.ts'
 
 type Request = RequestOf<typeof OFFSET_COMMIT>

@@ -5,10 +5,10 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { hasPartition } from '../../topic/topic.ts'
 import type { CommittedOffset } from '../core/offset-table.ts'
-import type { LoadedGroup } from '../held-group.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
 import { OFFSET_DELETE, OFFSET_FETCH } from '../message/offset-messages.ts'
 import { forEachGroup } from './each-group.ts'
-import type { GroupDeps } from './group-side.ts'
+import type { GroupDeps } from './group-deps.ts'
 import { refreshTopics } from './named-topics.ts'
 
 type GroupRequest = RequestOf<typeof OFFSET_FETCH>['groups'][number]

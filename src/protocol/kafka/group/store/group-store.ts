@@ -7,7 +7,6 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { KvAction, KvClient, KvItem, KvRangeRequest, KvReadOptions, KvRevision } from '#contract/client/kv-client'
 import type { OffsetBlock } from '../core/offset-table.ts'
-import { WRITE_ACTIONS_MAX, WRITE_BYTES_MAX, WriteBatcher } from './gathered-writes.ts'
 import { decodeHead, decodeMembers, decodeOffsets, encodeHead, encodeMembers, encodeOffsets, type StoredMembers } from './group-codec.ts'
 import {
   allClaims,
@@ -22,6 +21,7 @@ import {
   spanOf,
   statePrefix,
 } from './group-keys.ts'
+import { WRITE_ACTIONS_MAX, WRITE_BYTES_MAX, WriteBatcher } from './write-batcher.ts'
 
 export interface ClaimedGroup {
   readonly record: GroupRecord

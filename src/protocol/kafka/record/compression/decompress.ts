@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The codecs of Kafka's batches. Consumers get a batch as its producer has compressed it, unless compaction has taken records out of it.
 
+import { awaited, LARGE, type Sliced } from '#base/async/slicer'
 import { LARGE_BYTES, Output, SLICE_BYTES, undecodable } from '#base/compression/output'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { awaited, LARGE, type Sliced } from '#base/pace/slicer'
 import type { Compression } from '#base/port/compression'
 import { decodeLz4 } from './lz4.ts'
 import { decodeSnappy } from './snappy.ts'

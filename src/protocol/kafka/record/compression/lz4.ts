@@ -5,8 +5,8 @@
 //   block    := length u32, whose highest bit says that it is not compressed | sequence* | [checksum u32]
 //   sequence := token u8 | more literal length | literals | distance u16 | more repeated length          the last one ends after its literals
 
+import type { Sliced } from '#base/async/slicer'
 import { type Output, requireBytes, undecodable } from '#base/compression/output'
-import type { Sliced } from '#base/pace/slicer'
 import { xxh32 } from './xxhash.ts'
 
 const MAGIC = 0x184d2204

@@ -3,9 +3,9 @@
 //
 //   xerial := 0x82 "SNAPPY" 0x00 | version i32 | compatible version i32 | (length u32 big-endian, block)*
 
+import type { Sliced } from '#base/async/slicer'
 import { type Output, requireBytes } from '#base/compression/output'
 import { decodeSnappyBlock } from '#base/compression/snappy-block'
-import type { Sliced } from '#base/pace/slicer'
 
 const XERIAL_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1')
 const XERIAL_HEADER_BYTES = 16

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // xxHash with seed 0: the checksums of LZ4 frames (XXH32) and Zstandard frames (XXH64).
+
+import type { Sliced } from '#base/async/slicer'
 import { SLICE_BYTES } from '#base/compression/output'
-import type { Sliced } from '#base/pace/slicer'
 
 const [P1, P2, P3, P4, P5] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f, 0x165667b1]
 const [Q1, Q2, Q3, Q4, Q5] = [0x9e3779b185ebca87n, 0xc2b2ae3d27d4eb4fn, 0x165667b19e3779f9n, 0x85ebca77c2b2ae63n, 0x27d4eb2f165667c5n]

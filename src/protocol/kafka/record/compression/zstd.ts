@@ -5,8 +5,8 @@
 //   frame := magic u32 | descriptor u8 | [window u8] | [dictionary] | [content size] | block+ | [checksum u32]
 //   block := u24 (is last: 1 bit, kind: 2 bits, size) | bytes as they are, or one byte to repeat, or literals and sequences
 
+import type { Sliced } from '#base/async/slicer'
 import { type Output, requireBytes, undecodable } from '#base/compression/output'
-import type { Sliced } from '#base/pace/slicer'
 import { xxh64Low } from './xxhash.ts'
 import { BackwardBits } from './zstd-bits.ts'
 import { type FseLimits, FseTable, readFseTable, tableOfOne } from './zstd-fse.ts'

@@ -8,7 +8,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { Refusal } from '../refusal.ts'
 import type { SettingChange } from '../setting/topic-settings.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 import { brokerSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // CreateTopics and CreatePartitions.
-import { mapInTurns } from '#base/pace/turns'
+import { mapInTurns } from '#base/async/turns'
 import { api, type RequestOf } from '../../codec/api.ts'
 import { array, bool, int8, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
@@ -8,7 +8,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { isRestricted, type Service, serve } from '../../service.ts'
 import { notAuthorized, Refusal } from '../refusal.ts'
 import { checkName, type NewTopic } from '../topic-changes.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 
 /** Requests the default partition count or replication factor. */

@@ -7,7 +7,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { hasPolicy } from '../setting/topic-settings.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import { authorizeManage } from './outcomes.ts'
 
 export const DELETE_RECORDS = api(

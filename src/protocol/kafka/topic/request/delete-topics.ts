@@ -7,7 +7,7 @@ import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type KafkaPermissions, type Service, serve } from '../../service.ts'
 import { Refusal, unknownTopicId } from '../refusal.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import type { Topics } from '../topics.ts'
 import { authorizeManage, eachOnce, errorOf } from './outcomes.ts'
 

@@ -5,7 +5,7 @@ import { array, bool, int8, int16, int32, int64, list, nullableList, nullableStr
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import { type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
-import { controllerOf, type TopicDeps } from '../topic-side.ts'
+import { controllerOf, type TopicDeps } from '../topic-deps.ts'
 import type { KnownTopic } from '../topics.ts'
 import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED } from './operations.ts'
 

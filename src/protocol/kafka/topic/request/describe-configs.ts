@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeConfigs, of topics, of groups and of this broker.
-import { inTurns, mapInTurns } from '#base/pace/turns'
+import { inTurns, mapInTurns } from '#base/async/turns'
 import { api } from '../../codec/api.ts'
 import { bool, int8, int16, int32, list, nullableArray, nullableString, string } from '../../codec/field.ts'
 import { type Caller, type Service, serve } from '../../service.ts'
 import { notAuthorized, orTimeout, Refusal, unknownTopic } from '../refusal.ts'
-import { type DescribedSetting, SOURCE } from '../setting/shown-settings.ts'
+import { type DescribedSetting, SOURCE } from '../setting/setting-describer.ts'
 import { checkName } from '../topic-changes.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import { errorOf } from './outcomes.ts'
 import { brokerSettings, groupSettings, keyOfResource, RESOURCE, type Resource, unknownResource } from './resource.ts'
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // DescribeProducers: the idempotent producers that partitions remember.
-import { LoopShare } from '#base/pace/loop-share'
+import { LoopShare } from '#base/async/loop-share'
 import { api, type ResponseOf } from '../../codec/api.ts'
 import { array, int16, int32, int64, list, nullableString, string } from '../../codec/field.ts'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
@@ -8,7 +8,7 @@ import { CHANGES_MAX } from '../../codec/wire-reader.ts'
 import { type Service, serve } from '../../service.ts'
 import { excerpt, notAuthorized, orTimeout, Refusal } from '../refusal.ts'
 import { hasPartition } from '../topic.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import { errorOf } from './outcomes.ts'
 
 export const DESCRIBE_PRODUCERS = api(

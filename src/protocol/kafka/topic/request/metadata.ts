@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Metadata: lists brokers and partition leaders, and auto-creates topics if both client and configuration allow it.
 
-import { sleep } from '#base/pace/sleep'
-import { inTurns, mapInTurns } from '#base/pace/turns'
+import { sleep } from '#base/async/sleep'
+import { inTurns, mapInTurns } from '#base/async/turns'
 import { withLiveBrokers } from '../../cluster/brokers.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
 import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
@@ -10,7 +10,7 @@ import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, isRestricted, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
 import { checkName } from '../topic-changes.ts'
-import { controllerOf, type TopicDeps } from '../topic-side.ts'
+import { controllerOf, type TopicDeps } from '../topic-deps.ts'
 import type { KnownTopic } from '../topics.ts'
 import { CLUSTER_OPERATIONS, OPERATIONS_OMITTED, topicOperations } from './operations.ts'
 

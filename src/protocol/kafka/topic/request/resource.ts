@@ -3,8 +3,8 @@
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
 import type { Caller } from '../../service.ts'
 import { excerpt, Refusal } from '../refusal.ts'
-import type { DescribedSetting } from '../setting/shown-settings.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { DescribedSetting } from '../setting/setting-describer.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 
 export const RESOURCE = Object.freeze({ topic: 2, broker: 4, brokerLogger: 8, group: 32 } as const)
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The requests about topics, their settings and the cluster.
 import type { Service } from '../../service.ts'
-import type { TopicDeps } from '../topic-side.ts'
+import type { TopicDeps } from '../topic-deps.ts'
 import { alterConfigsService, incrementalAlterConfigsService } from './alter-configs.ts'
 import { createPartitionsService, createTopicsService } from './create-topics.ts'
 import { deleteRecordsService } from './delete-records.ts'

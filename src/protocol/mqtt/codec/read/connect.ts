@@ -9,9 +9,9 @@
 // Sections in inner brackets are in MQTT 5 only.
 import { EXPIRY_NEVER, type Will } from '#contract/record/session'
 import { type ConnectPacket, PACKET_SIZE_UNLIMITED, type ProtocolVersion } from '../packet.ts'
-import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import type { TopicLimits } from '../text.ts'
+import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 import { FieldReader, PropertyValues } from './field-reader.ts'
 
 const FLAG = Object.freeze({

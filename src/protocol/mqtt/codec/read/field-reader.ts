@@ -3,9 +3,9 @@
 // for errors only once, at the end.
 import { countLevels } from '#base/topic-filter'
 import type { UserProperty } from '../packet.ts'
-import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { isForwardedProperty, isNumberProperty, PROPERTY, type PropertyCursor } from '../property.ts'
 import { isText, type TopicLimits, topicViolation } from '../text.ts'
+import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 
 const EMPTY = Buffer.alloc(0)
 /** These properties are decoded in one go, unlike those of a PUBLISH, which are passed on as bytes. */

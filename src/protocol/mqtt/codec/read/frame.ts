@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The fixed header: type, flags, remaining length (MQTT 5 section 2.1).
 import { PACKET } from '../packet.ts'
-import { type ProtocolViolation, VIOLATION } from '../problem.ts'
+import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 
 const TYPE_OF = new Uint8Array(256)
 for (const type of [PACKET.connect, PACKET.puback, PACKET.pubrec, PACKET.pubcomp, PACKET.pingreq, PACKET.disconnect, PACKET.auth])

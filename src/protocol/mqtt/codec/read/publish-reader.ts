@@ -4,9 +4,9 @@
 //   PUBLISH := topic text | [packet id u16, QoS > 0] | [properties, MQTT 5] | payload
 import { getUint16 } from '#base/binary/bytes'
 import type { ProtocolVersion, PublishView } from '../packet.ts'
-import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import type { TopicLimits } from '../text.ts'
+import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 import { TopicCache } from './topic-cache.ts'
 
 const EMPTY = Buffer.alloc(0)

@@ -6,11 +6,11 @@
 
 import { getUint16 } from '#base/binary/bytes'
 import { type AckType, PACKET, type PacketHandler, type ProtocolVersion } from '../packet.ts'
-import { ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PropertyCursor } from '../property.ts'
 import { isReasonFor, REASON_USE } from '../reason-code.ts'
+import { ProtocolViolation, VIOLATION } from '../violation.ts'
 import { CONNECT_BEGINNING_SIZE, decodeConnect, replyVersionOf } from './connect.ts'
-import { decodeAuth, decodeDisconnect } from './farewell.ts'
+import { decodeAuth, decodeDisconnect } from './disconnect-auth.ts'
 import { frameSize, headerViolation, packetTypeOf, repeatedTypeOf } from './frame.ts'
 import { PublishReader } from './publish-reader.ts'
 import { bridgeRequest, decodeSubscribe, decodeUnsubscribe, type FilterLimits } from './subscribe.ts'

@@ -6,9 +6,9 @@
 //   UNSUBSCRIBE := packet id u16 | [properties] | (filter text)+
 import { isValidFilter } from '#base/topic-filter'
 import type { ProtocolVersion, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../packet.ts'
-import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
 import type { TopicLimits } from '../text.ts'
+import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 import { FieldReader, PropertyValues } from './field-reader.ts'
 
 export interface FilterLimits extends TopicLimits {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Caches the topic of a connection's last PUBLISH, so a repeated topic is neither validated nor decoded again.
 import { CachedView } from '#base/binary/byte-copier'
-import { type ProtocolViolation, VIOLATION } from '../problem.ts'
 import { type TopicLimits, topicViolation } from '../text.ts'
+import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 
 /** Longer topics are checked and decoded each time. Bounds what an idle connection keeps. */
 const CACHED_SIZE_MAX = 256

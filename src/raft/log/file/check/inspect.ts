@@ -17,7 +17,7 @@ import {
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
 } from '../frame.ts'
-import { flippedByte, isSingleBitFlip } from './bit-damage.ts'
+import { flippedByte, isSingleBitFlip } from './bit-flip.ts'
 
 const WINDOW_BYTES = 1024 * 1024
 /** The unit that a disk writes atomically. */

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { runSync } from '#base/async/slicer'
 import { isPlatformError } from '#base/error'
-import { runSync } from '#base/pace/slicer'
 import { readRequest, writeResponse, writeResponseSliced } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
 import { damaged, describedApis, RandomRequests } from '../../../../cluster/kafka/random-requests.ts'

@@ -26,7 +26,7 @@ import {
 import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from '../../../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { GroupMetrics } from '../../../../../src/protocol/kafka/group/operator/group-metrics.ts'
 import { LagCalculator } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
-import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/own-groups.ts'
+import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/local-groups.ts'
 import { type GroupNode, GroupWorld } from './group-nodes.ts'
 
 const DAY_MS = 86_400_000

@@ -11,7 +11,7 @@ import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.
 import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.ts'
 import { groupServices } from '../../../../../src/protocol/kafka/group/compose-groups.ts'
 import { Coordinator } from '../../../../../src/protocol/kafka/group/coordinator.ts'
-import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-side.ts'
+import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-deps.ts'
 import type { Caller, Service } from '../../../../../src/protocol/kafka/service.ts'
 import type { KafkaTopic, KafkaTopics } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'

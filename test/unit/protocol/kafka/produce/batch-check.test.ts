@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { LARGE, runSync } from '#base/pace/slicer'
+import { LARGE, runSync } from '#base/async/slicer'
 import { NodeCompression } from '#runtime'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { admitBatch } from '../../../../../src/protocol/kafka/produce/batch-check.ts'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { runSync } from '#base/pace/slicer'
+import { runSync } from '#base/async/slicer'
 import type { Logger } from '#base/port/logger'
 import { decodeMessageProperties } from '#contract/record/message-properties'
 import { RecordCursor } from '#contract/record/record-batch'

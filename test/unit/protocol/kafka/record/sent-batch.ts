@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Batches as Kafka producers send them, and their messages as consumers read them.
-import { runSync } from '#base/pace/slicer'
+import { runSync } from '#base/async/slicer'
 import { NodeCompression } from '#runtime'
 import { BATCH_AT, KAFKA_HEADER_BYTES, readInt64, seal, writeInt64 } from '../../../../../src/protocol/kafka/record/kafka-batch.ts'
 import { encodeHeaders, type Header, KafkaBatchWriter } from '../../../../../src/protocol/kafka/record/kafka-batch-writer.ts'

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-standing'
+import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Session } from '#contract/record/session'
 import {
@@ -16,7 +16,7 @@ import {
   sequenceTransferService,
 } from '#messaging'
 import type { MetaService } from '#meta'
-import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/away-sessions.ts'
+import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/offline-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
 import { FakeShardStore, payloadOf } from '../../../messaging/shard-store-fake.ts'
 import { CURRENT_PROGRAM, createMetaNode, opening, will } from '../../../meta/meta-node.ts'

@@ -5,7 +5,7 @@ import { it } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import type { RetainedReader, RetainedValue } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
-import { FeedScheduler } from '../../../../../src/protocol/mqtt/retained/feed-turns.ts'
+import { FeedScheduler } from '../../../../../src/protocol/mqtt/retained/feed-scheduler.ts'
 import { RetainedFeed } from '../../../../../src/protocol/mqtt/retained/retained-feed.ts'
 import { TouchedTopics } from '../../../../../src/protocol/mqtt/retained/touched-topics.ts'
 

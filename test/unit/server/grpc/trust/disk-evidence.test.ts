@@ -2,7 +2,7 @@
 // Who is refused and who stops, over real peer files and encoded hellos (R35).
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { BROKER_NODES_FROM } from '#base/broker-node'
+import { BROKER_NODES_FROM } from '#base/node-kind'
 import { replaceFile } from '#base/replace-file'
 import { type Hello, type Lineage, PEER_FILE, PeerFile, PeerRegistry } from '#server'
 import { decodeHello, encodeHello } from '../../../../../src/server/grpc/wire/peer-codec.ts'

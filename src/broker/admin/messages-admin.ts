@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+// Admin routes for publishing messages, and for browsing and searching stored ones.
+import { z } from 'zod'
+import { LoopShare } from '#base/async/loop-share'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import { hasWildcard } from '#base/topic-filter'
+import type { MessageClient, MessageExcerpt, MessageProperties, ReadStart } from '#contract/client/message-client'
+import type { SearchClient, SearchRange } from '#contract/client/search-client'
+import { decodePayload, isBase64, PAYLOAD_INPUT } from '#contract/http/payload-input'
+import { type ApiRoute, COUNT_PARAM, RequestProblem, route, TIME, TIME_PARAM, withField } from '#contract/http/route'
+import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
+import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
+
+/** Allows for base64 encoding of the largest payloads. */
+const PUBLISH_BYTES_MAX = 24 * 1024 * 1024
+/** Messages per response. A page of large messages has fewer. */
+const PAGE_MAX = 1000
+const EXPIRY_SECONDS_MAX = 4_294_967_295
+/** The length of a field in an MQTT packet has two bytes. */
+const FIELD_BYTES_MAX = 65_535
+const FIELD_TOO_LONG = `expected at most ${FIELD_BYTES_MAX} bytes`
+const SHORT = z
+  .string()
+  .refine((text) => Buffer.byteLength(text) <= FIELD_BYTES_MAX, FIELD_TOO_LONG)
+  .refine((text) => !/[\0\p{Surrogate}]/u.test(text), 'expected valid Unicode without U+0000')
+
+const PROPERTIES = z
+  .strictObject({
+    contentType: SHORT.optional(),
+    responseTopic: SHORT.refine((topic) => topic !== '' && !hasWildcard(topic), 'expected a topic without wildcards').optional(),
+    correlationData: z
+      .string()
+      .refine((text) => Buffer.byteLength(text, 'base64') <= FIELD_BYTES_MAX, { error: FIELD_TOO_LONG, abort: true })
+      .refine(isBase64, 'expected base64')
+      .optional()
+      .describe('In base64.'),
+    userProperties: z
+      .array(z.tuple([SHORT, SHORT]))
+      .max(1000)
+      .optional()
+      .describe('Pairs of name and value, in order.'),
+  })
+  .meta({ id: 'MessageProperties' })
+
+const MESSAGE = z
+  .object({
+    topic: z.string(),
+    partition: z.number().int().optional().describe('In a Kafka topic, where each partition has offsets of its own.'),
+    offset: z.number().int().describe('Rises within a topic, with gaps. `replay-from` takes it.'),
+    storedAt: TIME,
+    expiresAt: TIME.optional(),
+    qos: z.number().int(),
+    retain: z.boolean(),
+    ...PAYLOAD,
+    properties: PROPERTIES.optional(),
+    propertiesTruncated: z.boolean().optional().describe('Only the first 128 KiB of the properties are shown.'),
+  })
+  .meta({ id: 'Message' })
+
+export const messageRoutes = (messages: MessageClient, searches: SearchClient, clock: Clock): readonly ApiRoute[] => [
+  publishRoute(messages, clock),
+  readRoute(messages, searches, clock),
+]
+
+const IGNORED = 'Ignored, so that a message can be published as it was read.'
+
+const NEW_MESSAGE = z
+  .strictObject({
+    topic: z.string().min(1),
+    ...PAYLOAD_INPUT,
+    payloadBytes: z
+      .number()
+      .int()
+      .optional()
+      .describe('Refuses a payload of another size, such as a truncated one. Not checked for "json".'),
+    qos: z.union([z.literal(0), z.literal(1), z.literal(2)]).default(0),
+    retain: z.boolean().default(false).describe('With an empty payload, the retained message of the topic is removed.'),
+    expiry: z.number().int().min(1).max(EXPIRY_SECONDS_MAX).optional().describe('Message Expiry Interval, in seconds.'),
+    expiresAt: TIME_PARAM.optional().describe('Applies when `expiry` is left out.'),
+    properties: PROPERTIES.default({}),
+    storedAt: TIME_PARAM.optional().describe(IGNORED),
+    partition: z.number().int().optional().describe(IGNORED),
+    offset: z.number().int().optional().describe(IGNORED),
+  })
+  .meta({ examples: [{ topic: 'plant/line1', payload: 'hello', qos: 1 }] })
+
+function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
+  const share = new LoopShare(clock)
+  return route(
+    {
+      method: 'post',
+      path: '/publish',
+      tag: 'Messages',
+      summary: 'Publish a message',
+      role: 'operator',
+      body: NEW_MESSAGE,
+      verbatimMember: 'payload',
+      bodyBytesMax: PUBLISH_BYTES_MAX,
+      failures: [ERROR_CODES.quotaExceeded],
+    },
+    async ({ body }) => {
+      const { topic, payloadEncoding, payloadBytes, qos, retain, expiry, expiresAt, properties } = body
+      const payload = await decodePayload(body, share)
+      if (payloadBytes !== undefined && payloadBytes !== payload.length && payloadEncoding !== 'json')
+        throw new RequestProblem([
+          { field: 'body.payloadBytes', message: `the payload has ${payload.length} bytes: it was truncated or changed` },
+        ])
+      const message = {
+        topic,
+        payload,
+        qos,
+        retain,
+        expirySeconds: expiry ?? (expiresAt === undefined ? undefined : secondsUntil(expiresAt, clock)),
+        properties: { ...properties, correlationData: bytesOf(properties.correlationData) },
+      }
+      await withField('body.topic', () => messages.publish(message))
+    },
+  )
+}
+
+function secondsUntil(expiresMs: number, clock: Clock): number {
+  const seconds = Math.ceil((expiresMs - clock.realtime()) / 1000)
+  if (seconds >= 1 && seconds <= EXPIRY_SECONDS_MAX) return seconds
+  throw new RequestProblem([{ field: 'body.expiresAt', message: `expected a time within the next ${EXPIRY_SECONDS_MAX} seconds` }])
+}
+
+const READ_QUERY = z.object({
+  topic: FILTER,
+  limit: z.coerce.number().int().min(1).max(PAGE_MAX).default(100),
+  from: z
+    .string()
+    .default('newest')
+    .describe(`"newest": the last ones; "earliest", an offset, or a time: ${TIME_FORMS}. A number is a time only together with \`to\`.`),
+  to: z.string().optional().describe('End of the time range, exclusive.'),
+  where: WHERE,
+  order: z.enum(['oldest', 'newest']).optional().describe('Which come first. By default the newest, unless `from` says where to begin.'),
+  after: AFTER.describe('`meta.next` of an earlier page: goes on behind it, outside a search also with what has been published since.'),
+  payload: PAYLOAD_FORM,
+})
+type ReadQuery = z.output<typeof READ_QUERY>
+
+/** With `to`, `where` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page (D-940). */
+function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock): ApiRoute {
+  const share = new LoopShare(clock)
+  return route(
+    {
+      method: 'get',
+      path: '/messages',
+      tag: 'Messages',
+      summary: 'Browse stored messages, or search them with `where`, `to` or `order`',
+      role: 'viewer',
+      query: READ_QUERY,
+      reply: z.object({ data: z.array(MESSAGE), meta: COVERAGE.partial() }),
+      failures: SEARCH_FAILURES,
+    },
+    async ({ query, isAbandoned }) => {
+      const { topic, limit, to, where, order, after, payload } = query
+      const nowMs = clock.realtime()
+      const start = startOf(query, nowMs)
+      if (to === undefined && where === undefined && order === undefined) {
+        const place: ReadStart = after === undefined ? start : { kind: 'after', cursor: after }
+        const page = await withField('query.after', () => messages.read(topic, place, limit, SHOWN_BYTES_MAX))
+        return { data: await showAll(page.messages, payload, share), meta: { next: page.next } }
+      }
+      const range = rangeOf(start, query, nowMs)
+      const found = accepted(
+        await searches.find({ filter: topic, range, where, after, limit, payloadBytesMax: SHOWN_BYTES_MAX, isAbandoned }),
+      )
+      return { data: await showAll(found.messages, payload, share), meta: coverageOf(found) }
+    },
+  )
+}
+
+function startOf({ from, to }: ReadQuery, nowMs: number): ReadStart {
+  if (from === 'newest' || from === 'earliest') return { kind: from }
+  const offset = to === undefined ? COUNT_PARAM.safeParse(from).data : undefined
+  return offset === undefined ? { kind: 'time', timeMs: timeIn('from', from, nowMs) } : { kind: 'offset', offset }
+}
+
+function rangeOf(start: ReadStart, { to, order }: ReadQuery, nowMs: number): SearchRange {
+  const fromMs = start.kind === 'time' ? start.timeMs : 0
+  const toMs = to === undefined ? Number.POSITIVE_INFINITY : timeIn('to', to, nowMs)
+  if (fromMs > toMs) throw problemIn('from', 'expected a time before `to`')
+  const isNewestFirst = order === undefined ? start.kind === 'newest' : order === 'newest'
+  return { fromMs, toMs, fromOffset: start.kind === 'offset' ? start.offset : 0, isNewestFirst }
+}
+
+const bytesOf = (base64: string | undefined): Buffer | undefined => (base64 === undefined ? undefined : Buffer.from(base64, 'base64'))
+
+async function showAll(messages: readonly MessageExcerpt[], form: PayloadForm, share: LoopShare): Promise<z.input<typeof MESSAGE>[]> {
+  const shown: z.input<typeof MESSAGE>[] = []
+  for (const message of messages) {
+    await share.enter()
+    shown.push(shownOf(message, form))
+  }
+  return shown
+}
+
+function shownOf(message: MessageExcerpt, form: PayloadForm) {
+  const { topic, partition, offset, storedMs, expiryMs, qos, retain, payload, payloadBytes, properties, propertiesTruncated } = message
+  return {
+    topic,
+    ...(partition !== undefined && { partition }),
+    offset,
+    storedAt: formatRfc3339(storedMs),
+    ...(expiryMs !== 0 && { expiresAt: formatRfc3339(expiryMs) }),
+    qos,
+    retain,
+    ...payloadIn(form, payload, payloadBytes),
+    ...shownProperties(properties),
+    ...(propertiesTruncated && { propertiesTruncated }),
+  }
+}
+
+function shownProperties({ contentType, responseTopic, correlationData, userProperties }: MessageProperties) {
+  const properties = {
+    ...(contentType !== undefined && { contentType }),
+    ...(responseTopic !== undefined && { responseTopic }),
+    ...(correlationData !== undefined && { correlationData: correlationData.toString('base64') }),
+    ...(userProperties !== undefined && { userProperties: userProperties.map(([name, value]): [string, string] => [name, value]) }),
+  }
+  return Object.keys(properties).length === 0 ? {} : { properties }
+}

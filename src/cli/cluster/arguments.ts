@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: Apache-2.0
+// Parses `robustmq ctl cluster`.
+
+import { isNodeAddress } from '#base/address'
+import { parseDuration } from '#base/config/text/duration'
+import { isAssignedEngine } from '#base/node-kind'
+import type { NodeId } from '#base/port/peer-transport'
+import { type Option, option, ParsedArgs, suggestOption, tokenize } from '../options.ts'
+
+/** A cluster operation. Its fields also appear in the --json output. */
+export type ClusterOperation =
+  | { readonly action: 'status' }
+  | { readonly action: 'add'; readonly node: NodeId; readonly address: string }
+  /** Promotes all nodes in one membership change. */
+  | { readonly action: 'promote'; readonly nodes: readonly NodeId[] }
+  /** `losesMessages` allows discarding logs that have no quorum without the node. */
+  | { readonly action: 'remove' | 'rejoin'; readonly node: NodeId; readonly losesMessages?: true }
+  /** `isUndone` returns a drained node to service. */
+  | { readonly action: 'drain'; readonly node: NodeId; readonly isUndone?: true }
+  /** Creates a join token for one new node. */
+  | { readonly action: 'token'; readonly validMs: number }
+  | { readonly action: 'wait' }
+  /** Transfers the leadership of `group`, or of all groups if it is undefined. */
+  | { readonly action: 'transfer'; readonly node: NodeId; readonly group: number | undefined }
+
+export interface CtlOptions {
+  /** The configuration file of any node of the cluster. */
+  readonly file: string | undefined
+  /** 'section.key=value', in order. */
+  readonly settings: readonly string[]
+  /** The node to contact first, instead of those in meta_addrs. `address` is required if meta_addrs does not list it. */
+  readonly via: { readonly node: NodeId; readonly address: string | undefined } | undefined
+  readonly timeoutMs: number
+  readonly isJson: boolean
+}
+
+export type CtlCommand = { readonly kind: 'ctl'; readonly order: ClusterOperation; readonly options: CtlOptions }
+
+export type CtlParseResult = CtlCommand | { readonly kind: 'ctl-misused'; readonly problem: string } | { readonly kind: 'ctl-help' }
+
+export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [--set section.key=value]... [--node ID[=HOST:PORT]] [--timeout 60s] [--json]
+
+  status                        show nodes, Raft groups, leaders and problems
+  token [--valid 1h]            print a join token, which a new node (cluster.join_token) exchanges for the cluster secret
+  add NODE HOST:PORT            add a node started with join = true as a learner of every group
+  promote NODE...               promote learners to voters in one change, once they have caught up
+  remove NODE [--lose-messages] remove a running or lost node from every group; --lose-messages discards the
+                                messages that only a lost node had (replicas = 1)
+  rejoin NODE [--lose-messages] readmit a stopped node that lost its data, under the same id and configuration, and wait for it
+  drain NODE [--undo]           move a node's log replicas and leaderships to other nodes, for removal or maintenance
+  wait                          wait until every node is ready and has caught up, between the steps of a rolling restart
+  transfer NODE [--group ID]    transfer the leadership of every group, or of one, to a node
+
+  --config FILE, --set          a member's configuration: meta_addrs, cluster_name, node_id, and the secret or certificates
+  --node ID[=HOST:PORT]         contact this node first; the address is needed if meta_addrs does not list it
+  --timeout DURATION            time limit of a change (default 60s; 10m for rejoin)
+  --json                        print the result as JSON
+
+Exit codes: 0 success, 1 failure, 2 invalid usage or configuration. Commands are idempotent: repeat a failed one to finish it.
+`
+
+const TIMEOUT_MS = 60_000
+/** Kubernetes waits up to five minutes before it restarts a failing container. */
+const REJOIN_TIMEOUT_MS = 600_000
+const NODE_ID = /^[1-9]\d{0,6}$/
+const NODE_ID_MAX = 65_535
+
+const FLAGS = ['json', 'lose-messages', 'undo']
+
+export const CLUSTER_OPTIONS: readonly Option[] = [
+  ...[
+    option('config', '-c --config FILE'),
+    option('node', '--node ID[=HOST:PORT]'),
+    option('timeout', '--timeout DURATION'),
+    option('group', '--group ID'),
+    option('valid', '--valid DURATION'),
+    // These flags may also be written `--json=true`.
+    ...FLAGS.map((flag) => ({ ...option(flag, `--${flag}`), arity: () => 0 })),
+  ].map((each) => ({ ...each, isStrict: true })),
+  option('set', '--set section.key=value', '', 'list'),
+  option('help', '-h --help'),
+]
+
+/** Parses the arguments after `ctl`. */
+export function parseCtl(words: readonly string[]): CtlParseResult {
+  const args = new ParsedArgs(tokenize(words, CLUSTER_OPTIONS), (name) => suggestOption(name, CLUSTER_OPTIONS))
+  if (args.has('help')) return { kind: 'ctl-help' }
+  if (args.error !== undefined) return invalidUsage(args.error)
+  const negated = FLAGS.find((flag) => args.texts(flag).some((value) => !/^(true|yes|on|1)$/i.test(value)))
+  if (negated !== undefined) return invalidUsage(`--${negated} takes no value`)
+  const order = parseOperation(args)
+  if (typeof order === 'string') return invalidUsage(order)
+  const via = viaOf(args.text('node'))
+  if (via === 'invalid') return invalidUsage('--node takes the id of a node, or ID=HOST:PORT')
+  const defaultMs = order.action === 'rejoin' ? REJOIN_TIMEOUT_MS : TIMEOUT_MS
+  const timeoutMs = args.has('timeout') ? parseDuration(args.text('timeout') ?? '') : defaultMs
+  if (timeoutMs === undefined) return invalidUsage('--timeout takes a duration with its unit, such as 90s')
+  return {
+    kind: 'ctl',
+    order,
+    options: { file: args.text('config'), settings: args.texts('set'), via, timeoutMs, isJson: args.has('json') },
+  }
+}
+
+/** Returns the operation, or a usage error. */
+function parseOperation(args: ParsedArgs): ClusterOperation | string {
+  const [noun, action, ...operands] = args.positionals
+  const [group, valid] = [args.text('group'), args.text('valid')]
+  const [losesMessages, isUndone] = [args.has('lose-messages'), args.has('undo')]
+  if (noun === undefined) return 'ctl needs a command'
+  if (noun !== 'cluster')
+    return `ctl ${noun} is not a command${/^(status|token|add|promote|remove|rejoin|drain|wait|transfer)$/.test(noun) ? `: did you mean ctl cluster ${noun}?` : ''}`
+  if (group !== undefined && (action !== 'transfer' || !/^\d{1,9}$/.test(group)))
+    return '--group takes the id of a group, and only applies to transfer'
+  if (action === 'status') return operands.length === 0 ? { action } : 'ctl cluster status takes no arguments'
+  if (losesMessages && action !== 'remove' && action !== 'rejoin') return '--lose-messages only applies to remove or rejoin'
+  if (isUndone && action !== 'drain') return '--undo only applies to drain'
+  if (action === 'token') return parseTokenOperation(operands, valid)
+  if (valid !== undefined) return '--valid only applies to token'
+  if (action === 'wait') return operands.length === 0 ? { action } : 'ctl cluster wait takes no arguments'
+  const node = nodeOf(operands[0])
+  switch (action) {
+    case 'add': {
+      const address = operands[1] ?? ''
+      if (operands.length !== 2 || node === undefined || !isNodeAddress(address)) return 'ctl cluster add takes NODE HOST:PORT'
+      return { action, node, address }
+    }
+    case 'promote': {
+      const nodes = [...new Set(operands.map(nodeOf))].filter((some) => some !== undefined)
+      return nodes.length > 0 && nodes.length === operands.length
+        ? { action, nodes }
+        : 'ctl cluster promote takes NODE, or several different ones'
+    }
+    case 'remove':
+    case 'rejoin':
+      if (operands.length !== 1 || node === undefined) return `ctl cluster ${action} takes NODE`
+      return losesMessages ? { action, node, losesMessages } : { action, node }
+    case 'drain':
+      if (operands.length !== 1 || node === undefined) return 'ctl cluster drain takes NODE'
+      return isUndone ? { action, node, isUndone } : { action, node }
+    case 'transfer':
+      if (operands.length !== 1 || node === undefined) return 'ctl cluster transfer takes NODE'
+      return { action, node, group: group === undefined ? undefined : Number(group) }
+    default:
+      return action === undefined ? 'ctl cluster needs a command' : `ctl cluster ${action} is not a command`
+  }
+}
+
+const TOKEN_MS = 3_600_000
+/** Limits how long a leaked, unused token stays dangerous. */
+const TOKEN_MS_MAX = 7 * 24 * TOKEN_MS
+
+function parseTokenOperation(operands: readonly string[], valid: string | undefined): ClusterOperation | string {
+  if (operands.length > 0) return 'ctl cluster token takes only --valid'
+  const validMs = valid === undefined ? TOKEN_MS : parseDuration(valid)
+  const isGood = validMs !== undefined && validMs > 0 && validMs <= TOKEN_MS_MAX
+  return isGood ? { action: 'token', validMs } : '--valid takes a duration with its unit, up to 7d, such as 30m'
+}
+
+function nodeOf(word: string | undefined): NodeId | undefined {
+  const node = Number(NODE_ID.exec(word ?? '')?.[0])
+  return node <= NODE_ID_MAX || isAssignedEngine(node) ? node : undefined
+}
+
+function viaOf(word: string | undefined): CtlOptions['via'] | 'invalid' {
+  if (word === undefined) return undefined
+  const [id, address] = word.split(/=(.*)/s)
+  const node = nodeOf(id)
+  return node === undefined || (address !== undefined && !isNodeAddress(address)) ? 'invalid' : { node, address }
+}
+
+const invalidUsage = (problem: string): CtlParseResult => ({ kind: 'ctl-misused', problem })

@@ -1,0 +1,454 @@
+// SPDX-License-Identifier: Apache-2.0
+// Membership changes, applied through each Raft group's leader. Every operation is idempotent and retries transient failures until its
+// timeout. A node joins as a learner, is promoted once it has caught up, and is demoted before it is removed.
+
+import { must } from '#base/assert'
+import { sleep } from '#base/async/sleep'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { isAssignedEngine, isBrokerNode } from '#base/node-kind'
+import type { Clock } from '#base/port/clock'
+import type { NodeId } from '#base/port/peer-transport'
+import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
+import type { MetaAdminClient } from '#contract/client/meta-admin-client'
+import {
+  type ClusterAccess,
+  type ClusterInspector,
+  type ClusterStatus,
+  canHost,
+  type GroupSummary,
+  isMember,
+  unreadyNodes,
+} from './cluster-inspector.ts'
+import { hasQuorum, isLog, logsWithout, logsWithVoteOf, mayVote, metadataGroups, underReplicatedLogs } from './log-groups.ts'
+import { describeNodes, stepAfterAdd, stepAfterPromote } from './next-step.ts'
+import { isRunning, logsStillWith, rejoinObjection, remainingCatchUp, reuseObjection } from './rejoin.ts'
+
+export interface ChangeOptions {
+  readonly timeoutMs: number
+  /** Receives progress messages. */
+  readonly onProgress: (line: string) => void
+}
+
+/** Deadline of one call, which has to wait for a quorum. */
+const CHANGE_MS = 10_000
+const PAUSE_MS = 200
+/** The time allowed for a node with an empty disk to start and respond. */
+const STARTUP_MS = 10_000
+
+/** Transient errors: a leader change, another membership change in progress, or an unavailable node. */
+const RETRIABLE: readonly unknown[] = [
+  ERROR_CODES.notLeader,
+  ERROR_CODES.conflict,
+  ERROR_CODES.proposalDropped,
+  ERROR_CODES.outcomeUnknown,
+  ERROR_CODES.unreachable,
+  ERROR_CODES.notReady,
+  ERROR_CODES.stopping,
+]
+
+/** Acts on one group, and reports either what it did or what it is waiting for. */
+type Step = (group: GroupSummary, status: ClusterStatus) => Promise<{ readonly done: string } | { readonly waits: string }>
+
+export class ClusterChange {
+  readonly #inspector: ClusterInspector
+  readonly #access: ClusterAccess
+  readonly #clock: Clock
+  readonly #options: ChangeOptions
+  readonly #deadlineMs: number
+  #hasReachedCluster = false
+
+  /** The timeout starts at construction. */
+  constructor(inspector: ClusterInspector, access: ClusterAccess, clock: Clock, options: ChangeOptions) {
+    this.#inspector = inspector
+    this.#access = access
+    this.#clock = clock
+    this.#options = options
+    this.#deadlineMs = clock.monotonic() + options.timeoutMs
+  }
+
+  /** Adds the node as a learner. Like every operation, returns the message to print. */
+  async add(node: NodeId, address: string): Promise<string> {
+    if (isAssignedEngine(node)) throw refused(`the cluster assigns ids such as ${node}: an engine without a node_id joins by itself`)
+    const first = await this.#pollLeaders()
+    const { members } = first
+    const isKnown = metadataGroups(first).some((group) => isMember(group, node))
+    const before = members.find((member) => member.node === node)
+    const other = members.find((member) => member.node !== node && member.address === address)
+    if (other !== undefined)
+      throw refused(`${address} is the address of node ${other.node}: remove that node first, or correct the address`)
+    if (!isKnown && (before?.programVersion ?? 0) > 0) {
+      const objection = reuseObjection(node, first)
+      if (objection !== undefined) throw refused(objection)
+      await this.#retireDisk(node, { ...(await this.#lastRejoin(node)), phase: 'done' })
+    }
+    if (before?.address !== address) {
+      await this.#onAnyNode((admin) => admin.setAddress(node, address))
+      this.#options.onProgress(`node ${node} is at ${address}`)
+    }
+    const status = await this.#addLearner(node)
+    const answers = status.nodes.some((other) => other.node === node && other.problem === undefined)
+    const missing = answers
+      ? ''
+      : ` and does not answer at ${address} yet: unless it is starting, start it with node_id = ${node} and join = true`
+    return `node ${node} is in all groups${missing}. ${stepAfterAdd(status, node)}`
+  }
+
+  /** Promotes all nodes in one change per group. This avoids a stage with two voters, where either failure loses the quorum. */
+  async promote(promoted: readonly NodeId[]): Promise<string> {
+    // Such an engine needs the metadata quorum to start, so it cannot be part of that quorum.
+    const engine = promoted.find(isAssignedEngine)
+    if (engine !== undefined) throw refused(`node ${engine} has no meta role, and gets its votes in the logs without being promoted`)
+    const before = await this.#pollLeaders()
+    for (const node of promoted) {
+      const missing = metadataGroups(before).filter((group) => !isMember(group, node) && canHost(before, node, group))
+      if (missing.length > 0)
+        throw refused(`node ${node} is not in ${describeGroups(missing)}: first, robustmq ctl cluster add ${node} HOST:PORT`)
+    }
+    const targets = new Map(before.groups.map(({ group, commit }) => [group, commit]))
+    const status = await this.#converge(
+      (now) => [...metadataGroups(now).filter((group) => pendingVoters(promoted, group, now).length > 0), ...underReplicatedLogs(now)],
+      async (picked, now) => {
+        const { group, leader, voters, votesMax } = picked
+        if (isLog(picked)) return { waits: `${voters.length} of ${votesMax} nodes vote, and the next one has not caught up` }
+        const learners = pendingVoters(promoted, picked, now)
+        for (const node of learners) {
+          const own = now.nodes.find((some) => some.node === node)
+          const applied = own?.groups.find((some) => some.group === group)?.applied ?? 0
+          const target = targets.get(group) ?? 0
+          if (own?.problem !== undefined) return { waits: `node ${node} does not answer: ${own.problem}` }
+          if (applied < target) return { waits: `node ${node} has applied ${applied} of ${target} entries` }
+        }
+        await this.#admin(leader).changeMembers(group, 'promote', learners)
+        return { done: `${describeNodes(learners)} ${learners.length === 1 ? 'votes' : 'vote'}` }
+      },
+    )
+    return `${describeNodes(promoted)} ${promoted.length === 1 ? 'votes' : 'vote'} in all groups${stepAfterPromote(status)}`
+  }
+
+  /** `losesMessages` allows discarding logs that have no quorum without the node. */
+  async remove(node: NodeId, losesMessages: boolean): Promise<string> {
+    const before = await this.#pollLeaders()
+    const isStored = before.members.some((member) => member.node === node && member.address !== '')
+    if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is not a member: there is nothing to do`
+    await this.#dropLostLogs(node, before, losesMessages)
+    await this.#leaveGroups(node, (status) => logsWithVoteOf(node, status))
+    await this.#onAnyNode((admin) => admin.removeAddress(node), node)
+    return `node ${node} is no longer a member. Stop it if it still runs`
+  }
+
+  /** Readmits a member that lost its data: removes it from all groups, retires its disk, adds it as a learner, and restores its votes (D-051). */
+  async rejoin(node: NodeId, losesMessages: boolean): Promise<string> {
+    const first = await this.#poll()
+    const objection = rejoinObjection(node, first)
+    if (objection !== undefined) throw refused(objection)
+    let rejoin = await this.#lastRejoin(node)
+    const runs = isRunning(node, first) || (rejoin.phase === 'joining' && (await this.#comesUp(node)))
+    if (runs && rejoin.phase === 'done')
+      throw refused(`node ${node} is running. Rejoining discards its data: if that is what you want, stop it first`)
+    const before = await this.#pollLeaders()
+    // A node that stopped halfway may have lost its new disk too, so it gets another generation.
+    if (!runs || rejoin.phase === 'removing') {
+      await this.#dropLostLogs(node, before, losesMessages)
+      const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || metadataGroups(before).some(({ voters }) => voters.includes(node))
+      await this.#saveRejoin(node, { ...rejoin, wasVoter, phase: 'removing' })
+      await this.#leaveGroups(node, () => [])
+      rejoin = await this.#retireDisk(node, { ...rejoin, wasVoter, phase: 'joining' })
+      this.#options.onProgress(`start node ${node} now, unless it restarts by itself`)
+    }
+    await this.#addLearner(node)
+    if (rejoin.wasVoter) await this.promote([node])
+    const earlier = new Map(before.groups.map((group) => [group.group, group]))
+    const lack = (group: GroupSummary, now: ClusterStatus): string | undefined =>
+      remainingCatchUp(group, node, earlier.get(group.group), now)
+    await this.#converge(
+      (now) => now.groups.filter((group) => lack(group, now) !== undefined),
+      async (group, now) => ({ waits: lack(group, now) ?? '' }),
+    )
+    await this.#saveRejoin(node, { ...rejoin, phase: 'done' })
+    return `node ${node} has rejoined and caught up`
+  }
+
+  /** Resolves once the node's leaderships and log replicas have moved, as far as other nodes can take them. */
+  async drain(node: NodeId): Promise<string> {
+    const before = await this.#pollLeaders()
+    if (!before.groups.some((group) => isMember(group, node))) throw refused(`node ${node} is not a member`)
+    await this.#onAnyNode((admin) => admin.drain(node, true))
+    const status = await this.#converge(
+      (now) => now.groups.filter((group) => (group.leader === node && group.voters.length > 1) || isReplaceable(node, group, now)),
+      async ({ leader }) => ({
+        waits: leader === node ? `node ${node} is transferring leadership` : `node ${node} votes until another one has caught up`,
+      }),
+    )
+    const left = logsWithVoteOf(node, status).length
+    const staying = left === 0 ? '' : `. It keeps its vote in ${left} logs, since there is no other node to take it`
+    return `node ${node} is drained, and leads nothing${staying}. To take it out of the cluster: robustmq ctl cluster remove ${node}; to use it again: robustmq ctl cluster drain ${node} --undo`
+  }
+
+  async undrain(node: NodeId): Promise<string> {
+    await this.#onAnyNode((admin) => admin.drain(node, false))
+    return `node ${node} is back in service: replicas are rebalanced within minutes`
+  }
+
+  /** Resolves once every group has a leader, every replica has applied the current commit index, and every reachable node is ready. */
+  async untilCaughtUp(): Promise<string> {
+    const { groups } = await this.#pollLeaders()
+    const targets = new Map(groups.map(({ group, commit }) => [group, commit]))
+    const status = await this.#converge(
+      (now) => now.groups.filter((group) => group.isSaidByLeader && laggingMember(group, now, targets.get(group.group) ?? 0) !== undefined),
+      async (group, now) => ({ waits: `node ${laggingMember(group, now, targets.get(group.group) ?? 0)} has not caught up` }),
+      (now) => [...unreadyNodes(now.nodes), ...now.groups.filter(({ isSaidByLeader }) => !isSaidByLeader).map(missingLeader)],
+    )
+    return `all replicas of ${status.groups.length} groups have caught up`
+  }
+
+  async transfer(node: NodeId, only: number | undefined): Promise<string> {
+    const { groups } = await this.#pollLeaders()
+    const wanted = groups.filter(({ group }) => only === undefined || group === only)
+    if (wanted.length === 0) throw refused(`there is no group ${only}; robustmq ctl cluster status lists the groups`)
+    const foreign = wanted.filter((group) => !group.voters.includes(node) && (only !== undefined || !isLog(group)))
+    if (foreign.length > 0) throw refused(`node ${node} does not vote in ${describeGroups(foreign)}, and can lead only where it votes`)
+    await this.#converge(
+      ({ groups }) =>
+        groups.filter(({ group, leader, voters }) => leader !== node && voters.includes(node) && (only === undefined || group === only)),
+      async ({ group, leader }) => {
+        await this.#admin(leader).transferLeadership(group, node)
+        return { done: `node ${node} takes over from node ${leader}` }
+      },
+    )
+    return only === undefined ? `node ${node} leads all groups` : `node ${node} leads group ${only}`
+  }
+
+  #addLearner(node: NodeId): Promise<ClusterStatus> {
+    return this.#converge(
+      (now) => [...metadataGroups(now).filter((group) => !isMember(group, node) && canHost(now, node, group)), ...logsWithout(node, now)],
+      async ({ group, leader, votesMax }) => {
+        if (votesMax > 0) return { waits: `it has not added node ${node} yet` }
+        await this.#admin(leader).changeMembers(group, 'addLearner', [node])
+        return { done: `node ${node} is a learner` }
+      },
+    )
+  }
+
+  /** Discards the logs that have no quorum without the node. Throws unless `losesMessages` is set. */
+  async #dropLostLogs(node: NodeId, before: ClusterStatus, losesMessages: boolean): Promise<void> {
+    const lost = logsWithVoteOf(node, before).filter((log) => !hasQuorum(log, before))
+    if (lost.length > 0 && !losesMessages) throw quorumLossError(node, lost)
+    for (const { group } of lost) {
+      await this.#onAnyNode((admin) => admin.dropLog(group), node)
+      this.#options.onProgress(`group ${group}: discarded with its messages`)
+    }
+  }
+
+  /** Demotes the node in the metadata groups, waits until `awaitedLogs` is empty, and removes the node. */
+  async #leaveGroups(node: NodeId, awaitedLogs: (status: ClusterStatus) => readonly GroupSummary[]): Promise<void> {
+    // The root metadata group comes last: logs follow its membership, and only its members receive address updates.
+    await this.#converge(
+      (status) => [...metadataGroups(status).filter(({ voters }) => voters.includes(node))].reverse().concat(awaitedLogs(status)),
+      async (group, status) => {
+        if (isLog(group)) return { waits: `node ${node} votes until another one has caught up` }
+        const successors = this.#requireQuorumWithout(node, group, status)
+        if (group.leader === node) {
+          await this.#admin(node).transferLeadership(group.group, successors[0] ?? 0)
+          return { waits: `node ${node} is transferring leadership to node ${successors[0]}` }
+        }
+        await this.#admin(group.leader).changeMembers(group.group, 'addLearner', [node])
+        return { done: `node ${node} is demoted to a learner` }
+      },
+    )
+    await this.#converge(
+      (status) => [...metadataGroups(status).filter((group) => isMember(group, node))].reverse(),
+      async ({ group, leader }) => {
+        await this.#admin(leader).changeMembers(group, 'remove', [node])
+        return { done: `node ${node} is removed` }
+      },
+    )
+  }
+
+  /** Starts a new generation of a node id that has left the metadata groups. */
+  async #retireDisk(node: NodeId, rejoin: Rejoin): Promise<Rejoin> {
+    await this.#converge(
+      (now) => logsStillWith(node, now),
+      async () => ({ waits: `it has not removed node ${node} yet` }),
+    )
+    const reset = new Set<number>()
+    const { groups } = await this.#converge(
+      (now) => now.groups.filter((log) => isLog(log) && !reset.has(log.group) && hasQuorum(log, now)),
+      async ({ group, leader }) => {
+        await this.#rejoins(leader).resetReplica(group, node)
+        reset.add(group)
+        return { done: `node ${node} is removed` }
+      },
+    )
+    const next = { ...rejoin, generation: rejoin.generation + 1, indexes: groups.map(({ group, commit }) => [group, commit] as const) }
+    await this.#saveRejoin(node, next)
+    this.#options.onProgress(`the members forget the previous disk of node ${node}`)
+    return next
+  }
+
+  /** Waits briefly for a node that may be starting, and returns whether it responded. */
+  async #comesUp(node: NodeId): Promise<boolean> {
+    for (const endMs = this.#clock.monotonic() + STARTUP_MS; this.#clock.monotonic() < endMs; await sleep(this.#clock, PAUSE_MS))
+      if (isRunning(node, await this.#poll())) return true
+    return false
+  }
+
+  #lastRejoin(node: NodeId): Promise<Rejoin> {
+    return this.#onAnyNode((_admin, member) => this.#rejoins(member).state(node))
+  }
+
+  #saveRejoin(node: NodeId, rejoin: Rejoin): Promise<void> {
+    return this.#onAnyNode((_admin, member) => this.#rejoins(member).save(node, rejoin), node)
+  }
+
+  #rejoins(member: NodeId): RejoinClient {
+    return must(this.#access.rejoin?.(member, CHANGE_MS), 'ids are reused only where nodes remember disks')
+  }
+
+  /** Fails at once if the cluster has never answered, which suggests wrong addresses. Later silence is retried until the timeout. */
+  async #poll(): Promise<ClusterStatus> {
+    for (;;) {
+      try {
+        const status = await this.#inspector.inspect()
+        this.#hasReachedCluster = true
+        return status
+      } catch (error) {
+        if (!isPlatformError(error) || !this.#hasReachedCluster || this.#clock.monotonic() >= this.#deadlineMs) throw error
+      }
+      await sleep(this.#clock, PAUSE_MS)
+    }
+  }
+
+  /** Returns a status in which each group's membership comes from its leader, and is therefore authoritative. */
+  #pollLeaders(): Promise<ClusterStatus> {
+    return this.#converge(
+      () => [],
+      async () => ({ done: '' }),
+    )
+  }
+
+  /** Polls the cluster and applies `step` to each `pending` group, until none is pending and `obstacles` is empty. */
+  async #converge(
+    pending: (status: ClusterStatus) => readonly GroupSummary[],
+    step: Step,
+    obstacles = unconfirmedGroups,
+  ): Promise<ClusterStatus> {
+    let waited = ''
+    for (;;) {
+      const status = await this.#poll()
+      const groups = pending(status)
+      const reasons = obstacles(status, groups)
+      if (groups.length === 0 && reasons.length === 0) return status
+      for (const group of groups) {
+        const reason = await this.#tryStep(step, group, status)
+        if (reason !== undefined) reasons.push(`group ${group.group}: ${reason}`)
+      }
+      if (reasons.length === 0) continue
+      const [first = ''] = reasons
+      if (this.#clock.monotonic() >= this.#deadlineMs) throw this.#timeoutError(reasons)
+      if (first !== waited) this.#options.onProgress(`waiting, in ${reasons.length} of ${status.groups.length} groups. ${first}`)
+      waited = first
+      await sleep(this.#clock, PAUSE_MS)
+    }
+  }
+
+  /** Returns what the group is waiting for, or undefined if the step succeeded. */
+  async #tryStep(step: Step, group: GroupSummary, status: ClusterStatus): Promise<string | undefined> {
+    if (group.leader === 0) return 'it has no leader'
+    try {
+      const outcome = await step(group, status)
+      if ('waits' in outcome) return outcome.waits
+      this.#options.onProgress(`group ${group.group}: ${outcome.done}`)
+      return undefined
+    } catch (error) {
+      if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
+      return error.message
+    }
+  }
+
+  /** Tries the call on each reachable node until one succeeds. */
+  async #onAnyNode<Answer>(call: (admin: MetaAdminClient, member: NodeId) => Promise<Answer>, except: NodeId = 0): Promise<Answer> {
+    for (;;) {
+      const { nodes } = await this.#poll()
+      const reasons: string[] = []
+      for (const { node, problem } of nodes) {
+        if (problem !== undefined || node === except) continue
+        try {
+          return await call(this.#admin(node), node)
+        } catch (error) {
+          if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
+          reasons.push(`node ${node}: ${error.message}`)
+        }
+      }
+      if (this.#clock.monotonic() >= this.#deadlineMs) throw this.#timeoutError(reasons)
+      await sleep(this.#clock, PAUSE_MS)
+    }
+  }
+
+  /** Returns the other reachable voters, most up to date first. Throws if they would not form a quorum without the node. */
+  #requireQuorumWithout(node: NodeId, { group, voters }: GroupSummary, { nodes }: ClusterStatus): readonly NodeId[] {
+    const others = voters.filter((voter) => voter !== node)
+    if (others.length === 0) throw refused(`node ${node} is the only voter of group ${group}: add and promote another node first`)
+    const applied = (voter: NodeId): number =>
+      nodes.find((some) => some.node === voter)?.groups.find((some) => some.group === group)?.applied ?? -1
+    const answering = others.filter((voter) => applied(voter) >= 0)
+    if (answering.length > others.length / 2) return answering.sort((a, b) => applied(b) - applied(a))
+    const silent = others.filter((voter) => !answering.includes(voter)).join(' and ')
+    throw refused(
+      `without node ${node}, group ${group} would have no quorum, since node ${silent} does not answer: start it, or add and promote another node first`,
+    )
+  }
+
+  #admin(node: NodeId): MetaAdminClient {
+    return this.#access.admin(node, CHANGE_MS)
+  }
+
+  #timeoutError(reasons: readonly string[]): PlatformError {
+    const { timeoutMs } = this.#options
+    const text = `not done within ${timeoutMs / 1000} s. ${reasons.join('; ')}. Fix the cause and repeat the command; completed steps are kept`
+    return new PlatformError(ERROR_CODES.outcomeUnknown, text)
+  }
+}
+
+/** Whether the log has enough nodes without this one. */
+function isReplaceable(node: NodeId, log: GroupSummary, status: ClusterStatus): boolean {
+  if (!isLog(log) || !log.voters.includes(node)) return false
+  const others = status.nodes.filter(
+    (other) => other.node !== node && !isBrokerNode(other.node) && other.problem === undefined && mayVote(status, other.node, log),
+  )
+  return others.length >= log.votesMax
+}
+
+/** Finds a member that is unreachable or has not applied `index`. Broker-only nodes are ignored. */
+function laggingMember({ group, voters, learners }: GroupSummary, { nodes }: ClusterStatus, index: number): NodeId | undefined {
+  const applied = (member: NodeId): number =>
+    nodes.find(({ node }) => node === member)?.groups.find((some) => some.group === group)?.applied ?? -1
+  return [...voters, ...learners].find((member) => !isBrokerNode(member) && applied(member) < index)
+}
+
+/** The nodes that still need to be promoted in the group. */
+const pendingVoters = (nodes: readonly NodeId[], group: GroupSummary, status: ClusterStatus): readonly NodeId[] =>
+  nodes.filter((node) => !group.voters.includes(node) && canHost(status, node, group))
+
+/** Reasons to wait for groups that look finished, but whose leader has not confirmed their state. */
+function unconfirmedGroups(status: ClusterStatus, left: readonly GroupSummary[]): string[] {
+  const { groups } = status
+  if (groups.length === 0) return ['the nodes that answer know no group yet']
+  // Logs without a quorum are not waited for.
+  const silent = groups.filter((group) => !group.isSaidByLeader && !left.includes(group) && (!isLog(group) || hasQuorum(group, status)))
+  return silent.map(missingLeader)
+}
+
+const missingLeader = ({ group, leader }: GroupSummary): string =>
+  `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`
+
+/** The error for logs whose acknowledged messages may exist only on the unreachable node. */
+const quorumLossError = (node: NodeId, lost: readonly GroupSummary[]): PlatformError =>
+  refused(
+    `node ${node} is unreachable, and without it ${describeGroups(lost)} would permanently lose quorum. Start the node and then remove it, or discard those messages with --lose-messages`,
+  )
+
+const describeGroups = (groups: readonly GroupSummary[]): string =>
+  groups.length === 1 ? `group ${groups[0]?.group}` : `${groups.length} groups, such as group ${groups[0]?.group}`
+
+const refused = (text: string): PlatformError => new PlatformError(ERROR_CODES.invalid, text)

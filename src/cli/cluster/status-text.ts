@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// Formats `robustmq ctl cluster status` as tables.
+
+import { Table } from '../text/table.ts'
+import { type ClusterStatus, type GroupSummary, isMember, type NodeSummary, unreadyNodes } from './cluster-inspector.ts'
+
+export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus): string {
+  const heading = `${nodes.length} nodes, ${groups.length} groups, cluster version ${clusterVersion}`
+  const nodeRows = nodes.map((node) => nodeRow(node, groups))
+  const groupRows = groups.map(({ group, leader, term, commit, voters, learners, partial }) => {
+    const fullReplicas = [...voters, ...learners].filter((node) => !partial.includes(node)).sort((a, b) => a - b)
+    return [group, leader === 0 ? 'none' : leader, term, commit, listed(voters), listed(learners), listed(fullReplicas)].map(String)
+  })
+  const parts = [
+    heading,
+    table([['NODE', 'ADDRESS', 'STATE', 'VERSION', 'VOTES', 'LEARNS', 'LEADS', 'BEHIND'], ...nodeRows]),
+    table([['GROUP', 'LEADER', 'TERM', 'COMMIT', 'VOTERS', 'LEARNERS', 'WHOLE'], ...groupRows]),
+    ...problemsOf(nodes, groups),
+    ...unreadyNodes(nodes).map((line) => `! ${line}`),
+  ]
+  return `${parts.join('\n\n')}\n`
+}
+
+/** One line for each unreachable node, and one for the leaderless groups. */
+export function problemsOf(nodes: readonly NodeSummary[], groups: readonly GroupSummary[]): readonly string[] {
+  const unreachable = nodes
+    .filter(({ problem }) => problem !== undefined)
+    .map(({ node, problem }) => `! node ${node} does not answer: ${problem}`)
+  const leaderless = groups.filter(({ leader }) => leader === 0).map(({ group }) => group)
+  return leaderless.length === 0
+    ? unreachable
+    : [...unreachable, `! no leader is known for group ${leaderless.join(', ')}: start nodes until it has a quorum`]
+}
+
+function nodeRow({ node, address, programVersion, groups: own, problem }: NodeSummary, groups: readonly GroupSummary[]): readonly string[] {
+  const votes = groups.filter(({ voters }) => voters.includes(node)).length
+  const learns = groups.filter(({ learners }) => learners.includes(node)).length
+  const leads = groups.filter(({ leader }) => leader === node).length
+  const shared = groups.filter((group) => isMember(group, node))
+  const behind = shared.map(({ group, commit }) => commit - (own.find((some) => some.group === group)?.applied ?? 0))
+  const state = problem !== undefined ? 'down' : own.some(({ term }) => term === 0) ? 'waiting' : 'up'
+  const version = programVersion === 0 ? '-' : programVersion
+  return [node, address, state, version, votes, learns, leads, problem === undefined ? Math.max(0, ...behind) : '-'].map(String)
+}
+
+const listed = (nodes: readonly number[]): string => (nodes.length === 0 ? '-' : nodes.join(','))
+
+/** The first row has the headings. */
+const table = ([headings = [], ...rows]: readonly (readonly string[])[]): string =>
+  new Table(
+    headings.map((text) => ({ text, isNumber: false })),
+    undefined,
+  )
+    .render(rows)
+    .trimEnd()

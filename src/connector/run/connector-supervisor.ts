@@ -1,0 +1,278 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps one connector running on one node at a time, with its latest definition and from its saved offsets. Every node has a
+// supervisor per connector; the first to write itself into the progress record becomes the owner.
+
+import { LoopShare } from '#base/async/loop-share'
+import { isPlatformError, messageOf } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { KvRevision } from '#contract/client/kv-client'
+import type { Ingest } from '#contract/http/ingest'
+import type { BrokerIdentity } from '#contract/record/session'
+import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
+import type { SecretStores } from '../definition/secrets.ts'
+import { sourceTypeOf } from '../source/source-types.ts'
+import { isSameIncarnation, NO_TOTALS, type Progress, type ProgressStore, type Totals } from './progress-store.ts'
+import type { Run, RunStats } from './run.ts'
+import { type RunServices, SinkRun } from './sink-run.ts'
+import { type SourceIdentity, SourceRun } from './source-run.ts'
+import { type StartStore, startOffsets } from './start-offsets.ts'
+
+/** The ownership lease. A node that cannot confirm ownership for this long stops writing, because failover may follow. */
+const LEASE_MS = 5_000
+/** An idle connector still saves its offsets at this interval. Otherwise retention of unrelated records would count as loss. */
+const IDLE_SAVE_MS = 60_000
+/** A source's publisher id is this base plus the metadata revision that created it. Sessions have lower ids. */
+const PUBLISHERS_FIRST = 2 ** 52
+
+export interface SupervisorDeps {
+  readonly progress: ProgressStore
+  readonly secrets: SecretStores
+  readonly store: StartStore
+  /** This node's current incarnation. */
+  readonly incarnation: () => BrokerIdentity
+  /** Whether the owner's incarnation has ended. */
+  readonly isDead: (owner: BrokerIdentity) => boolean
+  /** How many reconciliations to leave an unowned connector to other nodes. */
+  readonly acquireDelay: () => number
+  readonly services: Omit<RunServices, 'mayWrite'>
+}
+
+interface Ownership {
+  readonly definition: Definition
+  readonly run: Run
+  readonly table: ConnectorTable
+  readonly incarnation: BrokerIdentity
+  /** The totals when this node acquired the connector. */
+  readonly before: Totals
+  revision: KvRevision
+  saved: Progress
+  savedAtMs: number
+  confirmedAtMs: number
+  rate: number
+  /** The previous sample for `rate`. */
+  counted: { readonly atMs: number; readonly written: number }
+}
+
+export interface ConnectorStats extends RunStats {
+  readonly totals: Totals
+  /** Records per second over the last interval. */
+  readonly rate: number
+}
+
+export class ConnectorSupervisor {
+  readonly #name: string
+  readonly #deps: SupervisorDeps
+  /** The desired definition; undefined when the connector should not run. */
+  #table: ConnectorTable | undefined
+  #owned: Ownership | undefined
+  #problem: string | undefined
+  /** Consecutive reconciliations that found the connector unowned. */
+  #freeCount = 0
+  #reconciling: Promise<void> | undefined
+
+  constructor(name: string, deps: SupervisorDeps) {
+    this.#name = name
+    this.#deps = deps
+  }
+
+  /** The configuration error that prevents the connector from starting. */
+  get problem(): string | undefined {
+    return this.#problem
+  }
+
+  /** Undefined while the connector does not run here. */
+  get definition(): Definition | undefined {
+    return this.#owned?.definition
+  }
+
+  get isRunning(): boolean {
+    return this.#owned !== undefined
+  }
+
+  /** The request handler of an HTTP source that runs on this node. */
+  get ingest(): Ingest | undefined {
+    return this.#owned?.run.ingest
+  }
+
+  stats(): ConnectorStats | undefined {
+    if (this.#owned === undefined) return undefined
+    return { ...this.#owned.run.stats(), totals: totalsOf(this.#owned), rate: this.#owned.rate }
+  }
+
+  /** Takes effect at the next reconciliation. */
+  set(table: ConnectorTable | undefined): void {
+    if (table !== this.#table) this.#problem = undefined
+    this.#table = table
+  }
+
+  wake(): void {
+    this.#owned?.run.wake()
+  }
+
+  /** Replays dead letters. Returns undefined unless the connector is a sink running on this node. */
+  async replay(id: string | undefined): Promise<number | undefined> {
+    return await this.#owned?.run.replay?.(id)
+  }
+
+  /** Moves the actual state toward the desired state. Concurrent calls share one pass. Never rejects. */
+  reconcile(): Promise<void> {
+    this.#reconciling ??= this.#reconcile().finally(() => {
+      this.#reconciling = undefined
+    })
+    return this.#reconciling
+  }
+
+  /** Releases ownership, so that failover is immediate. */
+  async stop(): Promise<void> {
+    this.#table = undefined
+    await this.#reconciling
+    await this.reconcile()
+  }
+
+  async #reconcile(): Promise<void> {
+    try {
+      const owned = this.#owned
+      if (owned !== undefined && this.#isOutdated(owned)) await this.#release(owned)
+      else if (owned !== undefined) await this.#save(owned)
+      if (this.#owned === undefined && this.#table !== undefined) await this.#acquire(this.#table)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      const needsOperator = error.code === ERROR_CODES.configInvalid || error.code === ERROR_CODES.platformUnsupported
+      this.#problem = needsOperator ? messageOf(error) : undefined
+      this.#log('debug', 'connector reconciliation failed, retrying', error)
+    }
+  }
+
+  #isOutdated({ table, incarnation }: Ownership): boolean {
+    return table !== this.#table || !isSameIncarnation(incarnation, this.#deps.incarnation())
+  }
+
+  async #acquire(table: ConnectorTable): Promise<void> {
+    const { progress, store } = this.#deps
+    const key = this.#progressKey(table)
+    const glance = await progress.readStale(key)
+    const isFree = glance === undefined || this.#isFree(glance.progress)
+    if (!isFree) this.#problem = undefined
+    this.#freeCount = isFree ? this.#freeCount + 1 : 0
+    if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
+    const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
+    this.#problem = undefined
+    const found = await progress.read(key)
+    if (found !== undefined && !this.#isFree(found.progress)) return
+    const incarnation = this.#deps.incarnation()
+    const { filters } = definition
+    const before = found?.progress ?? { places: await startOffsets(store, definition), totals: NO_TOTALS, filters }
+    // Logs that only the new filters match have no offset yet and start at their end.
+    const isSame = before.filters.join('\0') === filters.join('\0')
+    const places = isSame ? before.places : merged(await startOffsets(store, definition, 'latest'), before.places)
+    const next: Progress = { owner: incarnation, filters, places, totals: before.totals }
+    const askedAtMs = this.#nowMs()
+    const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
+    if (revision === undefined) return
+    const identity = { publisher: PUBLISHERS_FIRST + (found?.created ?? revision), epoch: revision, filtersBefore: before.filters }
+    this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
+  }
+
+  /** A connector that runs on every node has a progress record per node. */
+  #progressKey({ type }: ConnectorTable): string {
+    const isEverywhere = sourceTypeOf(String(type))?.isEverywhere === true
+    return isEverywhere ? `${this.#name}/${this.#deps.incarnation().node}` : this.#name
+  }
+
+  #isFree({ owner }: Progress): boolean {
+    return owner === undefined || isSameIncarnation(owner, this.#deps.incarnation()) || this.#deps.isDead(owner)
+  }
+
+  #start(
+    definition: Definition,
+    identity: SourceIdentity,
+    table: ConnectorTable,
+    incarnation: BrokerIdentity,
+    saved: Progress,
+    revision: KvRevision,
+    confirmedAtMs: number,
+  ): void {
+    const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
+    const services = { ...this.#deps.services, mayWrite }
+    const run =
+      definition.source === undefined ? new SinkRun(definition, saved.places, services) : new SourceRun(definition, identity, services)
+    const owned: Ownership = {
+      definition,
+      run,
+      table,
+      incarnation,
+      before: saved.totals,
+      revision,
+      saved,
+      savedAtMs: confirmedAtMs,
+      confirmedAtMs,
+      rate: 0,
+      counted: { atMs: confirmedAtMs, written: 0 },
+    }
+    this.#owned = owned
+    run.start()
+    this.#log('info', 'a connector runs on this node')
+  }
+
+  /** Saves changed progress and renews the ownership lease. */
+  async #save(owned: Ownership, owner: BrokerIdentity | undefined = owned.incarnation): Promise<void> {
+    const next: Progress = { owner, filters: owned.definition.filters, places: owned.run.offsets(), totals: totalsOf(owned) }
+    const key = this.#progressKey(owned.table)
+    const askedAtMs = this.#nowMs()
+    count(owned, askedAtMs)
+    const isIdle = owner !== undefined && hasSameTotals(next, owned.saved) && askedAtMs - owned.savedAtMs < IDLE_SAVE_MS
+    const revision = isIdle
+      ? (await this.#deps.progress.read(key))?.revision
+      : await this.#deps.progress.save(key, owned.revision, next, owned.incarnation)
+    if (revision === undefined || (isIdle && revision !== owned.revision)) await this.#lose(owned)
+    else {
+      owned.revision = revision
+      owned.confirmedAtMs = askedAtMs
+      if (isIdle) return
+      owned.saved = next
+      owned.savedAtMs = askedAtMs
+    }
+  }
+
+  async #release(owned: Ownership): Promise<void> {
+    await owned.run.stop()
+    this.#owned = undefined
+    await this.#save(owned, undefined)
+  }
+
+  /** Stops a connector that was deleted or acquired by another node. */
+  async #lose(owned: Ownership): Promise<void> {
+    if (this.#owned !== owned) return
+    this.#owned = undefined
+    this.#log('info', 'a connector does not run on this node any more')
+    await owned.run.stop()
+  }
+
+  #nowMs(): number {
+    return this.#deps.services.ports.clock.monotonic()
+  }
+
+  #log(level: 'debug' | 'info', message: string, error?: Error): void {
+    this.#deps.services.logger.log(level, message, { connector: this.#name, ...(error && { reason: error.message }) })
+  }
+}
+
+const hasSameTotals = ({ totals: a }: Progress, { totals: b }: Progress): boolean =>
+  a.written === b.written && a.deadLetters === b.deadLetters && a.lost === b.lost
+
+function totalsOf({ run, before }: Ownership): Totals {
+  const { written, deadLetters, lost } = run.stats()
+  return { written: before.written + written, deadLetters: before.deadLetters + deadLetters, lost: before.lost + lost }
+}
+
+function count(owned: Ownership, atMs: number): void {
+  const { written } = owned.run.stats()
+  if (atMs > owned.counted.atMs) owned.rate = ((written - owned.counted.written) * 1000) / (atMs - owned.counted.atMs)
+  owned.counted = { atMs, written }
+}
+
+const merged = (
+  later: readonly (readonly [LogId, Position])[],
+  known: readonly (readonly [LogId, Position])[],
+): readonly (readonly [LogId, Position])[] => [...new Map([...later, ...known])]

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores rejected records in the topic '$dlq/NAME', with their original payload and properties plus these user properties:
+//
+//   dlq-reason, dlq-topic, dlq-id, dlq-time, dlq-qos, dlq-retain      why it was refused, and the record as it was
+//   dlq-id, dlq-carried                                               the target has taken it after all: nothing of this id is a dead letter any more
+//
+// The topic alone determines which dead letters remain. A crash between a replay and its marker causes one duplicate.
+import type { Counter } from '#base/port/metrics'
+import type { AppendOutcome, StorageType } from '#contract/client/engine-client'
+import type { MessageProperties } from '#contract/client/message-client'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE, PUBLISHER_NONE } from '#contract/record/record-batch'
+import { DEAD_LETTER, type ShardStore } from '#messaging'
+import type { SinkRecord } from '../sink/sink.ts'
+import type { ConnectorStatus } from './connector-status.ts'
+
+export const deadLetterTopic = (connector: string): string => `$dlq/${connector}`
+
+/** Names of user properties. */
+export const DLQ_PROPERTY = Object.freeze({
+  ...DEAD_LETTER,
+  id: 'dlq-id',
+  timeMs: 'dlq-time',
+  qos: 'dlq-qos',
+  retain: 'dlq-retain',
+  carried: 'dlq-carried',
+})
+
+const REASON_CHARACTERS_MAX = 500
+const NOTHING = Buffer.alloc(0)
+
+export class DeadLetters {
+  /** Dead letters stored since the connector started on this node. */
+  count = 0
+  readonly #store: Pick<ShardStore, 'logOf' | 'append'>
+  readonly #storage: StorageType
+  readonly #topic: string
+  readonly #encode: (properties: MessageProperties) => Buffer
+  readonly #status: ConnectorStatus
+  readonly #counter: Counter
+
+  /** `storage` must be durable. */
+  constructor(
+    store: Pick<ShardStore, 'logOf' | 'append'>,
+    storage: StorageType,
+    connector: string,
+    encode: (properties: MessageProperties) => Buffer,
+    status: ConnectorStatus,
+    counter: Counter,
+  ) {
+    this.#counter = counter
+    this.#store = store
+    this.#storage = storage
+    this.#topic = deadLetterTopic(connector)
+    this.#encode = encode
+    this.#status = status
+  }
+
+  /** Resolves with true when the record is stored, with false when it has to be tried again. */
+  async add(record: SinkRecord, reason: string): Promise<boolean> {
+    const { properties, payload, id, topic, timeMs, qos, retain } = record
+    const isStored = await this.#append(payload, {
+      ...properties,
+      userProperties: [
+        ...(properties.userProperties ?? []),
+        [DLQ_PROPERTY.reason, this.#status.redact(reason).slice(0, REASON_CHARACTERS_MAX).replaceAll('\0', '')],
+        [DLQ_PROPERTY.topic, topic],
+        [DLQ_PROPERTY.id, id],
+        [DLQ_PROPERTY.timeMs, String(timeMs)],
+        [DLQ_PROPERTY.qos, String(qos)],
+        [DLQ_PROPERTY.retain, String(retain)],
+      ],
+    })
+    if (!isStored) return false
+    this.count++
+    this.#counter.add(1)
+    this.#status.refused(reason)
+    return true
+  }
+
+  /** Marks a dead letter as replayed. Resolves with false when the append must be retried. */
+  carried(id: string): Promise<boolean> {
+    return this.#append(NOTHING, {
+      userProperties: [
+        [DLQ_PROPERTY.id, id],
+        [DLQ_PROPERTY.carried, 'true'],
+      ],
+    })
+  }
+
+  async #append(payload: Buffer, properties: MessageProperties): Promise<boolean> {
+    const builder = new RecordBatchBuilder()
+    const place = builder.topic(this.#topic)
+    builder.append(place, 1 | ATTRIBUTE.headers, PUBLISHER_NONE, 0, -1, this.#encode(properties), payload, 0, payload.length)
+    const batch = builder.build()
+    const { kind } = await new Promise<AppendOutcome>((resolve) => {
+      this.#store.append(this.#store.logOf(this.#storage, this.#topic), batch, resolve)
+    })
+    return kind === 'appended'
+  }
+}

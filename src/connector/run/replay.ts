@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// Replays dead letters under their original ids. A successful write clears the dead letter; another rejection updates its reason.
+
+import { sleep } from '#base/async/sleep'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { MessageProperties } from '#contract/client/message-client'
+import { type DeadLetter, type DeadLetterReader, recordProperties } from './dead-letter-reader.ts'
+import type { DeadLetters } from './dead-letters.ts'
+import { StoredRecord } from './stored-record.ts'
+
+export interface ReplayDeps {
+  readonly clock: Clock
+  readonly reader: DeadLetterReader
+  readonly deadLetters: Pick<DeadLetters, 'carried'>
+  readonly decode: (headers: Buffer) => MessageProperties
+  /** Free buffer capacity. */
+  readonly freeBytes: () => number
+  /** Hands a record to the lanes. */
+  readonly pass: (record: StoredRecord) => void
+}
+
+/** Interval for polling buffer capacity and retrying the replay marker. */
+const WAIT_MS = 200
+
+export class Replay {
+  readonly #deps: ReplayDeps
+  #isBusy = false
+  #isStopped = false
+
+  constructor(deps: ReplayDeps) {
+    this.#deps = deps
+  }
+
+  /** Starts replaying one dead letter or all, and resolves with the count. Rejects with conflict during another replay. */
+  async start(id: string | undefined): Promise<number> {
+    if (this.#isBusy)
+      throw new PlatformError(ERROR_CODES.conflict, 'dead letters of this connector are already being replayed: try again later')
+    this.#isBusy = true
+    try {
+      const locations = [...(await this.#deps.reader.locations())]
+        .filter(([known]) => id === undefined || known === id)
+        .map(([, location]) => location)
+      void this.#send(locations)
+      return locations.length
+    } catch (error) {
+      this.#isBusy = false
+      throw error
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  async #send(locations: readonly Parameters<DeadLetterReader['letterAt']>[0][]): Promise<void> {
+    const { reader, freeBytes, pass } = this.#deps
+    for (const location of locations) {
+      while (!this.#isStopped && freeBytes() <= 0) await sleep(this.#deps.clock, WAIT_MS)
+      if (this.#isStopped) return
+      const letter = await reader.letterAt(location)
+      if (letter !== undefined && !this.#isStopped) pass(this.#recordOf(letter))
+    }
+    this.#isBusy = false
+  }
+
+  #recordOf({ id, topic, payload, headers, timeMs, qos, retain }: DeadLetter): StoredRecord {
+    const [, cluster = '', log, position] = /^(.*)-(\d+)-(\d+)$/.exec(id) ?? []
+    const frame = { cluster, decode: (bytes: Buffer) => recordProperties(this.#deps.decode(bytes)) }
+    const origin = {
+      log: Number(log),
+      isReplay: true,
+      start: () => undefined,
+      finish: (record: StoredRecord) => void (record.isRefused || this.#markReplayed(id)),
+    }
+    return new StoredRecord(frame, origin, Number(position), topic, payload, headers, { timeMs, qos, retain })
+  }
+
+  async #markReplayed(id: string): Promise<void> {
+    while (!this.#isStopped && !(await this.#deps.deadLetters.carried(id))) await sleep(this.#deps.clock, WAIT_MS)
+  }
+}

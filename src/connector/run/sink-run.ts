@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: Apache-2.0
+// A sink connector running on this node: reads the logs, dispatches records to lanes and tracks the delivered offsets.
+
+import { waitAtMost } from '#base/async/deadline'
+import type { Semaphore } from '#base/async/semaphore'
+import type { Logger } from '#base/port/logger'
+import type { Counter } from '#base/port/metrics'
+import type { Ports } from '#base/port/ports'
+import type { LogId, Position, StorageType } from '#contract/client/engine-client'
+import type { OutgoingMessage, PublishOwner, ShardSequences, ShardStore } from '#messaging'
+import type { SinkDefinition } from '../definition/definition.ts'
+import { RecordError } from '../sink/record-error.ts'
+import { fillTemplate, textOf } from '../sink/template.ts'
+import type { SourceServices } from '../source/source.ts'
+import { ConnectorStatus } from './connector-status.ts'
+import { DeadLetterReader } from './dead-letter-reader.ts'
+import { DeadLetters } from './dead-letters.ts'
+import { Delivery } from './delivery.ts'
+import { Lane } from './lane.ts'
+import { LogReader, type ReaderOwner } from './log-reader.ts'
+import { Replay } from './replay.ts'
+import type { Run, RunStats } from './run.ts'
+import type { RecordContext, StoredRecord } from './stored-record.ts'
+
+/** Maximum concurrent writes. */
+const LANES = 4
+/** How long stopping waits for in-flight writes. Records of a slower write are redelivered. */
+const STOP_MS_MAX = 5_000
+const CLOSE_MS_MAX = 1_000
+/** A backlog older than this fraction of the retention period is at risk. */
+const AT_RISK = 0.8
+
+export interface RunCounters {
+  readonly written: Counter
+  readonly deadLetters: Counter
+  readonly lost: Counter
+}
+
+/** Publishes like a client and notifies `owner` with `tag` once the message is stored. Returns the destination log. */
+export type PublishMessage = (message: OutgoingMessage, owner: PublishOwner, tag: number) => LogId
+
+export interface RunServices {
+  readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
+  readonly logger: Logger
+  readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'logOf' | 'append' | keyof ShardSequences>
+  readonly frame: RecordContext & { encode: ConstructorParameters<typeof DeadLetters>[3] }
+  /** Where dead letters are stored. */
+  readonly storage: StorageType
+  readonly mayWrite: () => boolean
+  /** The retention period. */
+  readonly retentionMs: number
+  readonly counters: RunCounters
+  /** Memory for records that each connector may have now. */
+  readonly bufferBytes: () => number
+  readonly fileAppends: Semaphore
+  readonly publish: PublishMessage
+  readonly decompress: SourceServices['decompress']
+  /** A larger message can't be stored. */
+  readonly messageBytesMax: number
+}
+
+export class SinkRun implements Run, ReaderOwner {
+  readonly #definition: SinkDefinition
+  readonly #services: RunServices
+  readonly #status: ConnectorStatus
+  readonly #deadLetters: DeadLetters
+  readonly #delivery: Delivery
+  /** The last one is an extra lane for records with a `failure`. */
+  readonly #lanes: readonly Lane[]
+  readonly #reader: LogReader
+  readonly #replay: Replay
+  readonly #close: () => Promise<void>
+  /** Resolves after the first successful connection check or the first write. */
+  #connecting: Promise<void> | undefined
+  #buffered = 0
+  #bufferedBytes = 0
+  #written = 0
+  #lost = 0
+  #deadLettersInARow = 0
+
+  /** `offsets`: where to resume in each log. */
+  constructor(definition: SinkDefinition, offsets: Iterable<readonly [LogId, Position]>, services: RunServices) {
+    const { ports, logger, store, frame, storage, mayWrite } = services
+    const { name, filters, rate, batch } = definition
+    const { clock } = ports
+    this.#definition = definition
+    this.#services = services
+    const sink = definition.sink.open(definition.settings, {
+      name,
+      cluster: frame.cluster,
+      clock,
+      hashing: ports.hashing,
+      logger,
+      disk: ports.disk,
+      fileAppends: services.fileAppends,
+      backends: ports.backends,
+      sql: (address, limits) => ports.sources.sqlWriter(address, limits),
+      http: (limits) => ports.sources.http(limits),
+    })
+    this.#close = () => sink.close()
+    this.#status = new ConnectorStatus(name, clock, logger, sink.reach && 'starting', definition.redact)
+    this.#deadLetters = new DeadLetters(store, storage, name, frame.encode, this.#status, services.counters.deadLetters)
+    this.#delivery = new Delivery({
+      clock,
+      random: ports.random.stream('connectors'),
+      sink,
+      deadLetters: this.#deadLetters,
+      status: this.#status,
+      mayWrite,
+      rate,
+      finished: (records) => this.#finished(records),
+    })
+    this.#lanes = [
+      ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, batch)),
+      new Lane(clock, { deliver: (records) => this.#delivery.reject(records) }, { ...batch, waitMs: 0 }),
+    ]
+    this.#reader = new LogReader(store, { clock, logger }, { name, filters, frame }, offsets, this)
+    this.#replay = new Replay({
+      clock,
+      reader: new DeadLetterReader(store, frame.decode, name),
+      deadLetters: this.#deadLetters,
+      decode: frame.decode,
+      freeBytes: () => this.freeBytes,
+      pass: (record) => {
+        this.take(record)
+        this.endPage()
+      },
+    })
+  }
+
+  start(): void {
+    this.#connecting = this.#delivery.reach()
+    this.#reader.resume()
+  }
+
+  wake(): void {
+    this.#delivery.wake()
+  }
+
+  replay(id: string | undefined): Promise<number> {
+    return this.#replay.start(id)
+  }
+
+  async stop(): Promise<void> {
+    this.#reader.stop()
+    this.#replay.stop()
+    for (const lane of this.#lanes) lane.stop()
+    this.#delivery.stop()
+    const { clock } = this.#services.ports
+    await waitAtMost(clock, STOP_MS_MAX, Promise.all([this.#connecting, ...this.#lanes.map((lane) => lane.settled())]))
+    await waitAtMost(clock, CLOSE_MS_MAX, this.#close())
+  }
+
+  offsets(): readonly (readonly [LogId, Position])[] {
+    return this.#reader.progress.map((progress) => [progress.log, progress.finishedUpTo] as const)
+  }
+
+  stats(): RunStats {
+    const times = this.#reader.progress.flatMap(({ oldest: record }) => (record === undefined ? [] : [record.timeMs]))
+    const oldestMs = times.length === 0 ? undefined : Math.min(...times)
+    return {
+      trouble: this.#status.trouble,
+      lastError: this.#status.lastError,
+      written: Math.max(0, this.#written - this.#deadLetters.count),
+      deadLetters: this.#deadLetters.count,
+      deadLettersInARow: this.#deadLettersInARow,
+      lost: this.#lost,
+      buffered: this.#buffered,
+      unread: this.#reader.unread,
+      oldestMs,
+      isAtRisk:
+        oldestMs !== undefined &&
+        (this.#reader.isAtRisk || this.#services.ports.clock.realtime() - oldestMs > this.#services.retentionMs * AT_RISK),
+    }
+  }
+
+  // ---- ReaderOwner
+
+  get freeBytes(): number {
+    return this.#services.bufferBytes() - this.#bufferedBytes
+  }
+
+  take(record: StoredRecord): void {
+    const { accepts, key, compute } = this.#definition
+    try {
+      if (record.origin.isReplay !== true && !accepts(record)) return
+      if (compute !== undefined) record.fields = compute(record)
+      record.keyHash = hashOf(key === undefined ? record.topic : fillTemplate(key, record, textOf))
+    } catch (error) {
+      if (!(error instanceof RecordError)) throw error
+      record.failure = error.message
+    }
+    record.origin.start(record)
+    this.#buffered++
+    this.#bufferedBytes += record.sizeBytes
+    record.forgetJson()
+    this.#lanes[record.failure === undefined ? record.keyHash % LANES : LANES]?.push(record)
+  }
+
+  endPage(): void {
+    const isBufferFull = this.freeBytes <= 0
+    for (const lane of this.#lanes) lane.flushIfDue(isBufferFull)
+  }
+
+  lost(count: number, log: LogId): void {
+    this.#lost += count
+    this.#services.counters.lost.add(count)
+    const { name } = this.#definition
+    this.#services.logger.log('error', 'retention removed messages before a connector could forward them', { connector: name, log, count })
+  }
+
+  #finished(records: readonly StoredRecord[]): void {
+    for (const record of records) {
+      record.origin.finish(record)
+      this.#deadLettersInARow = record.isRefused ? this.#deadLettersInARow + 1 : 0
+      this.#bufferedBytes -= record.sizeBytes
+    }
+    this.#buffered -= records.length
+    this.#written += records.length
+    this.#services.counters.written.add(records.length)
+    if (this.freeBytes > this.#bufferedBytes) this.#reader.resume()
+  }
+}
+
+/** FNV-1a, cut to a small integer. */
+function hashOf(key: string): number {
+  let hash = 0x811c9dc5
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
+  return (hash ^ (hash >>> 15)) & 0x3fffffff
+}

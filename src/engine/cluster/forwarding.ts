@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+// Forwards unstored messages between nodes. The node that receives a publish forwards it to peers with matching subscribers, which
+// commit it to their own in-memory log and deliver it from there.
+//
+// A topic's first stored message takes a different path and must not overtake earlier forwarded ones (D-467), so the sender holds it
+// until its peers have committed those. A peer that times out drops the late messages.
+import { must } from '#base/assert'
+import type { Clock } from '#base/port/clock'
+import type { Counter } from '#base/port/metrics'
+import type { NodeId } from '#base/port/peer-transport'
+import type { Ports } from '#base/port/ports'
+import type { DuplexHandler, RpcClient } from '#contract/client/cluster/rpc'
+import type { LogId } from '#contract/client/engine-client'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { type ForwardingSink, ForwardingSource } from './forwarding-source.ts'
+import { ForwardingTarget } from './forwarding-target.ts'
+
+/** The logs that this node has in memory. */
+export interface MemoryLogs {
+  /** Appends a forwarded batch. Calls `done` when it is committed or has failed. */
+  appendForwarded(log: LogId, batch: RecordBatch, done: () => void): void
+  /** Calls `done` when all earlier appends have settled, synchronously if none are in flight. */
+  whenCommitted(done: () => void): void
+}
+
+export class Forwarding {
+  readonly #clock: Clock
+  readonly #client: RpcClient
+  readonly #logs: MemoryLogs
+  readonly #supportsProbes: () => boolean
+  readonly #dropped: Counter
+  /** The source of each uncommitted forwarded batch. */
+  readonly #uncommitted = new Map<RecordBatch, ForwardingSource>()
+  readonly #sources = new Map<NodeId, ForwardingSource>()
+  readonly #targets = new Set<ForwardingTarget>()
+  /** Reference counts of local filters. */
+  readonly #wanted = new Map<string, number>()
+  /** Filters that were added or dropped in this turn. */
+  #changed = new Set<string>()
+  readonly serve: DuplexHandler
+
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs, supportsProbes: () => boolean) {
+    this.#clock = clock
+    this.#client = client
+    this.#logs = logs
+    this.#supportsProbes = supportsProbes
+    this.#dropped = metrics.counter(
+      'robustmq_engine_passing_dropped_total',
+      'Unstored messages dropped between nodes because the receiver was too slow or they arrived out of order.',
+    )
+    this.serve = (stream) => {
+      const target = new ForwardingTarget(stream, clock, this.#dropped, (ended) => this.#targets.delete(ended))
+      this.#targets.add(target)
+      return target
+    }
+  }
+
+  /** The other nodes of the cluster. */
+  setNodes(nodes: readonly NodeId[]): void {
+    for (const [node, source] of this.#sources) {
+      if (nodes.includes(node)) continue
+      source.close()
+      this.#sources.delete(node)
+    }
+    const sink: ForwardingSink = {
+      wanted: () => this.#wanted.keys(),
+      take: (source, log, batch) => {
+        this.#uncommitted.set(batch, source)
+        this.#logs.appendForwarded(log, batch, () => this.#uncommitted.delete(batch))
+      },
+      whenCommitted: (done) => this.#logs.whenCommitted(done),
+    }
+    for (const node of nodes) {
+      if (!this.#sources.has(node)) this.#sources.set(node, new ForwardingSource(this.#client, node, this.#clock, sink))
+    }
+  }
+
+  isResponsive(node: NodeId): boolean {
+    return this.#sources.get(node)?.isResponsive === true
+  }
+
+  /** Forwards a locally published batch that was committed to an in-memory log. */
+  forward(log: LogId, batch: RecordBatch): void {
+    for (const target of this.#targets) target.offer(log, batch)
+  }
+
+  /** Calls `done` when peers have committed the forwarded messages of these topics, or on timeout. */
+  whenForwarded(topics: readonly string[], done: () => void): void {
+    this.#logs.whenCommitted(() => {
+      const waits = this.#supportsProbes() ? [...this.#targets].flatMap((target) => target.whenCommitted(topics) ?? []) : []
+      if (waits.length === 0) done()
+      else void Promise.all(waits).then(done)
+    })
+  }
+
+  /** Called when a stored batch marked as following forwarded messages is committed. Only writers that support probes set the mark. */
+  onFollowing(writer: NodeId, batch: RecordBatch): void {
+    this.#sources.get(writer)?.overtake(batch.topics)
+  }
+
+  /** Removes the records that a stored message has overtaken from a just-committed batch. Undefined if none remain. */
+  inOrder(batch: RecordBatch): RecordBatch | undefined {
+    const overtaken = this.#uncommitted.get(batch)?.overtaken
+    if (overtaken === undefined || overtaken.size === 0 || !batch.topics.some((topic) => overtaken.has(topic))) return batch
+    const rest = withoutTopics(batch, overtaken)
+    this.#dropped.add(batch.recordCount - (rest?.recordCount ?? 0))
+    return rest
+  }
+
+  /** Filters are reference counted. */
+  add(filter: string): void {
+    const count = this.#wanted.get(filter) ?? 0
+    this.#wanted.set(filter, count + 1)
+    if (count === 0) this.#change(filter)
+  }
+
+  drop(filter: string): void {
+    const left = (this.#wanted.get(filter) ?? 0) - 1
+    if (left > 0) this.#wanted.set(filter, left)
+    else if (this.#wanted.delete(filter)) this.#change(filter)
+  }
+
+  /** Resolves when all responsive peers have confirmed the current filters. */
+  async confirmed(): Promise<void> {
+    // Batches the filter changes of one tick.
+    await null
+    this.#flushChanges()
+    await Promise.all([...this.#sources.values()].map((source) => source.confirmed()))
+  }
+
+  stop(): void {
+    this.setNodes([])
+  }
+
+  #change(filter: string): void {
+    if (this.#changed.size === 0) queueMicrotask(() => this.#flushChanges())
+    this.#changed.add(filter)
+  }
+
+  #flushChanges(): void {
+    if (this.#changed.size === 0) return
+    const changed = [...this.#changed]
+    this.#changed = new Set()
+    const adds = changed.filter((filter) => this.#wanted.has(filter))
+    const drops = changed.filter((filter) => !this.#wanted.has(filter))
+    for (const source of this.#sources.values()) {
+      source.sendFilters('adds', adds)
+      source.sendFilters('drops', drops)
+    }
+  }
+}
+
+/** The other records keep their positions. */
+function withoutTopics(batch: RecordBatch, topics: Pick<ReadonlySet<string>, 'has'>): RecordBatch | undefined {
+  const builder = new RecordBatchBuilder()
+  const cursor = new RecordCursor()
+  cursor.reset(batch)
+  while (cursor.next()) {
+    const topic = must(batch.topics[cursor.topic], 'a record has a topic of its batch')
+    if (!topics.has(topic)) builder.copy(batch, cursor, builder.topic(topic), batch.basePosition)
+  }
+  if (builder.recordCount === 0) return undefined
+  if (batch.qosMax > 0) builder.keep()
+  const rest = builder.build()
+  rest.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
+  return rest
+}

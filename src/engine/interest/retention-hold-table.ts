@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+// A snapshot of retention holds: the first position of each topic that a subscriber still needs. Holds with the same filter are merged
+// in a trie.
+
+import { FilterTrie } from '#base/collection/filter-trie'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { RetentionHolds } from '../log/maintenance/log-purger.ts'
+
+const NOT_HELD = Number.POSITIVE_INFINITY
+
+/** The lowest positions that the subscribers of one filter still need. */
+class FilterHolds {
+  /** Positions of connected readers. */
+  behind: Map<LogId, Position> | undefined
+  /** Positions of offline sessions. A log without an entry is held from its start. */
+  away: Map<LogId, Position> | undefined
+}
+
+export class RetentionHoldTable implements RetentionHoldSink, RetentionHolds {
+  readonly #filters = new FilterTrie<FilterHolds>()
+  readonly #inFlight = new Map<LogId, Position[]>()
+  readonly #cache = new Map<LogId, Map<string, Position>>()
+  /** Log ends at the time of the snapshot. Holds on later records are unknown. */
+  readonly #ends: ReadonlyMap<LogId, Position>
+
+  constructor(ends: ReadonlyMap<LogId, Position>) {
+    this.#ends = ends
+  }
+
+  behind(filter: string, log: LogId, from: Position): void {
+    const holds = this.#holdsOf(filter)
+    holds.behind ??= new Map()
+    holds.behind.set(log, Math.min(from, holds.behind.get(log) ?? NOT_HELD))
+  }
+
+  offline(filter: string, reached: ReadonlyMap<LogId, Position>): void {
+    const holds = this.#holdsOf(filter)
+    if (holds.away === undefined) {
+      holds.away = new Map(reached)
+      return
+    }
+    for (const [log, position] of holds.away) {
+      const other = reached.get(log)
+      if (other === undefined) holds.away.delete(log)
+      else if (other < position) holds.away.set(log, other)
+    }
+  }
+
+  inFlight(log: LogId, position: Position): void {
+    const positions = this.#inFlight.get(log)
+    if (positions === undefined) this.#inFlight.set(log, [position])
+    else positions.push(position)
+  }
+
+  knownTo(log: LogId): Position {
+    return this.#ends.get(log) ?? 0
+  }
+
+  heldFrom(log: LogId, topic: string): Position {
+    let cache = this.#cache.get(log)
+    if (cache === undefined) {
+      cache = new Map()
+      this.#cache.set(log, cache)
+    }
+    let from = cache.get(topic)
+    if (from === undefined) {
+      from = this.#filters.matching(topic).reduce((lowest, holds) => Math.min(lowest, heldFrom(holds, log)), NOT_HELD)
+      cache.set(topic, from)
+    }
+    return from
+  }
+
+  isInFlight(log: LogId, from: Position, to: Position): boolean {
+    return this.#inFlight.get(log)?.some((position) => position >= from && position < to) ?? false
+  }
+
+  #holdsOf(filter: string): FilterHolds {
+    return this.#filters.update(filter, (holds) => holds ?? new FilterHolds())
+  }
+}
+
+const heldFrom = ({ behind, away }: FilterHolds, log: LogId): Position =>
+  Math.min(behind?.get(log) ?? NOT_HELD, away === undefined ? NOT_HELD : (away.get(log) ?? 0))

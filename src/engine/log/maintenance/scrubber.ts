@@ -1,0 +1,346 @@
+// SPDX-License-Identifier: Apache-2.0
+// Continuously re-reads stored data at a limited rate, to find corruption while a good copy may still exist. Covers closed Raft log
+// files, the engine's records and indexes, and other layers' ranges of the store. The scrubber only reports: corrupt data is never
+// served, because every read verifies checksums too.
+import { must } from '#base/assert'
+import { Sleeper } from '#base/async/sleep'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { Kv, KvRange } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
+import type { Counter } from '#base/port/metrics'
+import type { LogId, Position } from '#contract/client/engine-client'
+import type { Throttle } from '#raft'
+import { type Chunk, isRunKey, runBaseOf } from '../store/key-layout.ts'
+import type { StripeMachine } from '../stripe-machine.ts'
+import { type CorruptPart, corruptEntries, findCorruptRuns } from './chunk-verification.ts'
+
+/** The pause between rounds. */
+const ROUND_MS = 60_000
+/** Even an empty log costs a few reads, so the pause grows in proportion beyond this many logs. */
+const LOGS_PER_ROUND = 256
+/** How far reading may run ahead of the rate limit. */
+const BURST_MS = 20
+const BURST_BYTES_MAX = 256 * 1024
+/** Chunks fetched, and pairs verified, in one step. */
+const CHUNKS_STEP = 64
+const PAIRS_STEP = 256
+const KEY_BYTES_SHOWN = 32
+
+/** Records that can't be read: those of some topics at positions [from, to). */
+export interface CorruptRange {
+  readonly log: LogId
+  readonly from: Position
+  readonly to: Position
+  readonly topics: readonly string[]
+}
+
+/** A corrupt region of a file, and the log entries that it may contain. */
+export interface CorruptFileRegion {
+  readonly path: string
+  readonly offset: number
+  readonly text: string
+  readonly entries: readonly { readonly log: LogId; readonly from: number; readonly to: number }[]
+}
+
+/** The result of verifying the log files. */
+export interface FileScrub {
+  readonly damaged: readonly CorruptFileRegion[]
+  /** By log, the index before which all entries were read. */
+  readonly verified: ReadonlyMap<LogId, number>
+}
+
+/** The data to verify besides the engine's records. */
+export interface ScrubTargets {
+  /** Reads the closed files of all logs of the node; rejects when `pace` does. */
+  files(pace: Throttle): Promise<FileScrub>
+  /** Ranges of the store that are not the engine's, with a name for messages. */
+  readonly ranges: readonly { readonly name: string; readonly range: KvRange }[]
+}
+
+export interface ScrubberMetrics {
+  readonly bytes: Counter
+  readonly rounds: Counter
+}
+
+export interface ScrubberPorts {
+  readonly kv: Pick<Kv, 'verify'>
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly crash: (reason: Error) => void
+}
+
+export class Scrubber {
+  /** Stored logs only. */
+  readonly #machines: StripeMachine[] = []
+  readonly #targets: ScrubTargets
+  readonly #ports: ScrubberPorts
+  readonly #metrics: ScrubberMetrics
+  /** By log, in the order of their positions. */
+  readonly #corruptRanges = new Map<LogId, readonly CorruptRange[]>()
+  /** Descriptions of the corruption outside records that the last round found, by target. */
+  readonly #otherFindings = new Map<string, readonly string[]>()
+  readonly #positions = new Map<LogId, Position>()
+  readonly #indexBytes = new Map<LogId, number>()
+  /** Chunk verifications in flight. */
+  readonly #verifications = new Set<Promise<unknown>>()
+  /** Logs with an on-demand search in flight. */
+  readonly #examined = new Set<LogId>()
+  #bytesPerSecond = 0
+  #running = false
+  /** Bytes read since the last rate-limit pause. */
+  #unpacedBytes = 0
+  #rounds: Promise<void> | undefined
+  readonly #sleeper: Sleeper
+
+  constructor(targets: ScrubTargets, ports: ScrubberPorts, metrics: ScrubberMetrics) {
+    this.#targets = targets
+    this.#ports = ports
+    this.#sleeper = new Sleeper(ports.clock)
+    this.#metrics = metrics
+  }
+
+  /** A rate of 0 disables scrubbing. */
+  start(bytesPerSecond: number): void {
+    this.#running = true
+    this.setRate(bytesPerSecond)
+  }
+
+  /** Takes effect at once. */
+  setRate(bytesPerSecond: number): void {
+    this.#bytesPerSecond = bytesPerSecond
+    if (this.#running && bytesPerSecond > 0) this.#rounds ??= this.#run()
+    this.#sleeper.wake()
+  }
+
+  async stop(): Promise<void> {
+    this.#running = false
+    this.#sleeper.wake()
+    await this.#rounds
+  }
+
+  add(machine: StripeMachine): void {
+    this.#machines.push(machine)
+  }
+
+  /** Forgets a deleted log and its findings. Resolves when no read of the log is in flight. */
+  async forget(machine: StripeMachine): Promise<void> {
+    this.#machines.splice(this.#machines.indexOf(machine), 1)
+    this.#corruptRanges.delete(machine.log)
+    this.#positions.delete(machine.log)
+    this.#indexBytes.delete(machine.log)
+    this.#otherFindings.delete(`index of log ${machine.log}`)
+    await Promise.allSettled(this.#verifications)
+  }
+
+  /** The known corrupt ranges, except those that retention has removed. */
+  get damaged(): readonly CorruptRange[] {
+    return this.#fullReplicas.flatMap(({ log, start }) => this.corruptRangesOf(log).filter(({ to }) => to > start))
+  }
+
+  /** Partial replicas have no records to verify. */
+  get #fullReplicas(): readonly StripeMachine[] {
+    return this.#machines.filter(({ isPartial }) => !isPartial)
+  }
+
+  corruptRangesOf(log: LogId): readonly CorruptRange[] {
+    return this.#corruptRanges.get(log) ?? []
+  }
+
+  /** One description for each corrupt file or non-record value. */
+  get otherFindings(): readonly string[] {
+    return [...this.#otherFindings.values()].flat()
+  }
+
+  /** The size of a log's index as of the last round; 0 before the first round. */
+  indexBytes(log: LogId): number {
+    return this.#indexBytes.get(log) ?? 0
+  }
+
+  /** The position up to which the current round has verified the log. */
+  position(log: LogId): Position {
+    return this.#positions.get(log) ?? 0
+  }
+
+  /** Locates the corruption that a read from `from` hit, ignoring the rate limit. Runs one search per log at a time. */
+  examine(log: LogId, from: Position): void {
+    const machine = this.#fullReplicas.find((candidate) => candidate.log === log)
+    if (machine === undefined || this.#examined.has(log)) return
+    this.#examined.add(log)
+    this.#find(machine, from).then(
+      () => void this.#examined.delete(log),
+      (error: Error) => this.#ports.crash(error),
+    )
+  }
+
+  /** Verifies [from, to) again after corrupt records were removed. */
+  async reverify(machine: StripeMachine, from: Position, to: Position): Promise<void> {
+    const kept = this.corruptRangesOf(machine.log).filter((range) => range.to < from || range.from > to)
+    this.#corruptRanges.set(machine.log, kept)
+    for (const chunk of await chunksOf(machine, Math.max(0, from - 1), to + 1)) await this.#verifyChunk(machine, chunk)
+  }
+
+  /** Scans up to the first corrupt chunk. */
+  async #find(machine: StripeMachine, from: Position): Promise<void> {
+    for (let at = Math.max(from, machine.start); ; ) {
+      const chunks = await chunksOf(machine, at, Number.MAX_SAFE_INTEGER)
+      for (const chunk of chunks) if (await this.#verifyChunk(machine, chunk)) return
+      const last = chunks.at(-1)
+      if (last === undefined) return
+      at = last.end
+    }
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (this.#running) {
+        if (this.#bytesPerSecond > 0) await this.#round()
+        await this.#sleeper.sleep(ROUND_MS * Math.max(1, this.#machines.length / LOGS_PER_ROUND))
+      }
+    } catch (error) {
+      if (this.#running || !isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error as Error)
+    }
+  }
+
+  async #round(): Promise<void> {
+    const { damaged: corrupt, verified } = await this.#targets.files(this.#pace)
+    this.#report(
+      'log files',
+      corrupt.map(({ path, offset, text }) => `${path} at byte ${offset}: ${text}`),
+    )
+    const suspects = corrupt.flatMap(({ entries }) => entries)
+    for (const machine of this.#fullReplicas) {
+      await this.#walk(machine, verified.get(machine.log) ?? 0, suspects)
+      await this.#verifyIndex(machine)
+    }
+    for (const { name, range } of this.#targets.ranges) this.#report(name, (await this.#verify(range)).damaged.map(nameOf))
+    this.#metrics.rounds.add(1)
+  }
+
+  /** Verifies a log's chunks. Skips those whose entries passed the file check: before `verifiedBefore` and not among `suspects`. */
+  async #walk(machine: StripeMachine, verifiedBefore: number, suspects: CorruptFileRegion['entries']): Promise<void> {
+    const { log } = machine
+    const isVerified = ({ base, end, extent }: Chunk): boolean =>
+      extent !== undefined &&
+      extent.first + extent.count <= verifiedBefore &&
+      !suspects.some((other) => other.log === log && other.from < extent.first + extent.count && other.to > extent.first) &&
+      !this.corruptRangesOf(log).some(({ from, to }) => from <= end && to >= base)
+    this.#positions.set(log, machine.start)
+    for (let at = machine.start; this.#machines.includes(machine) && !machine.isPartial; ) {
+      const chunks = await chunksOf(machine, at, Number.MAX_SAFE_INTEGER)
+      for (const chunk of chunks) {
+        const isIntact = isVerified(chunk)
+        if (!isIntact) await this.#verifyChunk(machine, chunk)
+        this.#positions.set(log, chunk.end)
+        await this.#pace(isIntact ? 0 : chunk.bytes)
+      }
+      const last = chunks.at(-1)
+      if (last === undefined) return
+      at = last.end
+    }
+  }
+
+  /** Verifies a chunk and records the findings. Resolves with whether the chunk is corrupt. */
+  async #verifyChunk(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
+    // The files of a log that was removed since its chunks were listed are closed, or about to be.
+    if (!this.#machines.includes(machine)) return false
+    const { log, dictionary } = must(machine.stored, 'only stored logs are scrubbed')
+    const { entries, replacement } = machine
+    const { count } = replacement
+    const verification = entries === undefined ? findCorruptRuns(log, chunk) : corruptEntries(log, entries, chunk)
+    this.#verifications.add(verification)
+    const parts = await verification.finally(() => this.#verifications.delete(verification))
+    if (!this.#machines.includes(machine) || replacement.count !== count) return false
+    const ranges = parts.map(({ from, to, topicIds }: CorruptPart) => {
+      const topics = topicIds.map((id) => dictionary.byId(id)?.name ?? `topic ${id}`)
+      return { log: machine.log, from, to, topics }
+    })
+    this.#recordFindings(machine.log, chunk, ranges)
+    return ranges.length > 0
+  }
+
+  #recordFindings(log: LogId, chunk: Chunk, ranges: readonly CorruptRange[]): void {
+    const known = this.corruptRangesOf(log)
+    const others = known.filter(({ from, to }) => to <= chunk.base || from >= chunk.end)
+    if (ranges.length === 0 && others.length === known.length) return
+    this.#corruptRanges.set(
+      log,
+      [...others, ...ranges].sort((a, b) => a.from - b.from),
+    )
+    for (const { from, to, topics } of ranges) {
+      if (known.some((range) => range.from === from && range.to === to)) continue
+      const remedy = 'restore them from a copy, or remove the damaged range'
+      this.#ports.logger.log('error', 'stored records are corrupt and are not served', { log, from, to, topics: topics.join(' '), remedy })
+    }
+  }
+
+  /** Verifies a log's index and tables. The runs of a rocksdb log are records, which `#walk` covers. */
+  async #verifyIndex(machine: StripeMachine): Promise<void> {
+    const { log, stored } = machine
+    const { keys } = must(stored, 'only stored logs are scrubbed').log
+    let bytes = 0
+    const corrupt: Buffer[] = []
+    for (const range of machine.entries === undefined ? keys.aroundRuns : [keys.fromState]) {
+      const found = await this.#verify(range)
+      bytes += found.bytes
+      corrupt.push(...found.damaged)
+    }
+    for (const key of corrupt) {
+      const [chunk] = isRunKey(key) ? await chunksOf(machine, runBaseOf(key), runBaseOf(key) + 1) : []
+      if (chunk !== undefined) await this.#verifyChunk(machine, chunk)
+    }
+    this.#report(`index of log ${log}`, corrupt.filter((key) => !isRunKey(key)).map(nameOf))
+    this.#indexBytes.set(log, bytes)
+  }
+
+  async #verify({ gte: from, lt }: KvRange): Promise<{ readonly bytes: number; readonly damaged: readonly Buffer[] }> {
+    const corrupt: Buffer[] = []
+    let bytes = 0
+    for (let gte: Buffer | undefined = from; gte !== undefined; ) {
+      const found = await this.#ports.kv.verify({ gte, lt, limit: PAIRS_STEP })
+      corrupt.push(...found.damaged)
+      bytes += found.bytes
+      await this.#pace(found.bytes)
+      gte = found.next
+    }
+    return { bytes, damaged: corrupt }
+  }
+
+  /** Replaces the findings for a target, and logs the new ones. */
+  #report(name: string, found: readonly string[]): void {
+    const known = this.#otherFindings.get(name) ?? []
+    const descriptions = found.map((what) => `${name}: ${what}`)
+    if (descriptions.length === 0) this.#otherFindings.delete(name)
+    else this.#otherFindings.set(name, descriptions)
+    for (const description of descriptions) if (!known.includes(description)) this.#ports.logger.log('error', description)
+  }
+
+  /** Rejects with stopping when the node stops. */
+  readonly #pace = async (bytes: number): Promise<void> => {
+    this.#metrics.bytes.add(bytes)
+    this.#unpacedBytes += bytes
+    while (this.#running && this.#unpacedBytes >= this.#burstBytes) {
+      if (this.#bytesPerSecond === 0) await this.#sleeper.sleep(ROUND_MS)
+      else {
+        const waitMs = Math.max(1, (this.#unpacedBytes * 1000) / this.#bytesPerSecond)
+        this.#unpacedBytes = 0
+        await this.#sleeper.sleep(waitMs)
+      }
+    }
+    if (!this.#running) throw new PlatformError(ERROR_CODES.stopping, 'scrubbing stopped because the node is shutting down')
+  }
+
+  /** While the rate is 0 nothing more is read. */
+  get #burstBytes(): number {
+    return Math.min((this.#bytesPerSecond * BURST_MS) / 1000, BURST_BYTES_MAX)
+  }
+}
+
+/** The first chunks that have positions in [from, to), and are in the store. */
+async function chunksOf({ stored, tail }: StripeMachine, from: Position, to: Position): Promise<readonly Chunk[]> {
+  const { log } = must(stored, 'only stored logs are scrubbed')
+  return await log.chunks(await log.chunkBaseAt(from), Math.min(to, tail.storedEnd), CHUNKS_STEP)
+}
+
+const nameOf = (key: Buffer): string => `the value of key ${key.toString('hex', 0, KEY_BYTES_SHOWN)} does not match its checksum`

@@ -1,0 +1,398 @@
+// SPDX-License-Identifier: Apache-2.0
+// Filtered reads of one log, whose cost follows the matching records rather than the log's size. A read uses the per-topic index,
+// scans the chunks when too many topics match, and continues in the in-memory tail. Each call does bounded work and returns the
+// position to resume from.
+import { must } from '#base/assert'
+import type { Counter } from '#base/port/metrics'
+import type { LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { RemovedRecords } from '../maintenance/removed-records.ts'
+import type { Replacement } from '../replica/replacement.ts'
+import type { Chunk } from '../store/key-layout.ts'
+import type { StoredLog } from '../store/stored-log.ts'
+import type { RecordSet, StoredRecords } from '../store/stored-records.ts'
+import type { Tail, TailEntry } from '../tail.ts'
+import type { Topic } from '../topic/topic.ts'
+import type { TopicDictionary } from '../topic/topic-dictionary.ts'
+import { FilterSet } from './filter-set.ts'
+import { RecentChunks } from './recent-chunks.ts'
+import { type RecordQuery, RecordSelection } from './record-selection.ts'
+import type { Unpacker } from './unpacker.ts'
+
+/** With more matching topics, the read scans chunks instead of merging the topics' runs. */
+const TOPICS_MAX = 256
+/** A chunk with more matching topics is dense: scanning the following chunks is cheaper than reading each topic. */
+const DENSE_TOPICS = 8
+/** Up to this many matching topics are always read individually. */
+const SINGLE_TOPICS = 2
+/** The maximum number of chunks, and of topics in them, that one read scans. */
+const CHUNKS_SCANNED_MAX = 512
+const CHUNK_TOPICS_SCANNED_MAX = 16_384
+/** The first page of a chunk scan, which is about what a session consumes at a time. */
+const CHUNKS_FIRST = 4
+/** The largest first page for a partition, whose consumers fetch 1 MiB at a time. */
+const CHUNKS_FIRST_OF_PARTITION = 20
+/** The maximum number of chunks whose runs are fetched together. */
+const CHUNKS_FETCHED_MAX = 16
+/** The maximum number of tail batches that one read scans. */
+const TAIL_SCANNED_MAX = 2048
+
+/** The view of a log that reads need. */
+export interface ReadableLog {
+  readonly log: LogId
+  /** The log was deleted: reads return nothing and ignore errors. */
+  readonly isAbandoned: boolean
+  readonly replacement: Replacement
+  readonly start: Position
+  readonly missedBefore: Position
+  /** Raft entries before this index may have been compacted. */
+  readonly neededFrom: number
+  /** Throws notReady when records from this position on must be read from another node. */
+  requireLocal(from: Position): void
+  readonly tail: Tail
+  /** Undefined for a log that is only in memory. */
+  readonly stored:
+    | {
+        readonly log: StoredLog
+        readonly records: StoredRecords
+        readonly dictionary: TopicDictionary
+        readonly removed: RemovedRecords
+      }
+    | undefined
+}
+
+/** How often each plan was chosen. */
+export interface PlanCounters {
+  readonly nothing: Counter
+  readonly topics: Counter
+  readonly chunks: Counter
+  readonly tail: Counter
+}
+
+/** The state of one read. */
+interface Progress {
+  readonly filters: FilterSet
+  readonly bytesMax: number
+  readonly recordsMax: number
+  batches: RecordBatch[]
+  bytes: number
+  records: number
+  /** The next position to scan. */
+  at: Position
+  /** The read has reached one of its limits. */
+  full: boolean
+}
+
+export type ReadPlan = keyof PlanCounters
+
+export class CatchUpReader {
+  readonly #log: ReadableLog
+  readonly #plans: PlanCounters
+  readonly #unpacker: Unpacker
+  readonly #selection = new RecordSelection()
+  readonly #everything = new FilterSet('all')
+  readonly #recent = new RecentChunks()
+  readonly #planCounts: Record<ReadPlan, number> = { nothing: 0, topics: 0, chunks: 0, tail: 0 }
+
+  constructor(log: ReadableLog, plans: PlanCounters, unpacker: Unpacker) {
+    this.#unpacker = unpacker
+    this.#log = log
+    this.#plans = plans
+  }
+
+  /** How often each plan was chosen in this log. */
+  get planCounts(): Readonly<Record<ReadPlan, number>> {
+    return this.#planCounts
+  }
+
+  /** A `request.from` past the end, which implies that the log lost records, reads from the end. Rejects with dataDamaged. */
+  read(request: Omit<ReadRequest, 'log'>, filters = new FilterSet(request.filters)): Promise<ReadResult> {
+    const { from, bytesMax, recordsMax, asStored = false } = request
+    return this.readMatching(filters, from, bytesMax, recordsMax, asStored)
+  }
+
+  async readMatching(
+    filters: FilterSet,
+    from: Position,
+    bytesMax: number,
+    recordsMax = Number.POSITIVE_INFINITY,
+    asStored = true,
+  ): Promise<ReadResult> {
+    for (;;) {
+      const { replacement } = this.#log
+      if (replacement.inProgress !== undefined) await replacement.inProgress
+      const { count } = replacement
+      this.#log.requireLocal(from)
+      const first = this.#firstFrom(from)
+      const { neededFrom } = this.#log
+      const progress = begin(filters, first, bytesMax, recordsMax)
+      while (!progress.full && progress.at < this.#log.tail.end && !this.#log.isAbandoned && replacement.count === count) {
+        if (progress.at >= this.#log.tail.first) this.#readTail(progress)
+        else await this.#readStored(progress, asStored).catch((error: unknown) => this.#rethrowUnlessStale(error, count))
+      }
+      if (this.#log.isAbandoned) return { batches: [], next: from, atEnd: true, from }
+      // Retention or eviction may have overtaken the read and left the result incomplete.
+      if (this.#firstFrom(from) !== first || replacement.count !== count) continue
+      // Records may have moved into the store, and their entries may have gone before they were read.
+      if (this.#log.neededFrom !== neededFrom) continue
+      // The replica may have become partial during the read.
+      this.#log.requireLocal(from)
+      if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first)
+      const result = {
+        batches: progress.batches,
+        next: progress.at,
+        atEnd: progress.at === this.#log.tail.end,
+        ...this.lossBefore(filters, from, first),
+      }
+      const removed = this.#log.stored?.removed.count(filters, first, progress.at) ?? 0
+      return removed === 0 ? result : { ...result, removed }
+    }
+  }
+
+  /** Fetches the messages that still exist at these ascending positions. */
+  async fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
+    for (;;) {
+      const { neededFrom } = this.#log
+      const batches = await this.#log.replacement.read(() => this.#fetch(positions))
+      if (this.#log.neededFrom === neededFrom) return batches
+    }
+  }
+
+  /** Drops the cached chunk boundaries after a snapshot or a backfill. */
+  clearCache(): void {
+    this.#recent.clear()
+  }
+
+  async #fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
+    this.#log.requireLocal(positions[0] ?? this.#log.tail.end)
+    const batches: RecordBatch[] = []
+    const set = new Set(positions)
+    let done: Position = -1
+    for (const position of positions) {
+      if (position <= done || position < this.#log.start || position >= this.#log.tail.end) continue
+      const entry = this.#tailEntryAt(position)
+      const chunk = entry === undefined ? await this.#log.stored?.log.chunkAt(position) : undefined
+      const end = entry?.end ?? chunk?.end
+      if (end === undefined) continue
+      const sets = entry !== undefined ? [[entry.batch]] : chunk !== undefined ? await this.#setsOf([chunk], new Set(chunk.topicIds)) : []
+      const wanted: RecordQuery = { filters: this.#everything, from: position, to: end, positions: set }
+      for (const sources of sets) {
+        const batch = this.#selection.select(sources, wanted, end)
+        if (batch?.hasPacked) batches.push(...(await this.#unpacker.pick(this.#log.log, batch, set)))
+        else if (batch !== undefined) batches.push(batch)
+      }
+      done = end - 1
+    }
+    return batches
+  }
+
+  /** Replaces packed records in the result by their messages from `first` on, within the read's limits. */
+  async #unpack(progress: Progress, first: Position): Promise<void> {
+    const { bytesMax, recordsMax } = progress
+    const { batches, next } = await this.#unpacker.page(this.#log.log, progress.batches, first, { bytesMax, recordsMax })
+    progress.batches = batches
+    progress.at = next ?? progress.at
+  }
+
+  #rethrowUnlessStale(error: unknown, count: number): void {
+    if (!this.#log.isAbandoned && this.#log.replacement.count === count) throw error
+  }
+
+  #tailEntryAt(position: Position): TailEntry | undefined {
+    const tail = this.#log.tail
+    const entry = position < tail.first ? undefined : tail.entry(tail.locate(position))
+    return entry !== undefined && entry.base <= position ? entry : undefined
+  }
+
+  /** Reports records removed from the start of the log as lost, but only where a consumer may have needed them. */
+  lossBefore(filters: FilterSet, from: Position, first: Position): Pick<ReadResult, 'from' | 'lost'> {
+    if (this.#log.stored === undefined || first <= from) return { from: first }
+    const to = Math.min(first, Math.max(from, this.#log.missedBefore))
+    const lost = this.#log.stored.removed.lossBefore(filters, from, to)
+    return lost.records === 0 ? { from } : { from: to, lost }
+  }
+
+  /** First position to read when asked for `from`. */
+  #firstFrom(from: Position): Position {
+    const tail = this.#log.tail
+    const kept = this.#log.stored === undefined ? tail.first : this.#log.start
+    return Math.min(Math.max(from, kept), tail.end)
+  }
+
+  /** Synchronous: the tail does not change meanwhile. */
+  #readTail(progress: Progress): void {
+    this.#countPlan('tail')
+    const { tail } = this.#log
+    const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to: Number.POSITIVE_INFINITY }
+    const begin = tail.locate(progress.at)
+    for (let index = begin; ; index++) {
+      const entry = tail.entry(index)
+      if (entry === undefined) {
+        progress.at = tail.end
+        return
+      }
+      if (progress.full || index - begin >= TAIL_SCANNED_MAX) {
+        progress.full = true
+        progress.at = Math.max(progress.at, entry.base)
+        return
+      }
+      this.#take(progress, this.#selection.select([entry.batch], wanted, entry.end))
+    }
+  }
+
+  /** Reads the store up to where the tail begins now: everything before that is stored. */
+  async #readStored(progress: Progress, asStored: boolean): Promise<void> {
+    const stored = must(this.#log.stored, 'a log in memory has nothing before its tail')
+    const to = this.#log.tail.first
+    const topics = stored.dictionary.select(progress.filters, progress.at, TOPICS_MAX)
+    if (topics === undefined) return await this.#readChunks(progress, to, false)
+    if (topics.length === 0) {
+      this.#countPlan('nothing')
+      progress.at = to
+      return
+    }
+    // A raw read of one topic is a partition fetch. Every chunk matches, so a single scan finds all that are needed.
+    if (asStored && progress.filters.exact.size === 1) return await this.#readChunks(progress, to, false, this.#chunksFor(progress))
+    const chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
+    if (chunk !== undefined) this.#recent.add(chunk)
+    if (isDense(topics, chunk)) {
+      await this.#readChunks(progress, to, true)
+      return
+    }
+    this.#countPlan('topics')
+    const reader = stored.records.ofTopics(topics, chunk?.base ?? progress.at, to)
+    const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
+    for (;;) {
+      const sources = await reader.next(bytesLeft(progress))
+      const base = sources[0]?.basePosition
+      if (base === undefined) break
+      if (progress.full) {
+        progress.at = Math.max(progress.at, base)
+        return
+      }
+      this.#take(progress, this.#selection.select(sources, wanted, undefined))
+    }
+    progress.at = to
+  }
+
+  /** Adds two chunks, because the reader may be at the end of the first and later ones may be smaller. */
+  #chunksFor({ at, bytesMax }: Progress): number {
+    const chunkBytes = this.#recent.at(at)?.bytes ?? 0
+    return Math.min(CHUNKS_FIRST_OF_PARTITION, Math.ceil(bytesMax / chunkBytes) + 2)
+  }
+
+  /** Scans the chunks and reads those with a matching topic. `whileDense` stops after a page in which most chunks do not match. */
+  async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST): Promise<void> {
+    const stored = must(this.#log.stored, 'a log in memory has no chunks')
+    this.#countPlan('chunks')
+    const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
+    let from = this.#recent.at(progress.at)?.base ?? (await stored.log.chunkBaseAt(progress.at))
+    let topicsScanned = 0
+    for (let scanned = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_SCANNED_MAX - scanned)) {
+      const chunks = await stored.log.chunks(from, to, limit)
+      let wantedChunks = 0
+      for (let at = 0; at < chunks.length; ) {
+        const group: Chunk[] = []
+        const topicIds = new Set<number>()
+        let { bytes, records } = progress
+        while (at < chunks.length && group.length < CHUNKS_FETCHED_MAX && bytes < progress.bytesMax && records < progress.recordsMax) {
+          if (topicsScanned >= CHUNK_TOPICS_SCANNED_MAX) break
+          const chunk = chunks[at++] as Chunk
+          const wantedIds = chunk.topicIds.filter((id) => this.#isWanted(progress.filters, id))
+          for (const id of wantedIds) topicIds.add(id)
+          if (wantedIds.length > 0) wantedChunks++
+          group.push(chunk)
+          topicsScanned += chunk.topicIds.length
+          bytes += (chunk.bytes * wantedIds.length) / chunk.topicIds.length
+          records += ((chunk.end - chunk.base) * wantedIds.length) / chunk.topicIds.length
+        }
+        this.#takeChunks(progress, wanted, group, await this.#setsOf(group, topicIds))
+        if (!progress.full && topicsScanned >= CHUNK_TOPICS_SCANNED_MAX) progress.full = progress.at < to
+        if (progress.full) {
+          this.#cacheResumePoint(chunks, progress.at)
+          return
+        }
+      }
+      if (whileDense && 2 * wantedChunks < chunks.length) return
+      scanned += chunks.length
+      if (chunks.length < limit) break
+      if (scanned >= CHUNKS_SCANNED_MAX) {
+        progress.full = progress.at < to
+        return
+      }
+      from = (chunks.at(-1) as Chunk).end
+    }
+    progress.at = to
+  }
+
+  /** Caches the chunks on both sides of `position`: a reader that cannot use the whole result resumes earlier. */
+  #cacheResumePoint(chunks: readonly Chunk[], position: Position): void {
+    for (const chunk of chunks) {
+      if (chunk.base > position) return
+      if (chunk.end >= position) this.#recent.add(chunk)
+    }
+  }
+
+  /** Adds the fetched records to the result, chunk by chunk, until a limit is reached. */
+  #takeChunks(progress: Progress, wanted: RecordQuery, group: readonly Chunk[], sets: readonly RecordSet[]): void {
+    let at = 0
+    for (const chunk of group) {
+      if (progress.full) return
+      for (let set = sets[at]; set !== undefined && (set[0]?.basePosition ?? 0) < chunk.end; set = sets[++at])
+        this.#take(progress, this.#selection.select(set, wanted, chunk.end))
+      progress.at = Math.min(wanted.to, Math.max(progress.at, chunk.end))
+    }
+  }
+
+  #setsOf(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<readonly RecordSet[]> {
+    return must(this.#log.stored, 'a log in memory has no chunks').records.ofChunks(chunks, topicIds)
+  }
+
+  #countPlan(plan: ReadPlan): void {
+    this.#plans[plan].add(1)
+    this.#planCounts[plan]++
+  }
+
+  #isWanted(filters: FilterSet, topicId: number): boolean {
+    const topic = this.#log.stored?.dictionary.byId(topicId)
+    return topic !== undefined && filters.matches(topic.name)
+  }
+
+  #take(progress: Progress, batch: RecordBatch | undefined): void {
+    if (batch === undefined) return
+    progress.batches.push(batch)
+    progress.bytes += batch.bytes.length
+    progress.records += batch.recordCount
+    if (progress.bytes >= progress.bytesMax || progress.records >= progress.recordsMax) progress.full = true
+  }
+}
+
+const hasPacked = (batch: RecordBatch): boolean => batch.hasPacked
+
+function begin(filters: FilterSet, from: Position, bytesMax: number, recordsMax: number): Progress {
+  return {
+    filters,
+    bytesMax: Math.max(bytesMax, 1),
+    recordsMax: Math.max(recordsMax, 1),
+    batches: [],
+    bytes: 0,
+    records: 0,
+    at: from,
+    full: false,
+  }
+}
+
+/** Estimates the bytes that the read can still take, from its average record size so far. */
+function bytesLeft({ bytes, bytesMax, records, recordsMax }: Progress): number {
+  const left = bytesMax - bytes
+  return records === 0 || recordsMax === Number.POSITIVE_INFINITY ? left : Math.min(left, ((recordsMax - records) * bytes) / records)
+}
+
+/** Whether enough of a chunk's topics match that its neighbours probably match too. */
+function isDense(topics: readonly Topic[], chunk: Chunk | undefined): boolean {
+  if (chunk === undefined || topics.length <= SINGLE_TOPICS) return false
+  const ids = new Set(chunk.topicIds)
+  let count = 0
+  for (const topic of topics) if (ids.has(topic.id)) count++
+  return count > DENSE_TOPICS || 2 * count >= ids.size
+}

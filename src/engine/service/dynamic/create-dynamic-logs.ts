@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates the manager of dynamic logs, with hooks that register each log for maintenance and shared subscriptions.
+import { must } from '#base/assert'
+import type { EngineClient, StorageType } from '#contract/client/engine-client'
+import type { Archiving } from '../../archive/archiving.ts'
+import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import type { ShareLog } from '../../interest/share-consumer.ts'
+import type { ShareTable } from '../../interest/share-table.ts'
+import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import type { EngineMeta } from '../engine-options.ts'
+import type { LogTable } from '../log-table.ts'
+import { purgersOf } from '../maintenance/create-space-reclaimer.ts'
+import type { Maintenance } from '../maintenance/maintenance.ts'
+import type { RetentionPlan } from '../maintenance/retention-plan.ts'
+import type { SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
+import type { LogGrowth } from '../partition/log-growth.ts'
+import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
+import { ReplicatedLogs } from './replicated-logs.ts'
+import { type DynamicLogsPorts, StandaloneLogs } from './standalone-logs.ts'
+
+export interface LifecycleDeps {
+  readonly create: LogLifecycle['create']
+  readonly maintenance: Maintenance
+  readonly retention: RetentionPlan
+  readonly partitions: PartitionRegistry
+  readonly growth: LogGrowth
+  readonly archiving: Archiving | undefined
+  readonly shares: ShareTable
+  readonly shareLog: (machine: StripeMachine) => ShareLog
+  /** Undefined if disk space is not monitored. */
+  readonly diskSpace: SpaceReclaimer | undefined
+  /** The files that the stripes of type segment share. */
+  readonly segments: SegmentStore
+  readonly metricsOf: (storage: StorageType) => StripeMetrics
+}
+
+export interface DynamicLogsDeps {
+  readonly meta: EngineMeta
+  readonly groups: LogGroups
+  readonly table: LogTable
+  /** Undefined on a standalone node. */
+  readonly cluster: EngineCluster | undefined
+  readonly countMax: number
+  readonly append: EngineClient['append']
+}
+
+export function createDynamicLogs(ports: DynamicLogsPorts, deps: DynamicLogsDeps, lifecycleDeps: LifecycleDeps): DynamicLogs {
+  const { meta, groups, table, cluster, countMax, append } = deps
+  const lifecycle = createLifecycle(table, lifecycleDeps)
+  if (cluster === undefined) return new StandaloneLogs(ports, meta, groups, table, lifecycle, countMax)
+  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, groups, table, lifecycle)
+}
+
+function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLifecycle {
+  const {
+    create,
+    maintenance,
+    retention,
+    partitions,
+    growth,
+    shares,
+    shareLog,
+    diskSpace,
+    segments: sharedFiles,
+    metricsOf,
+  } = lifecycleDeps
+  return {
+    create,
+    starting: ({ machine }) => shares.include(shareLog(machine), table.describe(machine.log)?.topic),
+    opened: (stripe, segments) => {
+      const { machine } = stripe
+      const { topic, partition } = must(table.describe(machine.log), 'a log that is opened is in the table')
+      if (partition !== undefined) {
+        // A node without data has no files.
+        if (segments === undefined) return
+        const kept = partitions.add(stripe, partition, segments, metricsOf(machine.storage))
+        lifecycleDeps.archiving?.onLogOpened(stripe)
+        maintenance.add(machine, kept)
+        diskSpace?.addPartition(machine.log, kept, segments)
+        return
+      }
+      lifecycleDeps.archiving?.onLogOpened(stripe)
+      const files = segments ?? (machine.storage === 'segment' ? sharedFiles : undefined)
+      if (topic !== undefined) maintenance.add(machine, retention.add(machine, topic, segments))
+      else {
+        retention.addStripe(machine)
+        maintenance.add(machine)
+      }
+      if (machine.stored !== undefined) diskSpace?.add({ purgers: purgersOf([machine], metricsOf), ...(files && { segments: files }) })
+    },
+    closed: async ({ machine }) => {
+      shares.exclude(machine.log)
+      retention.remove(machine.log)
+      partitions.remove(machine.log)
+      diskSpace?.remove(machine.log)
+      lifecycleDeps.archiving?.onLogRemoved(machine)
+      if (machine.storage !== 'memory') growth.notify(machine.log)
+      await maintenance.remove(machine)
+    },
+  }
+}

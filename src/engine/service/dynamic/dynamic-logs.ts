@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// Logs created and removed at run time: dedicated topic logs, partitions and additional stripes. Implemented by `StandaloneLogs` and,
+// in a cluster, `ReplicatedLogs`.
+import type { AppendOutcome, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { GroupMembers, StateMachine } from '#raft'
+import type { ReplicaGroup } from '../../cluster/replicas.ts'
+import type { Proposer } from '../../log/append/append.ts'
+import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import type { EntryReader } from '../../log/store/entry-batches.ts'
+import type { Stripe } from '../../log/stripe.ts'
+
+export interface DynamicLogs {
+  /** Opens the catalogued logs and completes interrupted removals. Requires the meta service. */
+  start(): Promise<void>
+  /** Refuses new work and waits for work in flight. */
+  stop(): Promise<void>
+  /** Returns or creates a topic's dedicated log. Undefined if the topic must use a stripe. */
+  obtain(storage: StorageType, topic: string): LogId | undefined
+  /** Returns or creates a topic's stripe. */
+  share(storage: StorageType, topic: string): LogId
+  /** Returns or creates a partition's log, regardless of the log limit. Calls for one partition must not overlap. Errors are retriable. */
+  createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId>
+  /** The replication factor at creation. Undefined for a log created on a standalone node. */
+  replicasOf(log: LogId): number | undefined
+  /** Queues a batch for a provisional log id. False if the id is not pending. */
+  wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean
+  /** Rejects the batches queued by `wait`. */
+  abandonAppends?(): void
+  /** Removes a log and its data by catalogue name, rejecting concurrent appends. False if there is no such log. */
+  remove(storage: StorageType, name: string): Promise<boolean>
+  /** Lowering the limit does not remove existing logs. */
+  setCountMax(countMax: number): void
+  /** Logs that could not be created, and wait to be tried again. */
+  readonly waiting: readonly LogId[]
+}
+
+/** Opens and removes Raft groups at run time. */
+export interface LogGroups {
+  /** Opens or creates a log's group. May be retried after a failure. Pass `shared` for a replicated log. */
+  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup): OpenedGroup
+  /** Stops a log's group and durably deletes its Raft log. Idempotent. */
+  remove(log: LogId): Promise<void>
+  /** Logs that have files on disk but no running group. */
+  leftovers(): Promise<readonly LogId[]>
+}
+
+export interface ReplicatedGroup {
+  /** Initial members of a new group. */
+  readonly members: GroupMembers
+  /** Stripes share their files. */
+  readonly isStripe: boolean
+}
+
+export interface OpenedGroup {
+  readonly proposer: Proposer
+  /** Set if the group is replicated. */
+  readonly replica?: ReplicaGroup
+  /** Set for a segment log. */
+  readonly entries?: EntryReader
+  /** Set if the log has its own files. */
+  readonly segments?: SegmentStore
+  /** Resolves when this node leads the log, or for a replicated log when its state is recovered. */
+  readonly leading: Promise<void>
+}
+
+/** Hooks into the lifecycle of a dynamic log. */
+export interface LogLifecycle {
+  create(log: LogId, storage: StorageType): Stripe
+  /** Called before new batches are committed, so that shared subscriptions miss none. */
+  starting(stripe: Stripe): void
+  /** Called when the log's state is recovered. `segments` are its own files, if any. */
+  opened(stripe: Stripe, segments: SegmentStore | undefined): void
+  /** Called on removal. Resolves when no work on the log is in flight. */
+  closed(stripe: Stripe): Promise<void>
+}

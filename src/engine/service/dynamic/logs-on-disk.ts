@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// The local data of dynamic logs. It is deleted only after the log has been removed from the catalogue.
+import type { Kv } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
+import type { LogId } from '#contract/client/engine-client'
+import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { LogGroups } from './dynamic-logs.ts'
+
+export class LogsOnDisk {
+  readonly #kv: Kv
+  readonly #logger: Logger
+  readonly #groups: LogGroups
+
+  constructor({ kv, logger }: { readonly kv: Kv; readonly logger: Logger }, groups: LogGroups) {
+    this.#kv = kv
+    this.#logger = logger
+    this.#groups = groups
+  }
+
+  /** At the start: the logs from `first` on that have files or keys, in ascending order. */
+  async list(first: LogId): Promise<readonly LogId[]> {
+    const withFiles = (await this.#groups.leftovers()).filter((log) => log >= first)
+    return [...new Set([...withFiles, ...(await storedLogs(this.#kv, first))])].sort((a, b) => a - b)
+  }
+
+  /** Removes the group first, so that nothing is written any more. */
+  async discard(log: LogId, stripe?: Stripe): Promise<void> {
+    await this.#groups.remove(log)
+    await stripe?.ended()
+    await removeStoredLog(this.#kv, log)
+  }
+
+  /**
+   * Handles data of a log that the catalogue lacks. An id below `nextId` was removed, so its data is deleted; data of an unknown id is
+   * kept.
+   */
+  async finishRemoval({ log, nextId }: { readonly log: LogId; readonly nextId: LogId }): Promise<void> {
+    if (log >= nextId) {
+      this.#logger.log('warn', 'there is data of a log that the catalogue does not know; it is kept, and not served', { log })
+      return
+    }
+    this.#logger.log('info', 'finishing the removal of a log', { log })
+    await this.discard(log)
+  }
+}

@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: Apache-2.0
+// Dynamic logs in a cluster. The first publisher to a topic adds its log to the metadata catalogue. Every node, including the
+// requester, opens a replica when it applies that change. Data is deleted only after the log is removed from the catalogue.
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { CataloguedLog, CatalogueListener, LogDirectory } from '#contract/client/cluster/log-catalogue'
+import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, type StorageType } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import { WaitingAppends } from '../../log/append/waiting-appends.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { LogTable } from '../log-table.ts'
+import { nameOfPartition } from '../partition/partition-name.ts'
+import { STRIPE_REPLICAS } from '../replica-counts.ts'
+import { DedicatedLogLimit } from './dedicated-log-limit.ts'
+import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
+import { stripeNamed } from './dynamic-stripe.ts'
+import { LogsOnDisk } from './logs-on-disk.ts'
+import type { DynamicLogsPorts } from './standalone-logs.ts'
+
+export interface ReplicatedLogsOptions {
+  readonly directory: LogDirectory
+  readonly cluster: Pick<EngineCluster, 'add' | 'remove' | 'replicate' | 'inherited' | 'replicasOf' | 'requirePartitions'>
+  readonly countMax: number
+  /** Submits the batches that were queued during creation. */
+  readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
+}
+
+interface ReplicatedLog {
+  readonly stripe: Stripe
+  readonly entry: CataloguedLog
+  /** The opening or removal in flight. Rejects if the log cannot be opened. */
+  work: Promise<void>
+  isRemoved: boolean
+}
+
+/** A log that this node has requested and that is not open yet. */
+interface PendingLog {
+  /** Provisional. */
+  readonly id: LogId
+  readonly storage: StorageType
+  /** Catalogue name. */
+  readonly name: string
+  readonly appends: WaitingAppends
+  isInFlight: boolean
+}
+
+export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
+  readonly #ports: DynamicLogsPorts
+  readonly #options: ReplicatedLogsOptions
+  readonly #groups: LogGroups
+  readonly #table: LogTable
+  readonly #lifecycle: LogLifecycle
+  readonly #limit: DedicatedLogLimit
+  readonly #onDisk: LogsOnDisk
+  readonly #logs = new Map<LogId, ReplicatedLog>()
+  /** By storage type and name. */
+  readonly #pending = new Map<string, PendingLog>()
+  readonly #pendingById = new Map<LogId, PendingLog>()
+  #nextProvisional = PROVISIONAL_LOGS
+  /** Work in flight. The promises never reject. */
+  readonly #work = new Set<Promise<void>>()
+  #isStopping = false
+
+  constructor(ports: DynamicLogsPorts, options: ReplicatedLogsOptions, groups: LogGroups, table: LogTable, lifecycle: LogLifecycle) {
+    this.#ports = ports
+    this.#options = options
+    this.#groups = groups
+    this.#table = table
+    this.#lifecycle = lifecycle
+    this.#limit = new DedicatedLogLimit(ports, options.countMax)
+    this.#onDisk = new LogsOnDisk(ports, groups)
+  }
+
+  setCountMax(countMax: number): void {
+    this.#limit.set(countMax)
+  }
+
+  async start(): Promise<void> {
+    const { logs, nextId } = await this.#options.directory.watch(this)
+    const onDisk = await this.#onDisk.list(this.#table.firstDynamicId)
+    this.added(logs)
+    await Promise.all([...this.#logs.values()].map(({ work }) => work))
+    const known = new Set(logs.map(({ id }) => id))
+    for (const log of onDisk) if (!known.has(log) && !this.#logs.has(log)) await this.#onDisk.finishRemoval({ log, nextId })
+    if (logs.length > 0) this.#ports.logger.log('info', 'opened dedicated logs', { logs: logs.length })
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    for (const { appends } of this.#pending.values()) reject(appends, 'stopping')
+    await Promise.all(this.#work)
+  }
+
+  get waiting(): readonly LogId[] {
+    return [...this.#pending.values()].filter(({ isInFlight }) => !isInFlight).map(({ id }) => id)
+  }
+
+  /** In-memory logs are local to each node, so their topics always use stripes. */
+  obtain(storage: StorageType, topic: string): LogId | undefined {
+    if (storage === 'memory') return undefined
+    const known = this.#knownAs(storage, topic)
+    if (known !== undefined || this.#isStopping) return known
+    if (!this.#limit.admits({ existing: this.#logs.size - this.#table.partitionCount, wanted: this.#pending.size })) return undefined
+    return this.#request(storage, topic)
+  }
+
+  share(storage: StorageType, topic: string): LogId {
+    const initial = this.#table.sharedOf(storage, topic).machine.log
+    const replicas = this.#options.cluster.replicasOf(topic)
+    if (storage === 'memory' || replicas === STRIPE_REPLICAS) return initial
+    const name = this.#table.dynamicStripeOf(topic, replicas)
+    return this.#knownAs(storage, name) ?? (this.#isStopping ? initial : this.#request(storage, name))
+  }
+
+  async createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
+    const { directory, cluster } = this.#options
+    const { topic, index } = partition
+    if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, `cannot create a log for ${topic}: this node is stopping`)
+    if (this.#table.partitionOf(partition) === undefined) {
+      cluster.requirePartitions()
+      await directory.addLog({
+        firstId: this.#table.firstDynamicId,
+        storage: 'segment',
+        topic: nameOfPartition(partition),
+        createdAtMs: this.#ports.clock.realtime(),
+        replication: cluster.replicate(replicas ?? cluster.replicasOf(topic), true),
+      })
+    }
+    const log = this.#logs.get(this.#table.partitionOf(partition) ?? -1)
+    await log?.work
+    if (log === undefined || log.isRemoved)
+      throw new PlatformError(ERROR_CODES.notReady, `partition ${index} of ${topic} has no log yet; try again`)
+    return log.entry.id
+  }
+
+  replicasOf(log: LogId): number | undefined {
+    return this.#logs.get(log)?.entry.replication?.replicas
+  }
+
+  wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
+    const pending = this.#pendingById.get(log)
+    if (pending === undefined) return false
+    const reason = this.#isStopping ? 'stopping' : 'busy'
+    if (this.#isStopping || !pending.appends.add(batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason }))
+    else if (!pending.isInFlight) this.#register(pending)
+    return true
+  }
+
+  abandonAppends(): void {
+    for (const { appends } of this.#pending.values()) reject(appends, 'busy')
+  }
+
+  async remove(storage: StorageType, name: string): Promise<boolean> {
+    const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
+    if (log === undefined) return false
+    await this.#options.directory.removeLog(log.entry)
+    await log.work
+    return true
+  }
+
+  added(logs: readonly CataloguedLog[]): void {
+    if (this.#isStopping) return
+    for (const entry of logs) if (entry.storage !== 'memory' && !this.#logs.has(entry.id)) this.#open(entry)
+  }
+
+  removed(id: LogId): void {
+    const log = this.#logs.get(id)
+    if (log === undefined || this.#isStopping) return
+    const { stripe, entry } = log
+    log.isRemoved = true
+    this.#logs.delete(id)
+    this.#table.remove(id)
+    stripe.abandon()
+    this.#options.cluster.remove(id)
+    const closed = this.#lifecycle.closed(stripe)
+    log.work = this.#track(
+      Promise.all([log.work, closed]).then(async () => {
+        await this.#onDisk.discard(id, stripe)
+        this.#ports.logger.log('info', 'removed a log', { log: id, storage: entry.storage, topic: entry.topic })
+      }),
+    )
+  }
+
+  #knownAs(storage: StorageType, name: string): LogId | undefined {
+    return this.#table.named(storage, name)?.machine.log ?? this.#pending.get(keyOf(storage, name))?.id
+  }
+
+  #request(storage: StorageType, name: string): LogId {
+    const pending: PendingLog = { id: this.#nextProvisional++, storage, name, appends: new WaitingAppends(), isInFlight: false }
+    this.#pending.set(keyOf(storage, name), pending)
+    this.#pendingById.set(pending.id, pending)
+    this.#register(pending)
+    return pending.id
+  }
+
+  #open(entry: CataloguedLog): void {
+    const { id, storage, topic: name, replication } = entry
+    const isStripe = stripeNamed(name) !== undefined
+    const stripe = this.#lifecycle.create(id, storage)
+    const members = replication ?? this.#options.cluster.inherited()
+    const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, { members, isStripe })
+    stripe.connect(proposer, entries, true)
+    if (replica !== undefined) this.#options.cluster.add(id, replica)
+    this.#table.add(stripe, name)
+    this.#lifecycle.starting(stripe)
+    const log: ReplicatedLog = { stripe, entry, work: Promise.resolve(), isRemoved: false }
+    this.#logs.set(id, log)
+    log.work = this.#track(leading.then(() => void (log.isRemoved || this.#lifecycle.opened(stripe, segments))))
+    this.#flushPending(entry)
+  }
+
+  /** Submits the batches queued for a new log, in order and ahead of later ones. */
+  #flushPending({ id, storage, topic: name }: CataloguedLog): void {
+    const pending = this.#pending.get(keyOf(storage, name))
+    if (pending === undefined) return
+    this.#pending.delete(keyOf(storage, name))
+    this.#pendingById.delete(pending.id)
+    this.#table.alias(pending.id, id)
+    for (const { batch, done } of pending.appends.take()) this.#options.append(id, batch, done)
+  }
+
+  /** Adds the log to the catalogue. A failure rejects the queued appends, and the next batch retries. */
+  #register(pending: PendingLog): void {
+    const { storage, name, appends } = pending
+    const { directory, cluster } = this.#options
+    const replicas = stripeNamed(name)?.replicas ?? cluster.replicasOf(name)
+    const createdAtMs = this.#ports.clock.realtime()
+    pending.isInFlight = true
+    const entry = { firstId: this.#table.firstDynamicId, storage, topic: name, createdAtMs }
+    const enter = async (): Promise<unknown> => await directory.addLog({ ...entry, replication: cluster.replicate(replicas) })
+    const settle = (reason: string): void => {
+      pending.isInFlight = false
+      if (this.#pendingById.get(pending.id) !== pending) return
+      this.#ports.logger.log('warn', 'a log could not be created yet', { storage, name, reason })
+      reject(appends, 'busy')
+    }
+    void this.#track(
+      enter().then(
+        () => settle('it was removed at once'),
+        (error: unknown) => {
+          if (!isPlatformError(error)) throw error
+          settle(messageOf(error))
+        },
+      ),
+    )
+  }
+
+  /** Tracks work for `stop`. Any failure other than shutdown crashes the process. */
+  #track(work: Promise<void>): Promise<void> {
+    const tracked = work.catch((error: Error) => {
+      if (!isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error)
+    })
+    this.#work.add(tracked)
+    void tracked.then(() => this.#work.delete(tracked))
+    return work
+  }
+}
+
+const keyOf = (storage: StorageType, name: string): string => `${storage} ${name}`
+
+function reject(appends: WaitingAppends, reason: 'busy' | 'stopping'): void {
+  for (const { done } of appends.take()) queueMicrotask(() => done({ kind: 'rejected', reason }))
+}

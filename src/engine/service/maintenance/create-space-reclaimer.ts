@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Creates the disk space manager and registers the initial stripes.
+
+import type { LogId, StorageType } from '#contract/client/engine-client'
+import type { RetentionHoldSource } from '#contract/client/retention-holds'
+import { LogPurger } from '../../log/maintenance/log-purger.ts'
+import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import { keysOfLog } from '../../log/store/key-layout.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import type { EnginePorts } from '../engine-options.ts'
+import type { LogTable } from '../log-table.ts'
+import type { Maintenance } from './maintenance.ts'
+import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './space-reclaimer.ts'
+
+export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve'> {
+  readonly table: LogTable
+  readonly maintenance: Maintenance
+  /** The files that the stripes of type segment share. */
+  readonly segments: SegmentStore
+  readonly holds: RetentionHoldSource
+  readonly metricsOf: (storage: StorageType) => StripeMetrics
+}
+
+export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options: DiskSpaceOptions, deps: DiskSpaceWiring): SpaceReclaimer {
+  const { table, maintenance, segments, holds, metricsOf, relieve, pause, resume } = deps
+  const reclaimer = new SpaceReclaimer(options, {
+    clock,
+    logger,
+    runExclusive: (work) => maintenance.runExclusive(work),
+    ends: () => new Map(table.all.filter(({ isHeld }) => !isHeld).map(({ machine }) => [machine.log, machine.end])),
+    holds,
+    tableBytes: () => kv.tableBytes?.() ?? 0,
+    compact: async (log) => kv.compact?.(keysOfLog(log)),
+    relieve,
+    pause,
+    resume,
+  })
+  const machines = table.all.map(({ machine }) => machine)
+  const ofType = (type: StorageType): readonly StripeMachine[] => machines.filter(({ storage }) => storage === type)
+  reclaimer.add({ purgers: purgersOf(ofType('segment'), metricsOf), segments })
+  reclaimer.add({ purgers: purgersOf(ofType('rocksdb'), metricsOf) })
+  return reclaimer
+}
+
+export const purgersOf = (
+  machines: readonly StripeMachine[],
+  metricsOf: (storage: StorageType) => StripeMetrics,
+): ReadonlyMap<LogId, LogPurger> => new Map(machines.map((machine) => [machine.log, new LogPurger(machine, metricsOf(machine.storage))]))

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+// Serializes the maintenance of stored logs: retention, topic deletion and removal of corrupt records. The scrubber runs concurrently.
+
+import { FilterList } from '#base/collection/filter-list'
+import type { Config } from '#base/config/schema'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Metrics } from '#base/port/metrics'
+import type { LogId, Position, ReadRequest, StorageType } from '#contract/client/engine-client'
+import { CorruptionRemoval } from '../../log/maintenance/corruption-removal.ts'
+import { RunRemoval } from '../../log/maintenance/run-removal.ts'
+import { Scrubber, type ScrubberPorts, type ScrubTargets } from '../../log/maintenance/scrubber.ts'
+import { type TopicLimits, TopicRetention } from '../../log/maintenance/topic-retention.ts'
+import { type BlockedReader, BlockedReaders } from '../../log/read/blocked-readers.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import { createScrubberMetrics, registerCorruptionGauges, registerIndexGauges } from '../engine-metrics.ts'
+
+/**
+ * Per-topic retention limits from `[[topic]]` tables. A table without limits still shadows later tables. An archived topic gets no
+ * limits here, because archiving evicts its messages.
+ */
+export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
+  topics.map(({ filter, maxAge = 0, maxBytes = 0, archive }) =>
+    archive === undefined ? { filter, maxAgeMs: maxAge, maxBytes } : { filter, maxAgeMs: 0, maxBytes: 0 },
+  )
+
+/** Blocked readers listed in a warning. */
+const READERS_SHOWN = 10
+
+/** One round of the retention of whole logs. */
+export interface RetentionRound {
+  run(nowMs: number, stopped: () => boolean): Promise<unknown>
+}
+
+export interface MaintenancePorts extends ScrubberPorts {
+  readonly metrics: Metrics
+}
+
+interface MaintainedLog {
+  readonly machine: StripeMachine
+  readonly topics: TopicRetention
+  readonly corruption: CorruptionRemoval
+  /** Set for a dedicated log, whose limits are its topic's. Stripes use the shared rounds. */
+  readonly round: RetentionRound | undefined
+}
+
+export class Maintenance {
+  readonly scrubber: Scrubber
+  readonly #rounds: readonly RetentionRound[]
+  readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  /** Stored logs only. */
+  readonly #logs = new Map<LogId, MaintainedLog>()
+  readonly #blocked: BlockedReaders
+  #limits: FilterList<TopicLimits>
+  #last: Promise<unknown> = Promise.resolve()
+  #stopping = false
+
+  /** `rounds` applies retention to the initial `machines`. */
+  constructor(
+    machines: readonly StripeMachine[],
+    rounds: readonly RetentionRound[],
+    ports: MaintenancePorts,
+    metricsOf: (storage: StorageType) => StripeMetrics,
+    limits: readonly TopicLimits[],
+    targets: ScrubTargets,
+  ) {
+    this.#rounds = rounds
+    this.#metricsOf = metricsOf
+    this.#limits = new FilterList(limits)
+    this.scrubber = new Scrubber(targets, ports, createScrubberMetrics(ports.metrics))
+    this.#blocked = new BlockedReaders(ports.clock)
+    for (const machine of machines) this.add(machine)
+    registerCorruptionGauges(ports.metrics, {
+      blocked: () => this.blocked().length,
+      ranges: () => this.scrubber.damaged.length,
+      places: () => this.scrubber.otherFindings.length,
+    })
+    registerIndexGauges(ports.metrics, {
+      indexBytes: (storage) => this.#sum((machine) => (machine.storage === storage ? this.scrubber.indexBytes(machine.log) : 0)),
+      batchHits: () => this.#sum(({ entries }) => entries?.hits ?? 0),
+      batchMisses: () => this.#sum(({ entries }) => entries?.misses ?? 0),
+    })
+  }
+
+  /** Adds a log, with its own `round` unless a shared one covers it. Ignores in-memory logs. */
+  add(machine: StripeMachine, round?: RetentionRound): void {
+    if (machine.stored === undefined) return
+    const metrics = this.#metricsOf(machine.storage)
+    const removal = new RunRemoval(machine, metrics)
+    const topics = new TopicRetention(machine, removal)
+    this.#logs.set(machine.log, { machine, topics, corruption: new CorruptionRemoval(machine, removal, metrics), round })
+    this.scrubber.add(machine)
+  }
+
+  /** Resolves when no maintenance is running on the log. */
+  async remove(machine: StripeMachine): Promise<void> {
+    if (!this.#logs.has(machine.log)) return
+    await this.scrubber.forget(machine)
+    await this.runExclusive(async () => void this.#logs.delete(machine.log))
+  }
+
+  /** Takes effect with the next round, or step. */
+  setLimits(limits: readonly TopicLimits[]): void {
+    this.#limits = new FilterList(limits)
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping = true
+    await this.scrubber.stop()
+    await this.#last
+  }
+
+  /** Runs retention on all logs. `copies` first evicts archived records. */
+  retain(nowMs: number, copies?: RetentionRound): Promise<void> {
+    return this.runExclusive(async () => {
+      const stopped = (): boolean => this.#stopping
+      await copies?.run(nowMs, stopped)
+      // Topics come first, so that files they empty are freed in the same round.
+      for (const { topics, round } of [...this.#logs.values()]) if (round === undefined) await topics.run(this.#limits, nowMs, stopped)
+      for (const { round } of [...this.#logs.values()]) await round?.run(nowMs, stopped)
+      for (const round of this.#rounds) await round.run(nowMs, stopped)
+    })
+  }
+
+  /** False when the log does not know the topic, or is not stored. */
+  removeTopic(log: LogId, topic: string): Promise<boolean> {
+    return this.runExclusive(async () => (await this.#logs.get(log)?.topics.removeTopic(topic)) ?? false)
+  }
+
+  /** Removes corrupt records in [from, to). Resolves with the known number of records lost. */
+  removeCorrupt(log: LogId, from: Position, to: Position): Promise<number> {
+    return this.runExclusive(async () => {
+      const entry = this.#logs.get(log)
+      if (entry === undefined) return 0
+      const count = await entry.corruption.remove(from, to)
+      await this.scrubber.reverify(entry.machine, from, to)
+      return count
+    })
+  }
+
+  /** If the read hits corruption, scrubs that position at once and records the blocked reader. */
+  watch({ log, from, reader }: Pick<ReadRequest, 'log' | 'from' | 'reader'>, reading: Promise<unknown>): void {
+    reading.then(
+      () => {
+        if (reader !== undefined) this.#blocked.clear(reader, log)
+      },
+      (error: unknown) => {
+        if (!isPlatformError(error, ERROR_CODES.dataDamaged)) return
+        if (reader !== undefined) this.#blocked.record(reader, log, from)
+        this.scrubber.examine(log, from)
+      },
+    )
+  }
+
+  /** Readers blocked by corruption, in one log or in all. */
+  blocked(log?: LogId): readonly BlockedReader[] {
+    return this.#blocked.blockedBy(log === undefined ? this.scrubber.damaged : this.scrubber.corruptRangesOf(log))
+  }
+
+  /** Describes each corrupt range and the blocked readers. */
+  warnings(): readonly string[] {
+    const { damaged: corrupt, otherFindings } = this.scrubber
+    const records = corrupt.map(
+      ({ log, from, to, topics }) =>
+        `log ${log}: records of ${topics.join(', ')} at positions ${from} to ${to} are damaged and not served; restore them from a copy, or remove the range or the topic`,
+    )
+    const blocked = this.blocked()
+    const names = blocked.slice(0, READERS_SHOWN).map(({ reader, log, position }) => `${reader} (log ${log} from ${position})`)
+    const more = blocked.length > names.length ? ` and ${blocked.length - names.length} more` : ''
+    const held = names.length === 0 ? [] : [`readers wait for damaged records to be restored or removed: ${names.join(', ')}${more}`]
+    return [...records, ...otherFindings, ...held]
+  }
+
+  #sum(count: (machine: StripeMachine) => number): number {
+    let sum = 0
+    for (const { machine } of this.#logs.values()) sum += count(machine)
+    return sum
+  }
+
+  /** Runs one step of a long job exclusively. Skips it, resolving with undefined, during shutdown. */
+  step<Result>(work: () => Promise<Result>): Promise<Result | undefined> {
+    return this.runExclusive(async () => (this.#stopping ? undefined : await work()))
+  }
+
+  /** Serializes work, so that two jobs never modify a chunk concurrently. */
+  runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
+    const done = this.#last.then(work)
+    this.#last = done.then(
+      () => undefined,
+      () => undefined,
+    )
+    return done
+  }
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Assigns retention limits to logs. Stripes share the cluster's limits. A dedicated log has its topic's limits, which default to the
+// cluster's.
+import { FilterList } from '#base/collection/filter-list'
+import type { LogId, StorageType } from '#contract/client/engine-client'
+import { Retention, type RetentionLimits } from '../../log/maintenance/retention.ts'
+import { SegmentRetention, type SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import type { TopicLimits } from '../../log/maintenance/topic-retention.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import type { RetentionRound } from './maintenance.ts'
+
+/** In-memory logs share a memory budget instead of having retention limits. */
+const UNLIMITED: RetentionLimits = { maxAgeMs: 0, maxBytes: 0 }
+
+/** Updated in place; each retention round reads the current values. */
+type Mutable = { -readonly [Key in keyof RetentionLimits]: RetentionLimits[Key] }
+
+interface DedicatedLimits extends Mutable {
+  readonly topic: string
+}
+
+export class RetentionPlan {
+  readonly #metricsOf: (storage: StorageType) => StripeMetrics
+  #cluster: RetentionLimits
+  #topics: FilterList<TopicLimits>
+  /** Limits per rocksdb stripe. */
+  readonly #rocksdb: Mutable = { ...UNLIMITED }
+  /** Limits per segment stripe. Their size is limited jointly instead. */
+  readonly #segment: Mutable = { ...UNLIMITED }
+  readonly #stripes = { rocksdb: new Map<LogId, Retention>(), segment: new Map<LogId, Retention>() }
+  readonly #rocksdbStripes = new Map<LogId, StripeMachine>()
+  readonly #dedicated = new Map<LogId, DedicatedLimits>()
+
+  /** The byte limit of `cluster` covers all stripes of a storage type together. */
+  constructor(cluster: RetentionLimits, topics: readonly TopicLimits[], metricsOf: (storage: StorageType) => StripeMetrics) {
+    this.#metricsOf = metricsOf
+    this.#cluster = cluster
+    this.#topics = new FilterList(topics)
+    this.#apply()
+  }
+
+  setCluster(limits: RetentionLimits): void {
+    this.#cluster = limits
+    this.#apply()
+  }
+
+  setTopics(topics: readonly TopicLimits[]): void {
+    this.#topics = new FilterList(topics)
+    this.#apply()
+  }
+
+  /** Creates the retention rounds for stripes, including stripes added later. */
+  rounds(machines: readonly StripeMachine[], segments: SegmentStore): readonly RetentionRound[] {
+    for (const machine of machines) this.addStripe(machine)
+    const ofRocksdb: RetentionRound = {
+      run: async (nowMs, stopped) => {
+        // The number of full replicas on this node may have changed.
+        this.#apply()
+        for (const retention of [...this.#stripes.rocksdb.values()]) await retention.run(nowMs, stopped)
+      },
+    }
+    return [ofRocksdb, new SegmentRetention(segments, this.#stripes.segment, () => this.#cluster.maxBytes)]
+  }
+
+  /** Adds a stripe, which shares the limits of its storage type. */
+  addStripe(machine: StripeMachine): void {
+    const { log, storage } = machine
+    if (storage === 'memory' || machine.stored === undefined) return
+    this.#stripes[storage].set(log, new Retention(machine, storage === 'rocksdb' ? this.#rocksdb : this.#segment, this.#metricsOf(storage)))
+    if (storage === 'rocksdb') this.#rocksdbStripes.set(log, machine)
+    this.#apply()
+  }
+
+  /** Creates the retention round of a dedicated log, whose files are `segments`. Undefined for an in-memory log. */
+  add(machine: StripeMachine, topic: string, segments: SegmentStore | undefined): RetentionRound | undefined {
+    if (machine.stored === undefined) return undefined
+    const limits: DedicatedLimits = { topic, ...UNLIMITED }
+    this.#dedicated.set(machine.log, limits)
+    this.#resolve(limits)
+    if (segments === undefined) return new Retention(machine, limits, this.#metricsOf(machine.storage))
+    const byAge = {
+      get maxAgeMs() {
+        return limits.maxAgeMs
+      },
+      maxBytes: 0,
+    }
+    const retention = new Retention(machine, byAge, this.#metricsOf(machine.storage))
+    return new SegmentRetention(segments, new Map([[machine.log, retention]]), () => limits.maxBytes)
+  }
+
+  remove(log: LogId): void {
+    this.#dedicated.delete(log)
+    this.#stripes.segment.delete(log)
+    this.#rocksdbStripes.delete(log)
+    if (this.#stripes.rocksdb.delete(log)) this.#apply()
+  }
+
+  /** For reports. */
+  limitsOf({ log, storage }: StripeMachine): RetentionLimits {
+    const dedicated = this.#dedicated.get(log)
+    if (dedicated !== undefined) return { maxAgeMs: dedicated.maxAgeMs, maxBytes: dedicated.maxBytes }
+    if (storage === 'memory') return UNLIMITED
+    return storage === 'rocksdb' ? this.#rocksdb : this.#cluster
+  }
+
+  #apply(): void {
+    const { maxAgeMs, maxBytes } = this.#cluster
+    this.#rocksdb.maxAgeMs = this.#segment.maxAgeMs = maxAgeMs
+    const fullReplicas = [...this.#rocksdbStripes.values()].filter(({ isPartial }) => !isPartial)
+    this.#rocksdb.maxBytes = Math.ceil(maxBytes / Math.max(1, fullReplicas.length))
+    for (const limits of this.#dedicated.values()) this.#resolve(limits)
+  }
+
+  #resolve(limits: DedicatedLimits): void {
+    const ofTopic = this.#topics.first(limits.topic)
+    limits.maxAgeMs = ofTopic?.maxAgeMs || this.#cluster.maxAgeMs
+    limits.maxBytes = ofTopic?.maxBytes || this.#cluster.maxBytes
+  }
+}

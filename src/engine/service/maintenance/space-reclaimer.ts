@@ -1,0 +1,303 @@
+// SPDX-License-Identifier: Apache-2.0
+// Frees disk space when it runs low, by purging first the messages that every subscriber has read and then the oldest. Appends pause
+// only if purging cannot keep up.
+import { compactionHeadroom, diskLimits, SPACE_AMPLIFICATION } from '#base/disk-limits'
+import { isPlatformError, messageOf } from '#base/error'
+import type { Clock, Timer } from '#base/port/clock'
+import type { Disk } from '#base/port/disk'
+import type { Logger } from '#base/port/logger'
+import type { LogId } from '#contract/client/engine-client'
+import type { RetentionHoldSource } from '#contract/client/retention-holds'
+import type { RetentionHoldTable } from '../../interest/retention-hold-table.ts'
+import type { LogPurger } from '../../log/maintenance/log-purger.ts'
+import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import { RetentionHoldCache } from './retention-hold-cache.ts'
+
+const CHECK_MS = 1_000
+/** Check interval while appends are paused. */
+const PAUSED_CHECK_MS = 50
+const MIB = 1024 * 1024
+/** Minimum bytes appended between two early disk checks. */
+const CHECK_BYTES_MIN = 4 * MIB
+/** Cap on the space reserved for compaction, which rewrites data before it frees any. */
+const COMPACTION_BYTES_MAX = 1024 * MIB
+/** Purging aims for this multiple of the compaction headroom, so that blocked publishers are released. */
+const HEADROOM_FACTOR = 1.2
+/** Minimum fraction of the store to purge per compaction. */
+const COMPACTED_FRACTION = 1 / 8
+/**
+ * Escalating purge levels. Unread records are relocated out of a file if they make up at most `movedFraction`; the last level drops
+ * the rest.
+ */
+const EFFORT = Object.freeze({
+  light: { movedFraction: 1 / 4, dropsHeld: false },
+  hard: { movedFraction: 3 / 4, dropsHeld: false },
+  last: { movedFraction: 3 / 4, dropsHeld: true },
+})
+type Effort = (typeof EFFORT)[keyof typeof EFFORT]
+/** Limits on relocated bytes: per log, and as a fraction of the disk for all logs. */
+const MOVED_BYTES_MAX = 64 * MIB
+const MOVED_PER_DISK = 1 / 4
+/** One check drops unread messages up to this multiple of the shortfall. */
+const DROP_FACTOR_MAX = 2
+/** How long the loss warning stays active. Continued losses are logged only once. */
+const LOSS_WARNING_MS = 600_000
+const ALL = Number.POSITIVE_INFINITY
+
+export interface DiskSpaceOptions {
+  readonly disk: Pick<Disk, 'space'>
+  /** limits.disk_free_min. */
+  readonly freeMinBytes: number
+  /** Frees unneeded write-ahead log files. */
+  readonly reclaimLog: () => Promise<void>
+}
+
+export type Purger = Pick<LogPurger, 'oldestMs' | 'run'>
+
+/** A partition's consumers are unknown here, so all its messages count as unread. */
+export interface PurgeablePartition {
+  readonly purger: Purger
+  /** Whether its messages may be dropped to free space. */
+  readonly mayLose: boolean
+  /** Its removable records are all archived. */
+  readonly isArchived: boolean
+}
+
+/** Logs whose space is reclaimed together. */
+export interface PurgeGroup {
+  /** By log. */
+  readonly purgers: ReadonlyMap<LogId, Purger>
+  /** Files of type segment; absent where the records are in the key-value store. */
+  readonly segments?: SegmentStore
+}
+
+export interface DiskSpaceDeps {
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Runs work under the maintenance lock. */
+  readonly runExclusive: <Result>(work: () => Promise<Result>) => Promise<Result>
+  readonly ends: () => ReadonlyMap<LogId, number>
+  readonly holds: RetentionHoldSource
+  /** Bytes of the key-value store on the disk. */
+  readonly tableBytes: () => number
+  /** Compacts a log's key range to reclaim deleted records. */
+  readonly compact: (log: LogId) => Promise<void>
+  /** Flushes the archive backlog. Resolves with whether that will free `missingBytes`. */
+  readonly relieve: (missingBytes: number) => Promise<boolean>
+  readonly pause: () => void
+  readonly resume: () => void
+}
+
+export class SpaceReclaimer {
+  readonly #options: DiskSpaceOptions
+  readonly #deps: DiskSpaceDeps
+  readonly #holds: RetentionHoldCache
+  readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
+  readonly #partitions = new Map<LogId, Required<PurgeGroup> & { readonly partition: PurgeablePartition }>()
+  #freeMinBytes: number
+  #bytesUntilCheck = CHECK_BYTES_MIN
+  #sizeBytes = 0
+  #timer: Timer | undefined
+  #checking: Promise<void> | undefined
+  #isPaused = false
+  #stopping = false
+  /** When unread messages were last removed. */
+  #lostAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: DiskSpaceOptions, deps: DiskSpaceDeps) {
+    this.#options = options
+    this.#deps = deps
+    this.#holds = new RetentionHoldCache(deps.clock, deps.ends, deps.holds)
+    this.#freeMinBytes = options.freeMinBytes
+  }
+
+  /** Logs that share segment files are merged into one group. */
+  add({ purgers, segments }: PurgeGroup): void {
+    const shared = segments && [...this.#groups].find((group) => group.segments === segments)
+    if (shared === undefined) this.#groups.add({ purgers: new Map(purgers), ...(segments && { segments }) })
+    else for (const [log, purger] of purgers) shared.purgers.set(log, purger)
+  }
+
+  addPartition(log: LogId, partition: PurgeablePartition, segments: SegmentStore): void {
+    this.#partitions.set(log, { purgers: new Map([[log, partition.purger]]), segments, partition })
+  }
+
+  remove(log: LogId): void {
+    this.#partitions.delete(log)
+    for (const group of this.#groups) if (group.purgers.delete(log) && group.purgers.size === 0) this.#groups.delete(group)
+  }
+
+  set freeMinBytes(bytes: number) {
+    this.#freeMinBytes = bytes
+  }
+
+  start(): void {
+    this.check()
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping = true
+    this.#timer?.cancel()
+    await this.#checking
+  }
+
+  warnings(): readonly string[] {
+    return this.#isLosing ? ['disk space is low: the oldest messages are removed, read or not; enlarge the disk or reduce retention'] : []
+  }
+
+  /** Accounts for bytes about to be stored, and may trigger an early check. */
+  onAppend(bytes: number): void {
+    this.#bytesUntilCheck -= bytes
+    if (this.#bytesUntilCheck < 0 && this.#checking === undefined) this.check()
+  }
+
+  check(): void {
+    if (this.#checking !== undefined || this.#stopping) return
+    this.#timer?.cancel()
+    this.#checking = this.#check().finally(() => {
+      this.#checking = undefined
+      if (!this.#stopping) this.#timer = this.#deps.clock.after(this.#isPaused ? PAUSED_CHECK_MS : CHECK_MS, () => this.check())
+    })
+  }
+
+  async #check(): Promise<void> {
+    try {
+      if ((await this.#shortfall()) > 0) await this.#deps.runExclusive(() => this.#freeSpace())
+      else this.#holds.clear()
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.#deps.logger.log('warn', `could not free disk space: ${messageOf(error)}`)
+    }
+  }
+
+  /** Returns the free space shortfall, 0 or less if there is none. Also pauses or resumes appends. */
+  async #shortfall(): Promise<number> {
+    const { freeBytes, sizeBytes } = await this.#options.disk.space()
+    this.#sizeBytes = sizeBytes
+    const { reclaimBelow, appendsWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+    this.#updateBackpressure(freeBytes, appendsWaitBelow)
+    if (reclaimBelow === 0) return 0
+    const tableBytes = this.#deps.tableBytes()
+    const headroom = HEADROOM_FACTOR * compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes)
+    const reserve = Math.min(tableBytes, COMPACTION_BYTES_MAX, sizeBytes / 4)
+    const missing = Math.max(reclaimBelow + reserve, headroom) - freeBytes
+    const distance = missing > 0 ? freeBytes - appendsWaitBelow : -missing
+    this.#bytesUntilCheck = Math.max(CHECK_BYTES_MIN, distance / 2 / SPACE_AMPLIFICATION)
+    return missing
+  }
+
+  #updateBackpressure(freeBytes: number, appendsWaitBelow: number): void {
+    if (freeBytes < appendsWaitBelow && !this.#isPaused) {
+      this.#isPaused = true
+      this.#deps.pause()
+      this.#deps.logger.log('warn', 'the disk is full: appends are paused until space is freed', { free: freeBytes })
+    } else if (freeBytes >= appendsWaitBelow && this.#isPaused) {
+      this.#isPaused = false
+      this.#deps.resume()
+    }
+  }
+
+  async #freeSpace(): Promise<void> {
+    await this.#options.reclaimLog()
+    const { holds, isNew } = await this.#holds.get()
+    const groups = await byAge([...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.isArchived)])
+    // Cached holds overstate what is unread, so they justify only the light level.
+    for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
+      for (const group of groups) {
+        await this.#purge(group, holds, effort)
+        if (this.#stopping || (await this.#shortfall()) <= 0) return
+      }
+    // If archiving will free the space, apply backpressure instead of dropping messages.
+    const isBehind = await this.#deps.relieve(await this.#shortfall())
+    if (isNew && !isBehind) await this.#dropOldest(holds)
+  }
+
+  /** Drops the oldest messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
+  async #dropOldest(holds: RetentionHoldTable): Promise<void> {
+    const missing = await this.#shortfall()
+    if (missing <= 0 || missing > this.#heldBytes()) return
+    // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
+    for (let left = missing * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
+      const [oldest] = await byAge(this.#droppableGroups())
+      const bytes = oldest === undefined ? 0 : await this.#purge(oldest, holds, EFFORT.last)
+      if (bytes === 0) return
+      left -= bytes
+    }
+  }
+
+  /** Groups whose unread messages may be dropped. */
+  #droppableGroups(): readonly PurgeGroup[] {
+    return [...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
+  }
+
+  #heldBytes(): number {
+    let bytes = this.#deps.tableBytes()
+    for (const { segments } of this.#droppableGroups()) bytes += segments?.pressure().bytes ?? 0
+    return bytes
+  }
+
+  /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
+  #purge(group: PurgeGroup, holds: RetentionHoldTable, effort: Effort): Promise<number> {
+    return group.segments === undefined ? this.#purgeTables(group, holds, effort) : this.#purgeFiles(group, group.segments, holds, effort)
+  }
+
+  async #purgeFiles(group: PurgeGroup, segments: SegmentStore, holds: RetentionHoldTable, effort: Effort): Promise<number> {
+    const { dropsHeld } = effort
+    let freed = 0
+    for (let missing = await this.#shortfall(); missing > 0 && !this.#stopping; missing = await this.#shortfall()) {
+      if (segments.pressure().holders.length === 0) await segments.beginFile?.()
+      // Aim for twice the shortfall, because new messages need space too.
+      const { freedBytes, holders } = segments.pressure(dropsHeld ? 0 : 2 * missing)
+      let lost = 0
+      for (const { log, through } of holders)
+        lost +=
+          (await group.purgers.get(log)?.run(holds, { through, bytes: ALL, movedBytesMax: this.#movedBytesMax(), ...effort }))?.lost ?? 0
+      this.#reportLoss(lost)
+      await segments.reclaim()
+      const step = segments.pressure().freedBytes - freedBytes
+      freed += step
+      if (step === 0 || dropsHeld) break
+    }
+    return freed
+  }
+
+  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHoldTable, effort: Effort): Promise<number> {
+    const missing = await this.#shortfall()
+    if (missing <= 0) return 0
+    const bytes = Math.max(missing, this.#deps.tableBytes() * COMPACTED_FRACTION)
+    let freed = 0
+    for (const [log, purger] of purgers) {
+      const removed = await purger.run(holds, { through: ALL, bytes, movedBytesMax: this.#movedBytesMax(), ...effort })
+      this.#reportLoss(removed.lost)
+      freed += removed.bytes
+      if (removed.bytes > 0) await this.#deps.compact(log)
+    }
+    return freed
+  }
+
+  #movedBytesMax(): number {
+    let logs = 0
+    for (const { purgers } of this.#groups) logs += purgers.size
+    return Math.min(MOVED_BYTES_MAX, (this.#sizeBytes * MOVED_PER_DISK) / logs)
+  }
+
+  #reportLoss(records: number): void {
+    if (records === 0) return
+    if (!this.#isLosing) this.#deps.logger.log('warn', 'disk space is low: unread messages were removed', { records })
+    this.#lostAtMs = this.#deps.clock.monotonic()
+  }
+
+  get #isLosing(): boolean {
+    return this.#deps.clock.monotonic() - this.#lostAtMs < LOSS_WARNING_MS
+  }
+}
+
+async function byAge(groups: readonly PurgeGroup[]): Promise<readonly PurgeGroup[]> {
+  const aged: { readonly place: PurgeGroup; readonly ms: number }[] = []
+  for (const group of groups) {
+    let ms = ALL
+    for (const purger of group.purgers.values()) ms = Math.min(ms, await purger.oldestMs())
+    if (ms < ALL) aged.push({ place: group, ms })
+  }
+  return aged.sort((a, b) => a.ms - b.ms).map(({ place: group }) => group)
+}

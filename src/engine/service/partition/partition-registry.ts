@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+// The retention and timestamp index of each partition that has files on this node.
+import type { Kv } from '#base/port/kv'
+import type { LogId, PartitionName } from '#contract/client/engine-client'
+import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import { TimestampIndex } from '../../log/search/timestamp-index.ts'
+import type { Stripe } from '../../log/stripe.ts'
+import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { StripeMetrics } from '../../log/stripe-metrics.ts'
+import { PartitionRetention } from './partition-retention.ts'
+
+export interface LocalPartition {
+  readonly machine: StripeMachine
+  /** Returns the partition's current retention policy. */
+  readonly policy: () => PartitionRetentionPolicy | undefined
+  readonly retention: PartitionRetention
+  readonly times: TimestampIndex
+  readonly files: SegmentStore
+}
+
+export class PartitionRegistry {
+  readonly #kv: Kv
+  readonly #partitions = new Map<LogId, LocalPartition>()
+  #policy: (partition: PartitionName) => PartitionRetentionPolicy | undefined = () => undefined
+
+  constructor(kv: Kv) {
+    this.#kv = kv
+  }
+
+  setRetentionLookup(policy: (partition: PartitionName) => PartitionRetentionPolicy | undefined): void {
+    this.#policy = policy
+  }
+
+  add(stripe: Stripe, partition: PartitionName, files: SegmentStore, metrics: StripeMetrics): PartitionRetention {
+    const times = new TimestampIndex(stripe.machine, this.#kv)
+    const policy = (): PartitionRetentionPolicy | undefined => this.#policy(partition)
+    const retention = new PartitionRetention(stripe, { files, times, metrics, policy })
+    this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files })
+    return retention
+  }
+
+  remove(log: LogId): void {
+    this.#partitions.delete(log)
+  }
+
+  all(): readonly LocalPartition[] {
+    return [...this.#partitions.values()]
+  }
+
+  onCommitted(log: LogId, batch: RecordBatch): void {
+    if (batch.hasPacked) this.timesOf(log)?.add(batch)
+  }
+
+  retentionOf(log: LogId): PartitionRetention | undefined {
+    return this.#partitions.get(log)?.retention
+  }
+
+  policyOf(log: LogId): PartitionRetentionPolicy | undefined {
+    return this.#partitions.get(log)?.policy()
+  }
+
+  timesOf(log: LogId): TimestampIndex | undefined {
+    return this.#partitions.get(log)?.times
+  }
+
+  bytesOf(log: LogId): number {
+    return this.#partitions.get(log)?.files.pressure().bytes ?? 0
+  }
+}

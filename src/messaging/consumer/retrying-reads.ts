@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// Keeps clients connected while their backlog is unreadable because an archive or the replicas are down. They can still publish and
+// receive from other logs.
+
+import { sleep } from '#base/async/sleep'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { LogDescription, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
+import type { RecordBatch } from '#contract/record/record-batch'
+import type { ShardStore } from '../directory/shard-store.ts'
+import type { ConsumedStore } from './consumer.ts'
+
+const PAUSE_MS = 1_000
+
+type Store = ConsumedStore & Pick<ShardStore, 'fetch'>
+
+/** Turns a temporary failure into an empty result after a pause, so that the reader retries with its current filters. */
+export class RetryingReads implements ConsumedStore {
+  readonly #store: Store
+  readonly #clock: Pick<Clock, 'after'>
+
+  constructor(store: Store, clock: Pick<Clock, 'after'>) {
+    this.#store = store
+    this.#clock = clock
+  }
+
+  read(request: ReadRequest): Promise<ReadResult> {
+    const { from } = request
+    return this.#store.read(request).catch((error: unknown) => this.#pause(error, { batches: [], next: from, atEnd: false, from }))
+  }
+
+  /** Undefined when the records are temporarily unavailable. */
+  fetch(log: LogId, positions: readonly Position[]): Promise<readonly RecordBatch[] | undefined> {
+    return this.#store.fetch(log, positions).catch((error: unknown) => this.#pause(error, undefined))
+  }
+
+  extent(log: LogId): { readonly first: Position; readonly end: Position } {
+    return this.#store.extent(log)
+  }
+
+  describe(log: LogId): LogDescription | undefined {
+    return this.#store.describe(log)
+  }
+
+  async #pause<Result>(error: unknown, result: Result): Promise<Result> {
+    if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
+    await sleep(this.#clock, PAUSE_MS)
+    return result
+  }
+}

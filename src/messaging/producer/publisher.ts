@@ -1,0 +1,289 @@
+// SPDX-License-Identifier: Apache-2.0
+// The publish path: the messages of one event-loop turn become one batch and one append per log. The next batch grows while appends
+// are in flight, so batch size adapts to disk latency.
+import type { Clock } from '#base/port/clock'
+import type { Memory } from '#base/port/memory'
+import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { ATTRIBUTE } from '#contract/record/record-batch'
+import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
+import type { ShardStore } from '../directory/shard-store.ts'
+import { BatchOwners, type PublishOwner } from './batch-owners.ts'
+import { deadLetterOf } from './dead-letter.ts'
+import { LagTracker } from './lag-tracker.ts'
+import type { OutgoingMessage } from './outgoing-message.ts'
+import type { RetainedQuota } from './retained-quota.ts'
+import { RetainedWrites } from './retained-writes.ts'
+import { TopicTraffic } from './topic-traffic.ts'
+
+/** Records the time from arrival to commit: `count` messages took `delayMs` each. */
+export interface AckLatencyMeter {
+  observe(delayMs: number, count: number): void
+}
+
+/** A batch is appended at this size, however many appends are in flight. */
+const BATCH_BYTES_MAX = 64 * 1024
+const UNKNOWN_AUTHOR: MessageAuthor = Object.freeze({ clientId: undefined, address: '' })
+const BUSY: AppendOutcome = Object.freeze({ kind: 'rejected', reason: 'busy' })
+/** In-flight appends per log before the next batch is held back. */
+const APPENDS_MAX = 2
+/** The last log of a shard whose switch from memory to a stored log has failed. */
+const SWITCH_FAILED: LogId = -2
+
+class Lane {
+  readonly log: LogId
+  readonly isInMemory: boolean
+  readonly builder = new RecordBatchBuilder()
+  owners = new BatchOwners()
+  /** Records that are to be retained, and the bytes of their payloads. */
+  retained = 0
+  retainedBytes = 0
+  /** Number of the open batch among the retained writes; 0 when it has no retained message. */
+  retainedWrite = 0
+  /** In a cluster: the shards that switched from a memory log in the open batch. */
+  switched: Shard[] | undefined
+  appends = 0
+  queued = false
+  /** When the open batch got its first record, on the monotonic clock; 0 when that was in this turn. */
+  startedMs = 0
+  /** Number of the open batch. */
+  batch = 1
+  /** Batches up to this number were delivered or have failed. */
+  settled = 0
+
+  constructor(log: LogId, isInMemory: boolean) {
+    this.log = log
+    this.isInMemory = isInMemory
+  }
+}
+
+export class Publisher {
+  readonly retainedWrites = new RetainedWrites()
+  readonly traffic: TopicTraffic
+  readonly #store: Pick<ShardStore, 'append' | 'describe'>
+  readonly #clock: Clock
+  readonly #quota: RetainedQuota | undefined
+  /** Invalidates shard placements when a log turns out to be removed. */
+  readonly #logRemoved: () => void
+  /** Indexed by log id; created on first publish. */
+  readonly #lanes: (Lane | undefined)[] = []
+  /** Lanes of provisional ids, which would make the array sparse. */
+  readonly #provisional = new Map<LogId, Lane>()
+  #open: Lane[] = []
+  #scheduled = false
+  #pendingBytes = 0
+  readonly #lagTracker: LagTracker
+  readonly #ackLatency: AckLatencyMeter | undefined
+  readonly #memory: Pick<Memory, 'noteBulk'> | undefined
+
+  constructor(
+    store: Pick<ShardStore, 'append' | 'describe'>,
+    clock: Clock,
+    logRemoved: () => void,
+    quota?: RetainedQuota,
+    lagTracker: LagTracker = new LagTracker(),
+    ackLatency?: AckLatencyMeter,
+    memory?: Pick<Memory, 'noteBulk'>,
+  ) {
+    this.#store = store
+    this.#clock = clock
+    this.traffic = new TopicTraffic(clock)
+    this.#logRemoved = logRemoved
+    this.#quota = quota
+    this.#lagTracker = lagTracker
+    this.#ackLatency = ackLatency
+    this.#memory = memory
+  }
+
+  /** Bytes of in-flight appends, used for backpressure on publishers. */
+  get pendingBytes(): number {
+    return this.#pendingBytes
+  }
+
+  /**
+   * Copies a message with the payload `source[start, end)` into a batch, and later reports the outcome to `owner` under `tag`. The
+   * record `attributes` select which optional fields are read. Topic settings may shorten the expiry. A non-zero `willEpoch` prevents
+   * the message from being stored after that connection's will message.
+   */
+  publish(
+    shard: Shard,
+    attributes: number,
+    publisher: number,
+    expiryMs: number,
+    sequence: number,
+    headers: Buffer,
+    source: Buffer,
+    start: number,
+    end: number,
+    owner: PublishOwner | undefined,
+    tag: number,
+    willEpoch = 0,
+  ): LogId {
+    let log = (attributes & ATTRIBUTE.retain) !== 0 ? shard.retained : shard.logFor(attributes & ATTRIBUTE.qosMask)
+    if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
+    const lane = this.#laneOf(log) ?? this.#newLane(log)
+    let topic = lane.builder.topic(shard.topic)
+    if (topic < 0) {
+      this.#append(lane)
+      topic = lane.builder.topic(shard.topic)
+    }
+    const { messageExpiryMs } = shard
+    const expires = messageExpiryMs !== undefined
+    const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
+    const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
+    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | epochFlags
+    const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
+    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, undefined, epoch)
+    shard.lastBatch = lane.batch
+    if ((attributes & ATTRIBUTE.retain) !== 0) {
+      if (lane.retainedWrite === 0) lane.retainedWrite = this.retainedWrites.begin()
+      lane.retained++
+      lane.retainedBytes += end - start
+      this.#quota?.started(end - start)
+    }
+    if (owner !== undefined) lane.owners.add(owner, tag)
+    if (lane.builder.size >= BATCH_BYTES_MAX) this.#append(lane)
+    else if (!lane.queued) this.#queue(lane)
+    return log
+  }
+
+  /** Validates and publishes a message off the hot path. A message over the retained quota is published without the retain flag. */
+  publishMessage(shard: Shard, message: OutgoingMessage, owner: PublishOwner | undefined, tag: number): LogId {
+    const { guard } = shard
+    if (guard !== undefined) {
+      const { retain, payload, author = UNKNOWN_AUTHOR } = message
+      const problem = guard.validate(shard.topic, retain, payload, 0, payload.length, author)
+      if (problem !== undefined && guard.onInvalid === 'dead-letter') {
+        const dead = deadLetterOf(guard, message, problem, author)
+        return this.publishMessage(dead.shard, dead.message, owner, tag)
+      }
+      if (problem !== undefined) {
+        queueMicrotask(() => owner?.published(tag, { kind: 'rejected', reason: 'invalid', problem }))
+        return shard.transient
+      }
+    }
+    const attributes =
+      message.qos |
+      (message.retain && (this.#quota?.admits(shard, message.payload.length) ?? true) ? ATTRIBUTE.retain : 0) |
+      (message.expiryMs === 0 ? 0 : ATTRIBUTE.expiry) |
+      (message.sequence < 0 ? 0 : ATTRIBUTE.sequence) |
+      (message.headers.length === 0 ? 0 : ATTRIBUTE.headers)
+    const { publisher, expiryMs, sequence, headers, payload } = message
+    return this.publish(shard, attributes, publisher, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag)
+  }
+
+  #cappedExpiry(lifetimeMsMax: number, attributes: number, expiryMs: number): number {
+    const boundMs = this.#clock.realtime() + lifetimeMsMax
+    return (attributes & ATTRIBUTE.expiry) === 0 ? boundMs : Math.min(expiryMs, boundMs)
+  }
+
+  #laneOf(log: LogId): Lane | undefined {
+    return log < PROVISIONAL_LOGS ? this.#lanes[log] : this.#provisional.get(log)
+  }
+
+  #newLane(log: LogId): Lane {
+    const lane = new Lane(log, this.#store.describe(log)?.storage === 'memory')
+    if (log < PROVISIONAL_LOGS) this.#lanes[log] = lane
+    else this.#provisional.set(log, lane)
+    return lane
+  }
+
+  #queue(lane: Lane): void {
+    lane.queued = true
+    if (lane.startedMs === 0) lane.startedMs = this.#clock.monotonic()
+    this.#open.push(lane)
+    if (this.#scheduled) return
+    this.#scheduled = true
+    // A durable log always waits for the end of the turn, because a message that misses its fsync would wait for two.
+    if (!lane.isInMemory || this.#clock.fastPath?.tryDefer(this.#endOfTurn) !== true) this.#clock.endOfTurn(this.#endOfTurn)
+  }
+
+  readonly #endOfTurn = (): void => {
+    this.#scheduled = false
+    const open = this.#open
+    this.#open = []
+    for (const lane of open) {
+      lane.queued = false
+      if (lane.appends < APPENDS_MAX && lane.builder.recordCount > 0) this.#append(lane)
+    }
+  }
+
+  /** Appends the open batch, or fails it with `refusal`. */
+  #append(lane: Lane, refusal?: AppendOutcome): void {
+    const { owners, retained, retainedBytes, retainedWrite, switched } = lane
+    if (this.#lagTracker.any && this.#lagTracker.has(lane.log)) lane.builder.keep()
+    lane.builder.followsForwarded = switched !== undefined
+    const number = lane.batch++
+    const batch = lane.isInMemory ? lane.builder.buildUnsealed() : lane.builder.build()
+    this.traffic.note(batch)
+    const bytes = batch.bytes.length
+    this.#memory?.noteBulk?.(bytes)
+    lane.owners = new BatchOwners()
+    lane.switched = undefined
+    lane.retained = 0
+    lane.retainedBytes = 0
+    lane.retainedWrite = 0
+    const startedMs = lane.startedMs === 0 ? this.#clock.monotonic() : lane.startedMs
+    lane.startedMs = 0
+    lane.appends++
+    this.#pendingBytes += bytes
+    const settle = (outcome: AppendOutcome): void => {
+      lane.appends--
+      this.#pendingBytes -= bytes
+      const isRemoved = outcome.kind === 'rejected' && outcome.reason === 'removed'
+      if (isRemoved) this.#logRemoved()
+      // A log delivers in order, so a committed batch settles all earlier ones.
+      if (lane.appends === 0) lane.settled = lane.batch - 1
+      else if (outcome.kind === 'appended') lane.settled = Math.max(lane.settled, number)
+      if (switched !== undefined && outcome.kind !== 'appended' && !isRemoved) for (const shard of switched) switchAgain(shard, lane.log)
+      if (retained > 0) {
+        this.#quota?.settled(retained, retainedBytes)
+        this.retainedWrites.settle(retainedWrite)
+      }
+      if (owners.count > 0 && outcome.kind === 'appended') this.#ackLatency?.observe(this.#clock.monotonic() - startedMs, owners.count)
+      owners.notify(outcome)
+      // Flush what accumulated meanwhile, unless the lane is already queued. After a failed batch, refuse the next one too: the
+      // publishers resend both, and the second must not overtake the first.
+      const isOvertaking = outcome.kind === 'unknown' || (outcome.kind === 'rejected' && outcome.reason === 'busy')
+      if (isOvertaking && lane.builder.recordCount > 0) this.#append(lane, BUSY)
+      else if (!lane.queued && lane.builder.recordCount > 0) this.#append(lane)
+      else if (isRemoved && lane.appends === 0 && !lane.queued) this.#forget(lane.log)
+    }
+    if (refusal === undefined) this.#store.append(lane.log, batch, settle)
+    else queueMicrotask(() => settle(refusal))
+  }
+
+  #forget(log: LogId): void {
+    if (log < PROVISIONAL_LOGS) this.#lanes[log] = undefined
+    else this.#provisional.delete(log)
+  }
+
+  /**
+   * Chooses the log that keeps a message in topic order (D-002). Memory logs deliver faster than durable ones, so a message follows
+   * its predecessor through the durable log while that is uncommitted or unread by a lagging client.
+   */
+  #logInOrder(shard: Shard, log: LogId): LogId {
+    const { lastLog, lastBatch, transient } = shard
+    const last = this.#laneOf(lastLog)
+    const isStored = lastLog !== transient && last !== undefined
+    if (isStored) shard.storedLog = lastLog
+    if (isStored && lastBatch > last.settled) return lastLog
+    const next = log === transient && shard.storedLog !== NO_LOG && this.#lagTracker.mayBeOvertaken(shard.storedLog) ? shard.storedLog : log
+    // Flush the open memory batch now, so that it is delivered before the durable log syncs.
+    if (next !== lastLog && last !== undefined && lastBatch === last.batch) this.#append(last)
+    // For other nodes the memory path may be the slower one (D-467).
+    if ((lastLog === transient || lastLog === SWITCH_FAILED) && next !== transient && this.#lagTracker.isClustered) {
+      const lane = this.#laneOf(next) ?? this.#newLane(next)
+      lane.switched ??= []
+      lane.switched.push(shard)
+    }
+    shard.lastLog = next
+    return next
+  }
+}
+
+/** The batch that marked the switch from memory may not be stored, so the next message marks it again, whatever its QoS. */
+function switchAgain(shard: Shard, storedLog: LogId): void {
+  shard.lastLog = SWITCH_FAILED
+  shard.storedLog = storedLog
+}

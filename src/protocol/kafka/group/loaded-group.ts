@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+// A group loaded on its coordinator: drives the state machine's timers and persists its changes.
+//
+// Steps update memory immediately, and responses wait for `saved`. If a write fails, the group is unloaded and later reloaded under a
+// new claim. So nothing needs rolling back, and a write with an unknown outcome cannot overwrite a later one.
+
+import { sleep } from '#base/async/sleep'
+import type { Config } from '#base/config/schema'
+import { errorOf, isPlatformError, type PlatformError } from '#base/error'
+import type { Timer } from '#base/port/clock'
+import type { Ports } from '#base/port/ports'
+import { ClassicGroup } from './core/classic-group.ts'
+import { ConsumerGroup } from './core/consumer-group.ts'
+import type { TopicCatalogue } from './core/consumer-member.ts'
+import type { GroupLimits } from './core/membership.ts'
+import { OffsetTable } from './core/offset-table.ts'
+import { missedSince } from './core/predecessor.ts'
+import type { ClaimedGroup, GroupRecord } from './store/group-store.ts'
+
+/** The coordinator, as its groups see it. */
+export interface GroupHost {
+  readonly ports: Pick<Ports, 'clock' | 'logger' | 'crash'>
+  readonly catalogue: TopicCatalogue
+  settings(): Config['kafka']
+  /** Bytes by which all groups together may still grow. */
+  freeBytes(): number
+  grown(bytes: number): void
+  rebalanced(count: number): void
+  failed(group: LoadedGroup, error: PlatformError): void
+}
+
+/** Write throttle for large groups, whose membership is always rewritten in full. */
+const MEMBER_BYTES_PER_MS = 4096
+const UNPACED_BYTES_MAX = 64 * 1024
+const SAVED = Promise.resolve(true)
+
+export class LoadedGroup {
+  readonly id: string
+  readonly offsets: OffsetTable
+  readonly #host: GroupHost
+  readonly #record: GroupRecord
+  #members: ClassicGroup | ConsumerGroup
+  #emptySinceMs: number
+  /** Wall-clock time of the last step. */
+  #usedAtMs: number
+  /** Counters as of the last step. */
+  #seen = { changes: 0, generation: 0, bytes: 0 }
+  #haveMembersChanged = false
+  /** The latest write, in flight or queued. */
+  #saved = SAVED
+  #isSaveWaiting = false
+  #nextSaveMs = 0
+  #timer: Timer | undefined
+  #timerMs = Number.POSITIVE_INFINITY
+  #isUnloaded = false
+
+  /** `lostAtMs`: see `missedSince`. */
+  constructor(host: GroupHost, id: string, { record, members, blocks }: ClaimedGroup, lostAtMs: number | undefined) {
+    const { clock } = host.ports
+    this.id = id
+    this.offsets = new OffsetTable(blocks)
+    this.#host = host
+    this.#record = record
+    this.#usedAtMs = clock.realtime()
+    const snapshot = members?.snapshot
+    const nowMs = clock.monotonic()
+    const missedSinceMs = missedSince(nowMs, lostAtMs)
+    if (snapshot === undefined) this.#members = new ClassicGroup()
+    else if (snapshot.type === 'classic') this.#members = ClassicGroup.restore(snapshot, nowMs, missedSinceMs)
+    else this.#members = ConsumerGroup.restore(host.catalogue, snapshot, host.settings().consumerSessionTimeout, nowMs, missedSinceMs)
+    // Members that were still joining are not stored: then the group is empty from now on.
+    this.#emptySinceMs = members === undefined || this.#members.size > 0 ? 0 : members.emptySinceMs || this.#usedAtMs
+    this.#seen.generation = this.#members.generation
+    this.#afterStep()
+  }
+
+  get members(): ClassicGroup | ConsumerGroup {
+    return this.#members
+  }
+
+  get claimRevision(): number {
+    return this.#record.revision
+  }
+
+  /** Wall-clock time; 0 if the group has members or never had any. */
+  get emptySinceMs(): number {
+    return this.#emptySinceMs
+  }
+
+  get usedAtMs(): number {
+    return this.#usedAtMs
+  }
+
+  get limits(): GroupLimits {
+    const { groupMembersMax, groupBytesMax } = this.#host.settings()
+    return { membersMax: groupMembersMax, bytesMax: Math.min(groupBytesMax, this.#members.bytes + this.#host.freeBytes()) }
+  }
+
+  /** For a client that joins. An empty group changes its protocol; undefined when it has members of the other one. */
+  asClassic(): ClassicGroup | undefined {
+    if (this.#members.type !== 'classic' && this.#members.size === 0) this.#replace(new ClassicGroup(this.#members.generation))
+    return this.#members.type === 'classic' ? this.#members : undefined
+  }
+
+  asConsumer(): ConsumerGroup | undefined {
+    if (this.#members.type !== 'consumer' && this.#members.size === 0)
+      this.#replace(new ConsumerGroup(this.#host.catalogue, this.#members.generation))
+    return this.#members.type === 'consumer' ? this.#members : undefined
+  }
+
+  /** Every change to members or offsets must run inside a step. */
+  step<T>(work: (nowMs: number) => T): T {
+    const { clock } = this.#host.ports
+    const result = work(clock.monotonic())
+    this.#usedAtMs = clock.realtime()
+    if (!this.#isUnloaded) this.#afterStep()
+    return result
+  }
+
+  /** Resolves with true once all steps so far are persisted, or false if a write failed. */
+  saved(): Promise<boolean> {
+    return this.#saved
+  }
+
+  /** Like `saved`, but also verifies the claim, which makes preceding reads linearizable. */
+  async confirmed(): Promise<boolean> {
+    return (await this.#saved) && (await this.#attempt(() => this.#record.confirm()))
+  }
+
+  /** Deletes the stored group. Call after `unload`. */
+  async erase(): Promise<boolean> {
+    return (await this.#saved) && (await this.#attempt(() => this.#record.erase()))
+  }
+
+  /** Releases the claim. Call after `unload`. */
+  async release(): Promise<boolean> {
+    return (await this.#saved) && (await this.#attempt(() => this.#record.release()))
+  }
+
+  /** Queued writes are still attempted. */
+  unload(): void {
+    this.#isUnloaded = true
+    this.#timer?.cancel()
+    this.#members.abandon()
+    this.#host.grown(-this.#seen.bytes)
+  }
+
+  #replace(members: ClassicGroup | ConsumerGroup): void {
+    this.#members = members
+    this.#seen.changes = members.changes
+  }
+
+  #afterStep(): void {
+    const { changes, generation, size, dueMs } = this.#members
+    const bytes = this.#members.bytes + this.offsets.bytes
+    this.#host.grown(bytes - this.#seen.bytes)
+    if (generation !== this.#seen.generation) this.#reportRebalance()
+    if (changes !== this.#seen.changes) {
+      this.#haveMembersChanged = true
+      this.#emptySinceMs = size === 0 ? this.#usedAtMs : 0
+    }
+    this.#seen = { changes, generation, bytes }
+    if (dueMs < this.#timerMs) this.#arm(dueMs)
+    if (this.#isSaveWaiting || !(this.#haveMembersChanged || this.offsets.hasChanges)) return
+    this.#isSaveWaiting = true
+    this.#saved = this.#saved.then((isSaved) => isSaved && this.#attempt(() => this.#save()))
+  }
+
+  #reportRebalance(): void {
+    const { generation, size } = this.#members
+    this.#host.rebalanced(generation - this.#seen.generation)
+    this.#host.ports.logger.log('debug', 'a consumer group has rebalanced', { group: this.id, generation, members: size })
+  }
+
+  #arm(dueMs: number): void {
+    const { clock, logger } = this.#host.ports
+    this.#timer?.cancel()
+    this.#timerMs = dueMs
+    this.#timer = clock.after(Math.max(0, Math.ceil(dueMs - clock.monotonic())), () => {
+      this.#timerMs = Number.POSITIVE_INFINITY
+      const late = this.step((nowMs) => this.#members.tick(nowMs))
+      if (late.length > 0)
+        logger.log('info', 'members of a consumer group were removed: they timed out', {
+          group: this.id,
+          count: late.length,
+          first: late[0],
+        })
+    })
+  }
+
+  async #save(): Promise<void> {
+    const { clock } = this.#host.ports
+    const pauseMs = this.#nextSaveMs - clock.monotonic()
+    if (pauseMs > 0) await sleep(clock, pauseMs)
+    const members = this.#haveMembersChanged ? { snapshot: this.#members.snapshot(), emptySinceMs: this.#emptySinceMs } : undefined
+    this.#haveMembersChanged = this.#isSaveWaiting = false
+    const bytes = await this.#record.save(this.offsets.takeChanges(), members)
+    if (bytes > UNPACED_BYTES_MAX) this.#nextSaveMs = clock.monotonic() + bytes / MEMBER_BYTES_PER_MS
+  }
+
+  async #attempt(call: () => Promise<void>): Promise<boolean> {
+    try {
+      await call()
+      return true
+    } catch (error) {
+      if (isPlatformError(error)) this.#host.failed(this, error)
+      else this.#host.ports.crash(errorOf(error))
+      return false
+    }
+  }
+}

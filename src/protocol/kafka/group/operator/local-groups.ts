@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+// Admin operations on the groups that this node coordinates.
+
+import { LoopShare } from '#base/async/loop-share'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
+import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.ts'
+import type { TimeSearch } from '../../fetch/time-search.ts'
+import { hasPartition } from '../../topic/topic.ts'
+import type { Access } from '../coordinator.ts'
+import { CONSUMER_PROTOCOL_TYPE, decodeAssignment } from '../core/consumer-protocol.ts'
+import type { GroupDescription, GroupMember, GroupOffset, GroupPage, GroupSummary, OffsetReset, ResetTarget } from '../group-directory.ts'
+import type { LoadedGroup } from '../loaded-group.ts'
+import { assignorOf, memberViews } from '../member-views.ts'
+import type { GroupDeps } from '../service/group-deps.ts'
+import { LagCalculator } from './lag.ts'
+
+export interface OffsetLookups {
+  readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp'>
+  readonly search: Pick<TimeSearch, 'firstSince'>
+}
+
+/** `isWhole`: false while some groups of the node could not be read. */
+export type LocalGroupPage = Omit<GroupPage, 'missing'> & { readonly isWhole: boolean }
+
+export class LocalGroups {
+  readonly #deps: GroupDeps
+  readonly #lookups: OffsetLookups
+  readonly #share: LoopShare
+
+  constructor(deps: GroupDeps, lookups: OffsetLookups) {
+    this.#deps = deps
+    this.#lookups = lookups
+    this.#share = new LoopShare(deps.ports.clock)
+  }
+
+  coordinatorOf(name: string): Promise<number> {
+    return this.#deps.coordinator.nodeOf(name)
+  }
+
+  async page(after: string | undefined, limit: number, topic: string | undefined): Promise<LocalGroupPage> {
+    const { coordinator, topics } = this.#deps
+    const isWhole = await coordinator.loadAll()
+    const topicId = topics.byName(topic ?? '')?.id ?? ''
+    const all = [...coordinator.groups.values()].filter(({ offsets }) => topic === undefined || offsets.topics.has(topicId))
+    const following = all.filter(({ id }) => after === undefined || id > after).sort((one, other) => (one.id < other.id ? -1 : 1))
+    const calculator = new LagCalculator(topics, this.#lookups.ends)
+    const groups: GroupSummary[] = []
+    for (const group of following.slice(0, limit)) {
+      await this.#share.enter()
+      groups.push(await this.#summaryOf(group, calculator))
+    }
+    return { groups, next: following.length > limit ? groups.at(-1)?.name : undefined, total: all.length, isWhole }
+  }
+
+  describe(name: string): Promise<GroupDescription> {
+    return this.#use(name, 'find', async (group) => {
+      const { topics } = this.#deps
+      const calculator = new LagCalculator(topics, this.#lookups.ends)
+      const { generation, protocolType } = group.members
+      const assignor = assignorOf(group.members)
+      const members = memberViews(topics, group.members).map(({ memberId, instanceId, clientId, host, assignment }) => ({
+        memberId,
+        instanceId: instanceId ?? undefined,
+        clientId,
+        address: host.replace(/^\//, ''),
+        assignment: protocolType === CONSUMER_PROTOCOL_TYPE ? decodeAssignment(assignment) : [],
+      }))
+      const offsets = await this.#offsetsOf(group, members, calculator)
+      return { ...(await this.#summaryOf(group, calculator)), generation, assignor, members, offsets }
+    })
+  }
+
+  async resetOffsets(name: string, reset: OffsetReset): Promise<readonly GroupOffset[]> {
+    const { ports, topics } = this.#deps
+    await topics.upToDate()
+    const partitions = await this.#partitionsOf(name, reset)
+    await this.#lookups.ends.catchUp(partitions)
+    const found: (TopicPartition & { readonly offset: number; readonly end: number; readonly lag: number })[] = []
+    const calculator = new LagCalculator(topics, this.#lookups.ends)
+    for (const partition of partitions) {
+      const { offset, end } = await this.#locate(partition, reset.to)
+      found.push({ ...partition, offset, end, lag: await calculator.lagOf(partition.topic, partition.index, offset) })
+    }
+    return await this.#use(name, 'create', async (group) => {
+      if (group.members.size > 0) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
+      const committedAtMs = ports.clock.realtime()
+      group.step(() => {
+        for (const { topic, index, offset } of found)
+          group.offsets.set(topic.id, index, { offset, leaderEpoch: -1, metadata: '', committedAtMs })
+      })
+      if (!(await group.saved())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
+      return found.map(({ topic, index, offset, end, lag }) => ({
+        topic: topic.name,
+        partition: index,
+        offset,
+        committedAtMs,
+        end,
+        lag,
+        memberId: undefined,
+      }))
+    })
+  }
+
+  async delete(name: string): Promise<void> {
+    const error = await this.#use(name, 'find', (group) => this.#deps.coordinator.delete(group))
+    if (error !== KAFKA_ERROR.none) throw failureOf(name, error)
+  }
+
+  async #use<T>(name: string, access: Access, found: (group: LoadedGroup) => T | Promise<T>): Promise<T> {
+    return await this.#deps.coordinator.use(name, access, found, (error) => {
+      throw failureOf(name, error)
+    })
+  }
+
+  async #summaryOf(group: LoadedGroup, calculator: LagCalculator): Promise<GroupSummary> {
+    const { state, type, protocolType, size } = group.members
+    const lags = await calculator.lagByTopic(group)
+    const lag = [...lags.values()].reduce((sum, each) => sum + each, 0)
+    return {
+      name: group.id,
+      state,
+      type,
+      protocolType,
+      coordinator: this.#deps.brokers.self,
+      memberCount: size,
+      topics: [...lags.keys()].sort(),
+      lag,
+    }
+  }
+
+  async #offsetsOf({ offsets }: LoadedGroup, members: readonly GroupMember[], calculator: LagCalculator): Promise<readonly GroupOffset[]> {
+    const { topics } = this.#deps
+    const owners = new Map<string, Map<number, string>>()
+    for (const { memberId, assignment } of members) {
+      for (const { name, partitions } of assignment) {
+        const ofTopic = owners.get(name) ?? new Map<number, string>()
+        owners.set(name, ofTopic)
+        for (const partition of partitions) ofTopic.set(partition, memberId)
+      }
+    }
+    const rows: GroupOffset[] = []
+    for (const topic of topics.all().filter(({ id, name }) => offsets.topics.has(id) || owners.has(name))) {
+      for (const [partition, ends] of (await calculator.endsOf(topic)).entries()) {
+        const { offset, committedAtMs } = offsets.get(topic.id, partition) ?? {}
+        const memberId = owners.get(topic.name)?.get(partition)
+        const lag = offset === undefined ? undefined : await calculator.lagOf(topic, partition, offset)
+        if (offset !== undefined || memberId !== undefined)
+          rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, memberId })
+      }
+    }
+    return rows
+  }
+
+  async #partitionsOf(name: string, reset: OffsetReset): Promise<readonly TopicPartition[]> {
+    const { topics } = this.#deps
+    const ids = reset.topic === undefined ? await this.#use(name, 'find', ({ offsets }) => new Set(offsets.topics.keys())) : undefined
+    const chosen = topics.all().filter((topic) => ids?.has(topic.id) ?? topic.name === reset.topic)
+    if (ids === undefined && chosen.length === 0) throw new PlatformError(ERROR_CODES.notFound, `there is no Kafka topic '${reset.topic}'`)
+    return chosen.flatMap((topic) => {
+      const indexes = [...new Set(reset.partitions ?? new Array(topic.partitionCount).keys())]
+      const { name: topicName } = topic
+      const missing = indexes.find((index) => !hasPartition(topic, index))
+      if (missing !== undefined) throw new PlatformError(ERROR_CODES.notFound, `the Kafka topic '${topicName}' has no partition ${missing}`)
+      return indexes.map((index) => ({ topic, index }))
+    })
+  }
+
+  async #locate({ topic, index }: TopicPartition, to: ResetTarget): Promise<{ readonly offset: number; readonly end: number }> {
+    const { first, end } = await this.#lookups.ends.of(topic, index)
+    const log = this.#deps.topics.logOf(topic, index)
+    if (to === 'earliest') return { offset: first, end }
+    if (to === 'latest' || log === undefined) return { offset: end, end }
+    const wanted = 'offset' in to ? to.offset : ((await this.#lookups.search.firstSince(topic, log, to.timeMs))?.offset ?? end)
+    return { offset: Math.min(end, Math.max(first, wanted)), end }
+  }
+}
+
+export function failureOf(name: string, error: KafkaError): PlatformError {
+  if (error === KAFKA_ERROR.groupIdNotFound || error === KAFKA_ERROR.invalidGroupId)
+    return new PlatformError(ERROR_CODES.notFound, `there is no consumer group '${name}'`)
+  if (error === KAFKA_ERROR.nonEmptyGroup)
+    return new PlatformError(ERROR_CODES.conflict, `the consumer group '${name}' has members; stop them first`)
+  if (error === KAFKA_ERROR.policyViolation)
+    return new PlatformError(
+      ERROR_CODES.quotaExceeded,
+      `the consumer group '${name}' is not created: its node has kafka.groups_max of them`,
+    )
+  return new PlatformError(ERROR_CODES.notReady, `the consumer group '${name}' has no coordinator at the moment; try again`)
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+// TLS termination for a listener: handshakes, SNI certificate selection and client verification.
+
+import type { Socket } from 'node:net'
+import { createServer, type Server, type TLSSocket } from 'node:tls'
+import type { Logger } from '#base/port/logger'
+import type { ClientCertificate, TlsMaterial, VerifyClient } from '#base/port/network'
+import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy-header'
+import { RateLimitedLog } from '../rate-limited-log.ts'
+import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from '../socket/socket.ts'
+import { clientCertificateOf } from './client-certificate.ts'
+import { contextFor, type Identities, prepareIdentities } from './tls-material.ts'
+
+const LOG_INTERVAL_MS = 60_000
+/** Content type of the record with which every TLS connection begins. */
+const HANDSHAKE_RECORD = 0x16
+
+export interface TlsAcceptorOptions {
+  readonly tls: TlsMaterial
+  readonly verifyClient: VerifyClient
+  /** Accepted ALPN identifiers. A client that offers only others is refused (RFC 7301). If empty, ALPN is not negotiated. */
+  readonly alpn: readonly string[]
+  /** Sent to a peer that does not speak TLS, before it is disconnected. */
+  readonly plaintextResponse?: string
+}
+
+export type Admission = { readonly kind: 'admitted'; readonly certificate: ClientCertificate | undefined } | { readonly kind: 'refused' }
+
+const REFUSED: Admission = Object.freeze({ kind: 'refused' })
+const UNKNOWN: Admission = Object.freeze({ kind: 'admitted', certificate: undefined })
+
+export class TlsAcceptor {
+  /** Never binds a port. Emits 'secureConnection' after each handshake. */
+  readonly server: Server
+  readonly #verifyClient: VerifyClient
+  readonly #failureLog: RateLimitedLog
+  readonly #unexpectedHeader: RateLimitedLog
+  readonly #plaintextResponse: string | undefined
+  #identities: Identities
+
+  /** Throws configInvalid. */
+  constructor({ tls, verifyClient, alpn, plaintextResponse }: TlsAcceptorOptions, logger: Logger) {
+    this.#verifyClient = verifyClient
+    this.#failureLog = new RateLimitedLog(logger, 'info', 'a TLS handshake failed', LOG_INTERVAL_MS)
+    this.#unexpectedHeader = new RateLimitedLog(logger, 'warn', UNEXPECTED_PROXY_HEADER, LOG_INTERVAL_MS)
+    this.#plaintextResponse = plaintextResponse
+    this.#identities = prepareIdentities(tls)
+    this.server = createServer({
+      ...this.#identities.options,
+      handshakeTimeout: HANDSHAKE_MS_MAX,
+      // A list of protocols would be copied for each connection, and kept with it.
+      ALPNCallback: alpn.length === 0 ? undefined : ({ protocols }) => alpn.find((name) => protocols.includes(name)),
+      requestCert: verifyClient !== 'none',
+      rejectUnauthorized: verifyClient === 'required',
+      SNICallback: (host, done) => done(null, contextFor(this.#identities, host)),
+    })
+    this.server.on('tlsClientError', (error, socket) => this.#fail(socket, String(socket.authorizationError ?? error.message)))
+  }
+
+  /**
+   * Starts the handshake once the first bytes have arrived. Node keeps a TLS connection's first read buffer for its lifetime: 64 KiB
+   * if it reads the socket itself, but 1 KiB if given bytes already read (D-154).
+   */
+  take(socket: Socket): void {
+    const failed = (error: Error): void => this.#fail(socket, error.message)
+    const timer = setTimeout(() => this.#fail(socket, 'TLS handshake timeout'), HANDSHAKE_MS_MAX)
+    const stopTimer = (): void => clearTimeout(timer)
+    socket.on('error', failed).on('close', stopTimer)
+    socket.once('readable', () => {
+      stopTimer()
+      if (socket.destroyed) return
+      if (socket.readableLength === 0) return this.#fail(socket, 'socket hang up')
+      const first = socket.read() as Buffer
+      const isAnswered = this.#plaintextResponse !== undefined && first[0] !== HANDSHAKE_RECORD
+      if (isAnswered || resemblesProxyHeader(first)) return this.#refusePlaintext(socket, first)
+      socket.unshift(first)
+      socket.off('error', failed).off('close', stopTimer)
+      this.server.emit('connection', socket)
+    })
+  }
+
+  /** Also invalidates session tickets, so that all clients are verified again. On configInvalid, nothing changes. */
+  setTls(tls: TlsMaterial): void {
+    this.#identities = prepareIdentities(tls)
+    this.server.setSecureContext(this.#identities.options)
+  }
+
+  /** Checks the client certificate after the handshake, and closes the socket on refusal. */
+  admit(socket: TLSSocket): Admission {
+    lowerHighWater(socket)
+    if (this.#verifyClient === 'none') return UNKNOWN
+    const certificate = clientCertificateOf(socket)
+    if (certificate === undefined || socket.authorized) return { kind: 'admitted', certificate }
+    // 'optional' allows a missing certificate, not an invalid one.
+    this.#fail(socket, String(socket.authorizationError))
+    return REFUSED
+  }
+
+  #refusePlaintext(socket: Socket, first: Buffer): void {
+    if (this.#plaintextResponse !== undefined) socket.write(this.#plaintextResponse)
+    if (resemblesProxyHeader(first)) this.#unexpectedHeader.log({ remote: remoteOf(socket), port: socket.localPort })
+    else this.#failureLog.log({ remote: remoteOf(socket), error: 'the client does not speak TLS' })
+    socket.destroySoon()
+  }
+
+  #fail(socket: Socket, error: string): void {
+    this.#failureLog.log({ remote: remoteOf(socket), error })
+    socket.destroy()
+  }
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { IdleFastPath } from '#base/async/idle-fast-path'
+import { NodeClock } from '#runtime'
+
+/** Whether a chunk of that size counts as lone now. */
+function isLone(lone: IdleFastPath, bytes = 100): boolean {
+  const isBegun = lone.begin(bytes)
+  if (isBegun) lone.end()
+  return isBegun
+}
+
+test('steps run at the end of a lone chunk in their order, with those that they add, and once', () => {
+  let sleptMs = 0
+  const lone = new IdleFastPath(() => ++sleptMs)
+  const ran: string[] = []
+  assert.ok(lone.begin(100))
+  assert.ok(lone.tryDefer(() => lone.tryDefer(() => ran.push('added'))))
+  lone.tryDefer(() => ran.push('second'))
+  assert.equal(ran.length, 0)
+  lone.end()
+  assert.ok(isLone(lone))
+  assert.deepEqual(ran, ['second', 'added'])
+})
+
+test('a small chunk is lone when the loop has slept before it and before the last one, and no step is taken beside one', () => {
+  let sleptMs = 0
+  const lone = new IdleFastPath(() => sleptMs)
+  const afterSleep = (bytes?: number): boolean => {
+    sleptMs++
+    return isLone(lone, bytes)
+  }
+  assert.deepEqual([afterSleep(), afterSleep(), isLone(lone), afterSleep(), afterSleep()], [true, true, false, false, true])
+  assert.deepEqual([afterSleep(64 * 1024), lone.tryDefer(assert.fail), afterSleep(), afterSleep()], [false, false, false, true])
+})
+
+test('a chunk that comes while a lone one is handled does not end it', () => {
+  let sleptMs = 0
+  const lone = new IdleFastPath(() => ++sleptMs)
+  lone.begin(100)
+  assert.deepEqual([isLone(lone), lone.tryDefer(() => {})], [false, true])
+})
+
+test('the clock of Node.js knows that its loop has slept', async () => {
+  const { fastPath } = new NodeClock()
+  assert.deepEqual([isLone(fastPath), isLone(fastPath)], [true, false])
+  // On a busy machine a timer may be due before the loop has gone to sleep.
+  let tries = 0
+  do await sleep(20)
+  while (!isLone(fastPath) && ++tries < 100)
+  assert.ok(tries < 100)
+})

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+// Node 1 passes messages to node 2, over a stream whose frames move when the test says so.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { asOneBuffer, type Gathered } from '#base/binary/gathered'
+import type { Metrics } from '#base/port/metrics'
+import type { DuplexListener, RpcClient, RpcDuplex } from '#contract/client/cluster/rpc'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { Forwarding, type MemoryLogs } from '../../../../src/engine/cluster/forwarding.ts'
+import { ManualClock } from '../../raft/log/manual-clock.ts'
+
+const LOG = 1
+const EMPTY = Buffer.alloc(0)
+const METRICS = { counter: () => ({ add: () => undefined }) } as unknown as Metrics
+
+function batchOf(...topics: readonly string[]): RecordBatch {
+  const builder = new RecordBatchBuilder()
+  for (const topic of topics) builder.append(builder.topic(topic), 0, 7, 0, -1, EMPTY, EMPTY, 0, 0)
+  return builder.build()
+}
+
+class Way implements RpcDuplex {
+  readonly frames: Buffer[] = []
+  hasRoom = true
+
+  write(pieces: Gathered): boolean {
+    const frame = asOneBuffer(pieces)
+    this.frames.push(frame)
+    return this.hasRoom
+  }
+
+  end(): void {}
+  pause(): void {}
+  resume(): void {}
+}
+
+/** Commits when it is told to. */
+class Logs implements MemoryLogs {
+  readonly steps: (() => void)[] = []
+  onCommitted: (batch: RecordBatch) => void = () => undefined
+
+  appendForwarded(_log: number, batch: RecordBatch, done: () => void): void {
+    this.steps.push(() => this.onCommitted(batch), done)
+  }
+
+  whenCommitted(done: () => void): void {
+    if (this.steps.length === 0) done()
+    else this.steps.push(done)
+  }
+
+  commit(): void {
+    for (const step of this.steps.splice(0)) step()
+  }
+}
+
+async function setUp({ knowsProbes = true } = {}) {
+  const clock = new ManualClock()
+  const [down, up, logs] = [new Way(), new Way(), new Logs()]
+  let source: DuplexListener | undefined
+  const duplex: RpcClient['duplex'] = (_node, _call, listener) => {
+    source = listener
+    return up
+  }
+  const sender = new Forwarding({ clock, metrics: METRICS }, {} as RpcClient, new Logs(), () => knowsProbes)
+  const receiver = new Forwarding({ clock, metrics: METRICS }, { duplex } as RpcClient, logs, () => knowsProbes)
+  const target = sender.serve(down, { nodeId: 2, bootEpoch: 1 })
+  const delivered: string[] = []
+  logs.onCommitted = (batch) => {
+    const rest = receiver.inOrder(batch)
+    if (rest === undefined) return
+    const cursor = new RecordCursor()
+    for (cursor.reset(rest); cursor.next(); ) delivered.push(`${rest.topics[cursor.topic]} at ${cursor.position}`)
+  }
+  const settle = (): Promise<void> => new Promise(setImmediate)
+  const carry = async (): Promise<void> => {
+    while (up.frames.length + down.frames.length > 0) {
+      for (const frame of up.frames.splice(0)) target.onMessage(frame)
+      for (const frame of down.frames.splice(0)) source?.onMessage(frame)
+    }
+    await settle()
+  }
+  /** Passes a message, and asks when a stored one may follow. */
+  const follow = (topic = 't/a'): { mayGo: boolean } => {
+    const stored = { mayGo: false }
+    sender.forward(LOG, batchOf('t/a'))
+    sender.whenForwarded([topic], () => {
+      stored.mayGo = true
+    })
+    return stored
+  }
+  receiver.add('t/#')
+  receiver.setNodes([1])
+  await settle()
+  await carry()
+  return { clock, sender, receiver, target, down, logs, delivered, carry, settle, follow }
+}
+
+test('a stored batch waits until the other node has committed what was passed, also behind a full stream', async () => {
+  const { sender, target, down, logs, delivered, carry, follow } = await setUp()
+  down.hasRoom = false
+  sender.forward(LOG, batchOf('t/b'))
+  const stored = follow()
+  await carry()
+  logs.commit()
+  await carry()
+  assert.equal(stored.mayGo, false)
+  down.hasRoom = true
+  target.onDrain()
+  await carry()
+  assert.equal(stored.mayGo, false)
+  logs.commit()
+  await carry()
+  assert.deepEqual([stored.mayGo, delivered], [true, ['t/b at 0', 't/a at 0']])
+})
+
+test('a silent node is waited for once, and again when it has answered', async () => {
+  const { clock, logs, carry, settle, follow } = await setUp()
+  const first = follow()
+  clock.advance(500)
+  await settle()
+  assert.deepEqual([first.mayGo, follow().mayGo], [true, true])
+  await carry()
+  logs.commit()
+  await carry()
+  assert.equal(follow().mayGo, false)
+})
+
+test('nobody waits for a stream that has ended, or for a node that does not want the topic', async () => {
+  const { target, settle, follow } = await setUp()
+  assert.equal(follow('other').mayGo, true)
+  const stored = follow()
+  target.onEnd(undefined)
+  await settle()
+  assert.equal(stored.mayGo, true)
+})
+
+test('no probe is sent while a member does not know probes', async () => {
+  const { down, follow } = await setUp({ knowsProbes: false })
+  assert.deepEqual([follow().mayGo, down.frames.length], [true, 1])
+})
+
+test('overtaken messages are dropped, whether they are taken already or still on their way, and no others', async () => {
+  const { sender, receiver, logs, delivered, carry } = await setUp()
+  sender.forward(LOG, batchOf('t/a'))
+  await carry()
+  sender.forward(LOG, batchOf('t/a', 't/b'))
+  receiver.onFollowing(1, batchOf('t/a'))
+  receiver.onFollowing(3, batchOf('t/b'))
+  await carry()
+  sender.forward(LOG, batchOf('t/c', 't/a'))
+  await carry()
+  logs.commit()
+  assert.deepEqual(delivered, ['t/b at 1', 't/c at 0', 't/a at 1'])
+})
+
+test('a subscription waits for the other node only when its filter is news there', async () => {
+  const { receiver, carry, settle } = await setUp()
+  const subscribe = (filter: string): { isKnown: boolean } => {
+    const subscription = { isKnown: false }
+    receiver.add(filter)
+    void receiver.confirmed().then(() => Object.assign(subscription, { isKnown: true }))
+    return subscription
+  }
+  const again = subscribe('t/#')
+  await settle()
+  assert.equal(again.isKnown, true)
+  const first = subscribe('u/#')
+  await settle()
+  const second = subscribe('u/#')
+  await settle()
+  assert.deepEqual([first.isKnown, second.isKnown], [false, false])
+  await carry()
+  assert.deepEqual([first.isKnown, second.isKnown], [true, true])
+})

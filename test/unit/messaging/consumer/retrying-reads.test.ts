@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import { RetryingReads } from '../../../../src/messaging/consumer/retrying-reads.ts'
+import { ManualClock, settled } from '../../engine/engine-node.ts'
+
+const REQUEST = { log: 0, from: 7, filters: ['#'], bytesMax: 1 }
+
+function failing(code: ErrorCode, clock: ManualClock): RetryingReads {
+  const fail = (): Promise<never> => Promise.reject(new PlatformError(code, 'no'))
+  return new RetryingReads({ read: fail, fetch: fail, extent: () => ({ first: 0, end: 9 }), describe: () => undefined }, clock)
+}
+
+test('a read that may work later comes back where it began, and only after a pause', async () => {
+  const clock = new ManualClock()
+  const reads = failing(ERROR_CODES.notReady, clock)
+  let results: unknown
+  void Promise.all([reads.read(REQUEST), reads.fetch(0, [7])]).then((all) => {
+    results = all
+  })
+  await settled()
+  assert.equal(results, undefined)
+  await clock.pass(1_000)
+  assert.deepEqual(results, [{ batches: [], next: 7, atEnd: false, from: 7 }, undefined])
+})
+
+test('damage is passed on', async () => {
+  await assert.rejects(failing(ERROR_CODES.dataDamaged, new ManualClock()).read(REQUEST), { code: ERROR_CODES.dataDamaged })
+})

@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: Apache-2.0
+// While messages go to many subscribers, the loop has its turns, and nobody sees more of it than a delay.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { LogId } from '#contract/client/engine-client'
+import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { Backpressure } from '../../../../src/broker/network/backpressure.ts'
+import { Consumer, type ConsumerSink } from '../../../../src/messaging/consumer/consumer.ts'
+import { Delivery } from '../../../../src/messaging/delivery/delivery.ts'
+import { FanOutScheduler } from '../../../../src/messaging/delivery/fan-out-scheduler.ts'
+import { type Subscriber, SubscriptionTable, type Target } from '../../../../src/messaging/delivery/subscription-table.ts'
+import { HandClock } from '../../hand-clock.ts'
+import { batchOf, DURABLE, FakeShardStore, PASSING, payloadOf, settled } from '../shard-store-fake.ts'
+
+const WIDTH = 3
+/** Of the batches of `batchOf`. */
+const PUBLISHER = 7
+
+function setUp(crowd = 10, waitingBytesMax = Number.POSITIVE_INFINITY) {
+  const clock = new HandClock()
+  const store = new FakeShardStore()
+  const table = new SubscriptionTable()
+  let writes = 0
+  const late = new FanOutScheduler(
+    clock,
+    () => WIDTH,
+    () => void writes++,
+    waitingBytesMax,
+  )
+  store.attach(new Delivery(table, late, clock))
+  const join = (uid: number, filter: string): Listener => {
+    const listener = new Listener(uid)
+    table.add(listener, { filter, qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
+    return listener
+  }
+  const listeners = Array.from({ length: crowd }, (_, at) => join(at + 1, 'crowd'))
+  const endTurns = (): void => {
+    while (clock.endTurn()) {
+      // Until nothing waits.
+    }
+  }
+  return { clock, store, table, late, join, listeners, endTurns, writes: () => writes }
+}
+
+class Listener implements Subscriber {
+  readonly uid: number
+  readonly heard: string[] = []
+
+  constructor(uid: number) {
+    this.uid = uid
+  }
+
+  deliver(_target: Target, _log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
+    this.heard.push(payloadOf(batch, cursor))
+  }
+}
+
+/** As a session does it: what it has no room for is read from the log. */
+class Reader extends Listener implements ConsumerSink {
+  readonly storesQos0 = false
+  readonly credit = 100
+  readonly consumer: Consumer
+  readonly #late: FanOutScheduler
+  room = Number.POSITIVE_INFINITY
+
+  constructor(uid: number, store: FakeShardStore, late: FanOutScheduler) {
+    super(uid)
+    this.#late = late
+    this.consumer = new Consumer(store, this)
+  }
+
+  override deliver(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
+    this.consumer.live(target, log, batch, cursor)
+  }
+
+  filters = (): readonly string[] => ['crowd']
+  queuedFrom = (log: LogId) => this.#late.positionIn(log, this)
+  creditBytes = (): number => 1000
+  targetFor = (): Target => ({ qos: 1, retainAsPublished: false, identifiers: [], subscriber: this, own: undefined })
+  missed = (): void => assert.fail('nothing is missed')
+  failed = (error: unknown): void => assert.fail(String(error))
+
+  offer(_target: Target, _log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
+    if (this.room-- <= 0) return false
+    this.heard.push(payloadOf(batch, cursor))
+    return true
+  }
+}
+
+const heardBy = (listeners: readonly Listener[], count: number): number => listeners.filter(({ heard }) => heard.length === count).length
+
+test('a burst to many subscribers leaves the loop after a few of them, and each gets all of it in one go', () => {
+  const { clock, store, listeners, endTurns, writes } = setUp()
+  store.store(PASSING, batchOf('crowd', ['a', 'b'], 0))
+  store.store(PASSING, batchOf('crowd', ['c'], 0))
+  assert.equal(heardBy(listeners, 0), 10)
+  clock.endTurn()
+  assert.equal(heardBy(listeners, 3), WIDTH)
+  assert.equal(heardBy(listeners, 0), 10 - WIDTH)
+  assert.ok(writes() > 0, 'what was delivered is written in the same turn')
+  endTurns()
+  for (const { heard } of listeners) assert.deepEqual(heard, ['a', 'b', 'c'])
+})
+
+/** A crowd in which each delivery takes `eachMs`. `turn` lets others take `othersMs`, and tells how many subscribers the next turn serves. */
+function setUpTimed(eachMs: number) {
+  const clock = new HandClock()
+  const store = new FakeShardStore()
+  const table = new SubscriptionTable()
+  const late = new FanOutScheduler(
+    clock,
+    () => 256,
+    () => undefined,
+  )
+  store.attach(new Delivery(table, late, clock))
+  const deliver = (): void => clock.pass(eachMs)
+  for (let uid = 1; uid <= 5000; uid++)
+    table.add({ uid, deliver }, { filter: 'crowd', qos: 0, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
+  store.store(PASSING, batchOf('crowd', ['a'], 0))
+  return (othersMs: number): number => {
+    const before = late.size
+    clock.pass(othersMs)
+    clock.endTurn()
+    return before - late.size
+  }
+}
+
+test('subscribers that take long are not served together: a turn ends after one of them', () => {
+  const turn = setUpTimed(2)
+  assert.deepEqual([turn(0), turn(0), turn(0)], [1, 1, 1])
+})
+
+test('one long pause of the loop does not lengthen the next turn, but steady work of others does', () => {
+  const turn = setUpTimed(0.25)
+  turn(0)
+  assert.deepEqual([turn(0), turn(40)], [2, 2])
+  const served = Array.from({ length: 150 }, () => turn(4))
+  assert.equal(served.at(-1), 16)
+})
+
+test('a burst that is too long for one go reaches every subscriber once and in order, however they were served together', () => {
+  const { store, listeners, endTurns } = setUp()
+  const burst = Array.from({ length: 3900 }, (_, at) => String(at))
+  for (let at = 0; at < burst.length; at += 1300) store.store(PASSING, batchOf('crowd', burst.slice(at, at + 1300), 0))
+  endTurns()
+  for (const { heard } of listeners) assert.deepEqual(heard, burst)
+})
+
+test('however many messages one subscriber gets in a turn, it gets them at once: that costs less than reading them did', () => {
+  const { store, join, late } = setUp()
+  const only = join(99, 'single')
+  const payloads = Array.from({ length: 10_000 }, () => '')
+  for (let sent = 0; sent < 100_000; sent += payloads.length) store.store(PASSING, batchOf('single', payloads, 0))
+  assert.deepEqual([only.heard.length, late.size], [100_000, 0])
+})
+
+test('a large message is delivered in turns to so few subscribers that they get a small one at once', () => {
+  const { store, listeners, endTurns } = setUp(WIDTH)
+  const counts = (): readonly number[] => listeners.map(({ heard }) => heard.length)
+  store.store(PASSING, batchOf('crowd', ['small'], 0))
+  assert.deepEqual(counts(), [1, 1, 1])
+  store.store(PASSING, batchOf('crowd', ['x'.repeat(10_000_000)], 0))
+  assert.deepEqual(counts(), [1, 1, 1])
+  endTurns()
+  assert.deepEqual(counts(), [2, 2, 2])
+})
+
+test('a publisher that is faster than the fan-out rests while too much waits, others go on, and everything arrives', () => {
+  const bytesMax = 2000
+  const { clock, store, late, listeners, endTurns } = setUp(100, bytesMax)
+  const backpressure = new Backpressure(clock, () => 0, late)
+  const sent: string[] = []
+  let isHeld = false
+  const resumeReading = (): void => {
+    isHeld = false
+  }
+  let rests = 0
+  while (sent.length < 500) {
+    for (let chunk = 0; chunk < 10 && !isHeld; chunk++) {
+      const payload = String(sent.length)
+      const batch = batchOf('crowd', [payload], 0)
+      store.store(PASSING, batch)
+      sent.push(payload)
+      assert.ok(late.queuedBytes <= bytesMax + batch.bytes.length, 'one batch more than the bound at most')
+      assert.equal(backpressure.holds(PUBLISHER + 1), false)
+      if (!backpressure.holds(PUBLISHER)) continue
+      isHeld = true
+      rests++
+      backpressure.wait({ publisher: PUBLISHER, relieved: true, resumeReading })
+    }
+    clock.endTurn()
+    clock.pass(5)
+  }
+  assert.ok(rests > 1)
+  endTurns()
+  for (const { heard } of listeners) assert.deepEqual(heard, sent)
+  assert.equal(backpressure.holds(PUBLISHER), false)
+})
+
+test('subscribers of other topics are served at once while a burst is under way', () => {
+  const { store, join, listeners, endTurns } = setUp()
+  const bystander = join(99, 'other')
+  store.store(PASSING, batchOf('crowd', ['a'], 0))
+  store.store(PASSING, batchOf('other', ['b'], 0))
+  assert.deepEqual(bystander.heard, ['b'])
+  endTurns()
+  assert.equal(heardBy(listeners, 1), 10)
+  assert.deepEqual(bystander.heard, ['b'])
+})
+
+test('a subscriber that is late gets what follows on other topics and in other logs in the order in which it was committed', () => {
+  const { store, table, listeners, endTurns } = setUp()
+  const [first] = listeners as [Listener]
+  table.add(first, { filter: 'other', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
+  store.store(DURABLE, batchOf('crowd', ['a']))
+  store.store(PASSING, batchOf('other', ['b'], 0))
+  store.store(DURABLE, batchOf('crowd', ['c']))
+  endTurns()
+  assert.deepEqual(first.heard, ['a', 'b', 'c'])
+})
+
+test('who subscribes while a burst is under way gets what is published from then on, who settles first has all that came before', () => {
+  const { store, join, late, listeners, endTurns } = setUp()
+  store.store(PASSING, batchOf('crowd', ['a'], 0))
+  const newcomer = join(99, 'crowd')
+  const last = listeners.at(-1) as Listener
+  late.drain(last)
+  assert.deepEqual(last.heard, ['a'])
+  store.store(PASSING, batchOf('crowd', ['b'], 0))
+  endTurns()
+  assert.deepEqual(newcomer.heard, ['b'])
+  assert.deepEqual(last.heard, ['a', 'b'])
+})
+
+test('who leaves while a burst is under way is delivered nothing more, and knows from where the rest is owed', () => {
+  const { clock, store, table, late, endTurns } = setUp(WIDTH)
+  const readers = [1, 2].map((uid) => new Reader(uid, store, late)) as [Reader, Reader]
+  for (const reader of readers)
+    table.add(reader, { filter: 'crowd', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
+  for (const { consumer } of readers) consumer.track(DURABLE)
+  store.store(DURABLE, batchOf('crowd', ['a', 'b']))
+  endTurns()
+  store.store(DURABLE, batchOf('crowd', ['c', 'd']))
+  clock.endTurn()
+  store.store(DURABLE, batchOf('crowd', ['e']))
+  for (const reader of readers) {
+    reader.consumer.close()
+    late.leave(reader)
+  }
+  store.store(DURABLE, batchOf('crowd', ['f']))
+  endTurns()
+  for (const { heard, consumer } of readers) {
+    assert.deepEqual(heard, ['a', 'b'])
+    assert.deepEqual(consumer.positions(), [{ log: DURABLE, next: 2 }])
+  }
+})
+
+test('what a subscriber has read from the log meanwhile does not come live again', async () => {
+  const { store, table, late, endTurns } = setUp(WIDTH)
+  const reader = new Reader(1, store, late)
+  table.add(reader, { filter: 'crowd', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
+  reader.room = 0
+  store.store(DURABLE, batchOf('crowd', ['a']))
+  endTurns()
+  store.store(DURABLE, batchOf('crowd', ['b', 'c']))
+  reader.room = 10
+  reader.consumer.resume()
+  await settled()
+  assert.deepEqual(reader.heard, ['a', 'b', 'c'])
+  endTurns()
+  store.store(DURABLE, batchOf('crowd', ['d']))
+  endTurns()
+  assert.deepEqual(reader.heard, ['a', 'b', 'c', 'd'])
+})

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { AppendOutcome } from '#contract/client/engine-client'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { ShardRouter } from '#messaging'
+import { LagTracker } from '../../../../src/messaging/producer/lag-tracker.ts'
+import type { OutgoingMessage } from '../../../../src/messaging/producer/outgoing-message.ts'
+import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
+import { DURABLE, FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
+
+const EMPTY = Buffer.alloc(0)
+
+function setUp(laggards = new LagTracker()) {
+  const store = new FakeShardStore()
+  const turns: (() => void)[] = []
+  const clock = {
+    monotonic: () => 0,
+    realtime: () => 0,
+    after: () => ({ cancel: () => undefined }),
+    endOfTurn: (fire: () => void) => void turns.push(fire),
+    endOfJob: (fire: () => void) => void turns.push(fire),
+  }
+  const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [
+    { filter: 'own/#', model: 'independent' },
+  ])
+  const publisher = new Publisher(store, clock, () => router.invalidate(), undefined, laggards)
+  const settled: string[] = []
+  const publish = (text: string, options: Partial<OutgoingMessage> = {}): void => {
+    const message = {
+      topic: 't',
+      qos: 1,
+      retain: false,
+      publisher: 1,
+      expiryMs: 0,
+      sequence: -1,
+      headers: EMPTY,
+      payload: Buffer.from(text),
+      ...options,
+    }
+    publisher.publishMessage(router.shard(message.topic), message, { published: (_tag, { kind }) => settled.push(`${text} ${kind}`) }, 0)
+  }
+  const endTurn = (): void => {
+    for (const fire of turns.splice(0)) fire()
+  }
+  return { store, publisher, publish, endTurn, settled, laggards }
+}
+
+function payloads(batch: RecordBatch): string[] {
+  const cursor = new RecordCursor()
+  cursor.reset(batch)
+  const texts: string[] = []
+  while (cursor.next()) texts.push(payloadOf(batch, cursor))
+  return texts
+}
+
+test('the messages of a turn are one batch for each log', () => {
+  const { store, publish, endTurn } = setUp()
+  publish('a')
+  publish('b', { topic: 'u' })
+  publish('c', { qos: 0, topic: 'v' })
+  assert.equal(store.appends.length, 0)
+  endTurn()
+  assert.deepEqual(
+    store.appends.map(({ log, batch }) => [log, payloads(batch)]),
+    [
+      [DURABLE, ['a', 'b']],
+      [PASSING, ['c']],
+    ],
+  )
+})
+
+test('D7 while appends are under way the next batch grows, and leaves when one is done', () => {
+  const { store, publish, endTurn, settled } = setUp()
+  for (const text of ['a', 'b', 'c', 'd', 'e']) {
+    publish(text)
+    endTurn()
+  }
+  assert.equal(store.appends.length, 2)
+  store.commit()
+  assert.deepEqual(
+    store.appends.map(({ batch }) => payloads(batch)),
+    [['b'], ['c', 'd', 'e']],
+  )
+  store.commit()
+  store.commit()
+  assert.deepEqual(
+    settled,
+    ['a', 'b', 'c', 'd', 'e'].map((text) => `${text} appended`),
+  )
+})
+
+test('Q1 nobody is told before the append is done, and everybody is told what became of it', () => {
+  const { store, publish, endTurn, settled, publisher } = setUp()
+  publish('a')
+  publish('b')
+  endTurn()
+  assert.deepEqual(settled, [])
+  assert.ok(publisher.pendingBytes > 0)
+  store.appends.shift()?.done({ kind: 'unknown' })
+  assert.deepEqual(settled, ['a unknown', 'b unknown'])
+  assert.equal(publisher.pendingBytes, 0)
+})
+
+test('what gathered behind a batch that is not stored is refused: its publishers send both again, in order', async () => {
+  for (const outcome of [{ kind: 'rejected', reason: 'busy' }, { kind: 'unknown' }] as const) {
+    const { store, publish, endTurn, settled } = setUp()
+    for (const text of ['a', 'b', 'c']) {
+      publish(text)
+      endTurn()
+    }
+    for (const { done } of store.appends.splice(0)) done(outcome)
+    await null
+    assert.equal(store.appends.length, 0)
+    assert.deepEqual(settled, [`a ${outcome.kind}`, `b ${outcome.kind}`, 'c rejected'])
+    publish('later')
+    endTurn()
+    assert.equal(store.appends.length, 1)
+  }
+})
+
+test('what is stored does not overtake what came before it to the log in memory', () => {
+  for (const options of [{ qos: 0, retain: true }, { qos: 1 }, { qos: 2, sequence: 1 }]) {
+    const { store, publish, endTurn } = setUp()
+    publish('a', { qos: 0 })
+    publish('b', options)
+    // A batch of the durable log may leave before the turn ends.
+    publish('x'.repeat(300_000), { qos: 1, topic: 'u' })
+    endTurn()
+    assert.deepEqual(
+      store.appends.map(({ log }) => log),
+      [PASSING, DURABLE],
+    )
+  }
+})
+
+test('a message at QoS 0 does not overtake one of its topic that is on its way into the durable log', () => {
+  const { store, publish, endTurn } = setUp()
+  const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
+  publish('on', { qos: 1 })
+  endTurn()
+  publish('off', { qos: 0 })
+  publish('elsewhere', { qos: 0, topic: 'u' })
+  endTurn()
+  assert.equal(logOf('off'), DURABLE)
+  assert.equal(logOf('elsewhere'), PASSING)
+  store.commit()
+  publish('on again', { qos: 0 })
+  endTurn()
+  assert.equal(logOf('on again'), DURABLE, '"off" is still on its way')
+  while (store.appends.length > 0) store.commit()
+  publish('off again', { qos: 0 })
+  endTurn()
+  assert.equal(logOf('off again'), PASSING)
+})
+
+test('while a client is behind in a log, messages at QoS 0 go there too, if their topic has any in it', () => {
+  const { store, publish, endTurn, laggards } = setUp()
+  const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
+  publish('stored', { qos: 1 })
+  endTurn()
+  store.commit()
+  publish('passes', { qos: 0 })
+  endTurn()
+  assert.equal(logOf('passes'), PASSING)
+  laggards.add(DURABLE)
+  publish('waits', { qos: 0 })
+  publish('elsewhere', { qos: 0, topic: 'u' })
+  endTurn()
+  assert.equal(logOf('waits'), DURABLE)
+  assert.equal(logOf('elsewhere'), PASSING)
+  laggards.remove(DURABLE)
+  while (store.appends.length > 0) store.commit()
+  publish('passes again', { qos: 0 })
+  endTurn()
+  assert.equal(logOf('passes again'), PASSING)
+})
+
+test('with clients on other nodes, a topic that has had stored messages keeps its log for those at QoS 0', () => {
+  const { store, publish, endTurn } = setUp(new LagTracker(true))
+  const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
+  publish('before', { qos: 0 })
+  endTurn()
+  assert.equal(logOf('before'), PASSING)
+  publish('stored', { qos: 1 })
+  endTurn()
+  while (store.appends.length > 0) store.commit()
+  publish('after', { qos: 0 })
+  publish('elsewhere', { qos: 0, topic: 'u' })
+  endTurn()
+  assert.equal(logOf('after'), DURABLE)
+  assert.equal(logOf('elsewhere'), PASSING)
+})
+
+test('in a cluster the batch with the first stored message of a topic says that it follows passed ones, until one is stored', () => {
+  const { store, publish, endTurn } = setUp(new LagTracker(true))
+  const send = (text: string, options: Partial<OutgoingMessage>, outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }) => {
+    publish(text, options)
+    endTurn()
+    const [append] = store.appends.splice(0)
+    append?.done(outcome)
+    return [append?.log, append?.batch.followsForwarded]
+  }
+  assert.deepEqual(send('never passed', { topic: 'u' }), [DURABLE, false])
+  assert.deepEqual(send('passed', { qos: 0 }), [PASSING, false])
+  assert.deepEqual(send('first', {}, { kind: 'unknown' }), [DURABLE, true])
+  assert.deepEqual(send('in its place', { qos: 0 }), [DURABLE, true])
+  assert.deepEqual(send('later', {}), [DURABLE, false])
+})
+
+test('Q18 what follows a retained message goes to the same log until that is stored: nothing overtakes it', () => {
+  const { store, publish, endTurn } = setUp()
+  publish('retained', { qos: 0, retain: true })
+  publish('after', { qos: 0 })
+  publish('elsewhere', { qos: 0, topic: 'u' })
+  endTurn()
+  const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
+  assert.equal(logOf('after'), DURABLE)
+  assert.equal(logOf('elsewhere'), PASSING)
+  while (store.appends.length > 0) store.commit()
+  publish('later', { qos: 0 })
+  endTurn()
+  assert.equal(logOf('later'), PASSING)
+})
+
+test('a large batch leaves before the end of the turn', () => {
+  const { store, publish } = setUp()
+  publish('x'.repeat(300_000))
+  assert.equal(store.appends.length, 1)
+})
+
+test('D2 a topic with a log of its own is appended there, from its first message on', () => {
+  const { store, publish, endTurn } = setUp()
+  publish('a', { topic: 'own/1' })
+  publish('b', { topic: 'own/2' })
+  publish('c', { topic: 'own/1' })
+  publish('d')
+  endTurn()
+  const [own1, own2] = store.logs().slice(2)
+  assert.deepEqual([own1?.topic, own2?.topic], ['own/1', 'own/2'])
+  assert.deepEqual(
+    store.appends.map(({ log, batch }) => [log, payloads(batch)]),
+    [
+      [own1?.id, ['a', 'c']],
+      [own2?.id, ['b']],
+      [DURABLE, ['d']],
+    ],
+  )
+})
+
+test('what was on its way to a log that is removed is rejected, and what follows goes to a new one', () => {
+  const { store, publish, endTurn, settled } = setUp()
+  publish('lost', { topic: 'own/1' })
+  endTurn()
+  const old = store.appends[0]?.log as number
+  store.remove(old)
+  assert.deepEqual(settled, ['lost rejected'])
+  publish('next', { topic: 'own/1' })
+  endTurn()
+  assert.notEqual(store.appends[0]?.log, old)
+  store.commit()
+  assert.deepEqual(settled, ['lost rejected', 'next appended'])
+})

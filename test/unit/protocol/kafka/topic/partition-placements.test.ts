@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Where clients are sent for a partition.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
+import type { LogReplicaSet } from '#contract/client/partition-client'
+import { PartitionPlacements } from '../../../../../src/protocol/kafka/topic/partition-placements.ts'
+import { configOf } from './topic-nodes.ts'
+
+const CONFIG = configOf()
+const TOPIC = {
+  name: 't',
+  id: 'id',
+  partitionCount: 1,
+  filter: undefined,
+  replicas: undefined,
+  settings: {},
+  rules: { batchBytesMax: 1, isCompacted: false, hasAppendTime: false },
+}
+
+/** The last live broker is the one that is picked. */
+const placeOf = (live: readonly number[], log: LogReplicaSet | undefined, roster?: ClusterRoster) =>
+  new PartitionPlacements(
+    { config: () => CONFIG, roster, partitions: { replicaSetOf: () => log as LogReplicaSet } },
+    { logOf: () => (log === undefined ? undefined : 20) },
+    { live, pick: () => live.at(-1) ?? 0 },
+  ).of(TOPIC, 0)
+
+describe('the place of a partition', () => {
+  it('is with the leader of its log', () => {
+    assert.deepEqual(placeOf([1, 2, 3], { leader: 2, replicas: [1, 2, 3] }), {
+      leader: 2,
+      replicas: [2, 1, 3],
+      inSync: [2, 1, 3],
+      offline: [],
+    })
+    assert.deepEqual(placeOf([2, 3], { leader: 2, replicas: [1, 2, 3] }), { leader: 2, replicas: [2, 1, 3], inSync: [2, 3], offline: [1] })
+  })
+
+  it('is with a live broker while its log has no leader, or one that is gone', () => {
+    for (const leader of [undefined, 1]) {
+      assert.deepEqual(placeOf([2, 3], { leader, replicas: [1, 2, 3] }), { leader: 3, replicas: [3, 1, 2], inSync: [3, 2], offline: [1] })
+    }
+  })
+
+  it('reports an engine without the broker role as offline only when it is fenced', () => {
+    const roster: ClusterRoster = {
+      hasRole: (node, role) => role === 'engine' || node === 1,
+      members: () => [1, 2, 3],
+      serving: () => [],
+      isDown: (node) => node === 3,
+    }
+    assert.deepEqual(placeOf([1], { leader: 2, replicas: [1, 2, 3] }, roster), {
+      leader: 1,
+      replicas: [1, 2, 3],
+      inSync: [1, 2],
+      offline: [3],
+    })
+  })
+
+  it('names the storage nodes as replicas where brokers are nodes of their own', () => {
+    assert.deepEqual(placeOf([7, 8], { leader: 1, replicas: [1, 2, 3] }), {
+      leader: 8,
+      replicas: [1, 2, 3],
+      inSync: [1, 2, 3],
+      offline: [],
+    })
+  })
+
+  it('has as many replicas as there are brokers for them before anything is produced', () => {
+    assert.deepEqual(placeOf([1, 2], undefined), { leader: 2, replicas: [2, 1], inSync: [2, 1], offline: [] })
+  })
+})

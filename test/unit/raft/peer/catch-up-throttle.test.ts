@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CatchUpThrottle } from '../../../../src/raft/peer/catch-up-throttle.ts'
+import { HandClock } from '../../hand-clock.ts'
+
+const MIB = 1024 * 1024
+
+function openPace() {
+  const clock = new HandClock()
+  const load = { lateMs: 0 }
+  const after = (delayMs: number, fire: () => void) => clock.after(delayMs + load.lateMs, fire)
+  const pace = new CatchUpThrottle({ monotonic: () => clock.monotonic(), after })
+  const sentMiB = new Map<number, number>()
+  /** A group that has its next piece as soon as one is sent. */
+  const feed = (to: number, senders: number): void => {
+    const send = (): void => {
+      sentMiB.set(to, (sentMiB.get(to) ?? 0) + 0.25)
+      clock.after(0, () => feed(to, senders))
+    }
+    pace.add({ to, bytes: MIB / 4, senders, send })
+  }
+  return { clock, load, pace, feed, sentMiB }
+}
+
+test('groups share 32 MiB a second for each learner, and so do the nodes that send to it', () => {
+  const { clock, feed, sentMiB } = openPace()
+  for (let group = 0; group < 3; group++) feed(4, 1)
+  feed(5, 4)
+  clock.pass(2000)
+  sentMiB.clear()
+  clock.pass(1000)
+  assert.deepEqual([sentMiB.get(4), sentMiB.get(5)], [32, 8])
+})
+
+test('a node whose timers are late goes down to 4 MiB a second, and up again when they are not', () => {
+  const { clock, load, feed, sentMiB } = openPace()
+  const rateAt = (lateMs: number): number => {
+    load.lateMs = lateMs
+    clock.pass(2000)
+    sentMiB.clear()
+    clock.pass(1000)
+    return Math.round(sentMiB.get(4) ?? 0)
+  }
+  feed(4, 1)
+  assert.deepEqual([0, 4, 0].map(rateAt), [32, 4, 32])
+})
+
+test('a learner gains on a log that is written faster than the pace', () => {
+  const { clock, pace, feed, sentMiB } = openPace()
+  feed(4, 4)
+  for (let step = 0; step < 100; step++) {
+    pace.written(MIB)
+    clock.pass(10)
+  }
+  const sent = sentMiB.get(4) ?? 0
+  assert.ok(sent > 100 && sent <= 109, `${sent} MiB were sent while 100 were written`)
+})
+
+test('what was written before a learner came gives it no burst', () => {
+  const { clock, pace, feed, sentMiB } = openPace()
+  pace.written(100 * MIB)
+  feed(4, 1)
+  clock.pass(1)
+  assert.equal(sentMiB.get(4), 0.25)
+})
+
+test('a pace that is stopped sends nothing and leaves no timer', () => {
+  const { clock, pace, feed, sentMiB } = openPace()
+  feed(4, 1)
+  clock.pass(1)
+  pace.stop()
+  feed(5, 1)
+  assert.equal(clock.timerCount, 0)
+  assert.deepEqual([...sentMiB], [[4, 0.25]])
+})

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which writes of a real file the loop makes itself, and which it leaves to the thread pool (D-157).
+import assert from 'node:assert/strict'
+import { mkdtemp, open, readFile, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { InlineWritePolicy } from '../../../../src/runtime/file/inline-write-policy.ts'
+import { NodeFile } from '../../../../src/runtime/file/node-file.ts'
+
+/** Each look at the clock takes `stepMs`: so long lasts a sync or a write. */
+async function openFile(context: TestContext, flags = 'w+') {
+  const directory = await mkdtemp(join(tmpdir(), 'robustmq-disk-'))
+  const path = join(directory, 'log')
+  await (await open(path, 'w')).close()
+  const handle = await open(path, flags)
+  context.after(async () => {
+    await handle.close()
+    await rm(directory, { recursive: true })
+  })
+  const time = { nowMs: 0, stepMs: 0 }
+  const now = (): number => {
+    time.nowMs += time.stepMs
+    return time.nowMs
+  }
+  const inPool = context.mock.method(handle, 'writev').mock
+  const file = new NodeFile('log', path, handle, new InlineWritePolicy(now))
+  const placeOfWrite = async (offset = 0, ...buffers: Buffer[]): Promise<'loop' | 'pool'> => {
+    const before = inPool.callCount()
+    await file.write(offset, buffers.length > 0 ? buffers : [Buffer.from('entry')])
+    return inPool.callCount() === before ? 'loop' : 'pool'
+  }
+  return { file, path, time, placeOfWrite }
+}
+
+test('the loop makes one small write after each quick sync, and the file has the bytes of all writes', async (context) => {
+  const { file, path, placeOfWrite } = await openFile(context)
+  assert.equal(await placeOfWrite(0, Buffer.from('one ')), 'pool')
+  await file.sync()
+  assert.equal(await placeOfWrite(4, Buffer.from('two'), Buffer.alloc(0), Buffer.from(' ')), 'loop')
+  assert.equal(await placeOfWrite(8, Buffer.from('three')), 'pool')
+  assert.equal(await readFile(path, 'latin1'), 'one two three')
+})
+
+test('a large write goes to the pool, and so does one of more pieces than a system call takes', async (context) => {
+  const { file, path, placeOfWrite } = await openFile(context)
+  await file.sync()
+  assert.equal(await placeOfWrite(0, ...Array(3000).fill(Buffer.from('x'))), 'pool')
+  assert.equal(await readFile(path, 'latin1'), 'x'.repeat(3000))
+  await file.sync()
+  assert.equal(await placeOfWrite(0, Buffer.alloc(100_000)), 'pool')
+})
+
+test('the loop does not write after a slow sync, nor long after a quick one', async (context) => {
+  const { file, time, placeOfWrite } = await openFile(context)
+  time.stepMs = 30
+  await file.sync()
+  time.stepMs = 0
+  assert.equal(await placeOfWrite(), 'pool')
+  await file.sync()
+  time.nowMs += 1_000
+  assert.equal(await placeOfWrite(), 'pool')
+  await file.sync()
+  time.nowMs += 900
+  assert.equal(await placeOfWrite(), 'loop')
+})
+
+test('the loop does not write while the file is synced, nor after a sync beside which it was written', async (context) => {
+  const { file, placeOfWrite } = await openFile(context)
+  await file.sync()
+  const synced = file.sync()
+  assert.equal(await placeOfWrite(), 'pool')
+  await synced
+  assert.equal(await placeOfWrite(), 'pool')
+})
+
+test('a write that has held up the loop leaves the next minute to the pool', async (context) => {
+  const { file, time, placeOfWrite } = await openFile(context)
+  await file.sync()
+  time.stepMs = 30
+  assert.equal(await placeOfWrite(), 'loop')
+  time.stepMs = 0
+  time.nowMs += 59_000
+  await file.sync()
+  assert.equal(await placeOfWrite(), 'pool')
+  time.nowMs += 1_000
+  await file.sync()
+  assert.equal(await placeOfWrite(), 'loop')
+})
+
+test('a write that fails on the loop is reported with the path of the file', async (context) => {
+  const { file, path, placeOfWrite } = await openFile(context, 'r')
+  await file.sync()
+  await assert.rejects(placeOfWrite(), (error: unknown) => isPlatformError(error, ERROR_CODES.diskFailed) && error.message.includes(path))
+})

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+// The life of workers: started together, started again with growing pauses, and stopped with their node.
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { ConnectionBalancer } from '../../../../src/runtime/worker/connection-balancer.ts'
+import type { FromWorker, ToWorker } from '../../../../src/runtime/worker/messages.ts'
+import type { WorkerHandler } from '../../../../src/runtime/worker/worker-process.ts'
+import { restartDelayMs, type Worker, WorkerSupervisor } from '../../../../src/runtime/worker/worker-supervisor.ts'
+import { HandClock } from '../../hand-clock.ts'
+
+const LOGGER = { log: () => undefined, scope: () => LOGGER }
+const client = { isLocal: false, onTransferred: () => undefined, onClose: () => undefined }
+
+/** A process that does what the test says. */
+class FakeWorker implements Worker<typeof client> {
+  readonly told: ToWorker['kind'][] = []
+  readonly #follower: WorkerHandler
+  taken = 0
+
+  constructor(follower: WorkerHandler) {
+    this.#follower = follower
+  }
+
+  say(message: FromWorker): void {
+    this.#follower.onMessage(message)
+  }
+
+  end(how = 'SIGKILL'): void {
+    this.#follower.onExit(how)
+  }
+
+  send({ kind }: ToWorker): void {
+    this.told.push(kind)
+  }
+
+  take(): void {
+    this.taken++
+  }
+
+  kill(): void {
+    this.end()
+  }
+}
+
+function stage(count = 2) {
+  const clock = new HandClock()
+  const begun: FakeWorker[] = []
+  const events: string[] = []
+  const dealer = new ConnectionBalancer<typeof client>()
+  const team = new WorkerSupervisor<typeof client, FakeWorker>({ clock, logger: LOGGER }, dealer, {
+    count,
+    isAlone: true,
+    spawn: (follower) => {
+      const worker = new FakeWorker(follower)
+      begun.push(worker)
+      return worker
+    },
+    configure: async (number) => void events.push(`configured ${number}`),
+    deregister: async (node) => void events.push(`buried ${node}`),
+    close: async () => void events.push('closed'),
+    onMessage: () => undefined,
+  })
+  return { clock, begun, events, dealer, team }
+}
+
+const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+
+describe('the workers of a node', () => {
+  it('connections are dealt once every worker serves', async () => {
+    const { begun, dealer, team } = stage()
+    const starting = team.start()
+    const [first, second] = begun as [FakeWorker, FakeWorker]
+    dealer.assign(client)
+    first.say({ kind: 'ready' })
+    await turn()
+    assert.equal(first.taken, 0)
+    second.say({ kind: 'ready' })
+    await starting
+    dealer.assign(client)
+    assert.deepEqual([first.taken, second.taken], [1, 1])
+    assert.equal(team.unready(), undefined)
+    assert.deepEqual(team.warnings(), [])
+  })
+
+  it('a worker that ends is buried, and another one takes its place', async () => {
+    const { clock, begun, events, team } = stage()
+    const starting = team.start()
+    const [first, second] = begun as [FakeWorker, FakeWorker]
+    first.say({ kind: 'entered', node: 65_537 })
+    first.say({ kind: 'ready' })
+    second.say({ kind: 'ready' })
+    await starting
+    first.end()
+    assert.deepEqual(events, ['configured 1', 'configured 2', 'buried 65537'])
+    assert.equal(team.warnings().length, 1)
+    clock.pass(0)
+    assert.equal(begun.length, 3)
+    begun[2]?.say({ kind: 'ready' })
+    assert.deepEqual(
+      [...team.serving],
+      [
+        [1, begun[2]],
+        [2, second],
+      ],
+    )
+  })
+
+  it('one that keeps ending waits longer each time, and not for ever', () => {
+    assert.deepEqual([0, 1, 2, 3, 4, 8, 1000].map(restartDelayMs), [0, 0, 500, 1000, 2000, 30_000, 30_000])
+  })
+
+  it('the start fails when no worker can, and goes on when one can', async () => {
+    const { begun, team } = stage()
+    const failing = team.start()
+    for (const worker of begun) worker.end('exit code 2')
+    await assert.rejects(failing, (error) => isPlatformError(error, ERROR_CODES.notReady))
+    const { begun: others, team: lucky } = stage()
+    const starting = lucky.start()
+    others[0]?.end('exit code 2')
+    others[1]?.say({ kind: 'ready' })
+    await starting
+  })
+
+  it('a stop waits for all of them, and kills those that hang', async () => {
+    const { clock, begun, events, team } = stage()
+    const starting = team.start()
+    for (const worker of begun) worker.say({ kind: 'ready' })
+    await starting
+    const stopping = team.stop()
+    await turn()
+    assert.deepEqual(
+      begun.map(({ told }) => told),
+      [['stop'], ['stop']],
+    )
+    assert.equal(events.at(-1), 'closed')
+    begun[0]?.end('exit code 0')
+    clock.pass(8_000)
+    await stopping
+    assert.equal(begun.length, 2)
+  })
+
+  it('a stop ends a start that waits', async () => {
+    const { begun, team } = stage()
+    const starting = team.start()
+    team.interrupt()
+    await assert.rejects(starting, (error) => isPlatformError(error, ERROR_CODES.stopping))
+    const stopping = team.stop()
+    await turn()
+    for (const worker of begun) worker.end('exit code 0')
+    await stopping
+  })
+})
