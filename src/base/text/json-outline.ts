@@ -115,10 +115,12 @@ class Scanner {
   }
 
   #step(end: number): boolean {
-    if (this.#state === 'restOfString' || this.#state === 'restOfName') return this.#string(end)
     const byte = this.#bytes[this.#at] as number
-    if (isSpace(byte)) return this.#skip(byte)
+    if (isSpace(byte) && this.#state !== 'restOfString' && this.#state !== 'restOfName') return this.#skip(byte)
     switch (this.#state) {
+      case 'restOfString':
+      case 'restOfName':
+        return this.#string(end)
       case 'value':
         return this.#value(byte)
       case 'name':
