@@ -20,11 +20,13 @@ import {
   Controller,
   KV_SERVICE,
   kvRpcService,
+  LineageService,
   MemberDirectory,
   type MetaService,
   RemovalWatch,
   Roster,
   RpcAdminClient,
+  UsedTokens,
 } from '#meta'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
 import { AllNodes, type JoinService } from '#server'
@@ -39,7 +41,6 @@ import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMeta, dropLog, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
 import { composePlacement, type PlacedGroups, type Placement } from './placement.ts'
-import { composeTrust } from './trust.ts'
 
 /** Deadline of a status or membership query to another node. */
 const QUERY_TIMEOUT_MS = 5_000
@@ -266,4 +267,24 @@ function composeController(
     incarnations: () => members.incarnations(),
   }
   return new Controller(ports, tables, rpc, view, directory, config.cluster)
+}
+
+/** `early` starts before consensus, `late` needs the metadata. */
+function composeTrust(
+  ports: Ports,
+  { server, joins, guard }: { readonly server: RpcServer; readonly joins?: Pick<JoinService, 'open'>; readonly guard?: DiskGuard },
+  { tables, members }: MetaService,
+  metadata: RaftGroup,
+  holdings: ReplicaModes,
+): { readonly early: readonly Component[]; readonly late: readonly Component[] } {
+  const tokens = new UsedTokens(ports.clock, tables)
+  joins?.open(tokens)
+  if (guard === undefined) return { early: [], late: [tokens] }
+  guard.hasQuorum = () => metadata.status().leader !== 0
+  const service = new LineageService(ports, tables, server, {
+    peers: guard.peers,
+    isRemoved: async (node) => !membersOf(metadata).includes(node) && (await members.incarnations()).some((life) => life.node === node),
+    resetReplica: (group, node) => holdings.set(group, node, 'newest'),
+  })
+  return { early: [guard], late: [service, tokens] }
 }

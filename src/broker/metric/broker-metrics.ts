@@ -2,10 +2,8 @@
 // Declares the broker's message, session and connection metrics.
 import type { Clock } from '#base/port/clock'
 import type { Counter, Metrics } from '#base/port/metrics'
-import { MessageTally } from './message-tally.ts'
 import { createOperationMetrics, type OperationGauges, type OperationMetrics } from './operation-metrics.ts'
 import { RecentLatency } from './recent-latency.ts'
-import { Tally } from './tally.ts'
 
 export interface BrokerMetrics extends OperationMetrics {
   readonly connectionsAccepted: Tally
@@ -101,5 +99,55 @@ function ackLatencyMeter(clock: Clock, metrics: Metrics): LatencyMeter {
       histogram.observe(delayMs / 1000, count)
       recent.observe(delayMs, count)
     },
+  }
+}
+
+/** Counts messages by QoS, and their payload bytes, in one direction. Costs two additions per message. */
+class MessageTally {
+  readonly #byQos = [0, 0, 0]
+  #payloadBytes = 0
+
+  /** `direction` is part of the metric names, and `help` describes the message count. */
+  constructor(metrics: Metrics, direction: 'received' | 'sent', help: string) {
+    metrics.gauge(`robustmq_messages_${direction}_total`, help, () => this.count)
+    for (const qos of this.#byQos.keys())
+      metrics.gauge(`robustmq_qos_messages_${direction}_total`, `${help} By QoS.`, () => this.#byQos[qos] ?? 0, {
+        qos: String(qos),
+      })
+    metrics.gauge(`robustmq_payload_bytes_${direction}_total`, `Bytes in the payloads of messages ${direction}.`, () => this.#payloadBytes)
+  }
+
+  /** Since the process started. */
+  get count(): number {
+    return this.#byQos.reduce((sum, count) => sum + count)
+  }
+
+  get payloadBytes(): number {
+    return this.#payloadBytes
+  }
+
+  add(qos: number, payloadBytes: number): void {
+    this.#byQos[qos] = (this.#byQos[qos] as number) + 1
+    this.#payloadBytes += payloadBytes
+  }
+}
+
+/** A counter that can be read back. The instruments of the Metrics port are write-only. */
+class Tally implements Counter {
+  readonly #counter: Counter
+  #count = 0
+
+  constructor(counter: Counter) {
+    this.#counter = counter
+  }
+
+  /** Since the process started. */
+  get count(): number {
+    return this.#count
+  }
+
+  add(count: number): void {
+    this.#count += count
+    this.#counter.add(count)
   }
 }

@@ -19,7 +19,7 @@ import type { RefusalLog } from '../metric/refusal-log.ts'
 import type { SecurityMetrics } from '../metric/security-metrics.ts'
 import { Access } from './access.ts'
 import { AccessList, RuleSet, type SubscribeDecision } from './access-list.ts'
-import { AccessRule, type Principal } from './access-rule.ts'
+import { AccessRule, type Principal, type RuleSettings } from './access-rule.ts'
 import type { Credentials, Exchange, ExchangeStep } from './authenticator.ts'
 import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
@@ -29,7 +29,6 @@ import { PasswordAuthenticator } from './password/password-authenticator.ts'
 import { startScram } from './scram/scram-exchange.ts'
 import { SourceSet } from './source/source-set.ts'
 import { looksLikeToken, TOKEN_QUEUE_MAX } from './source/token.ts'
-import { unmatchableRules } from './unmatchable-rules.ts'
 import { type Account, type ExternalAccount, UserTable } from './user-table.ts'
 
 export type SecuritySettings = Config['security'] & {
@@ -403,4 +402,19 @@ function outcomeOf({ kind }: ChainVerdict | ExchangeStep): AttemptOutcome {
   if (kind === 'accepted') return 'right'
   if (kind === 'failed') return 'unanswered'
   return kind === 'refused' ? 'wrong' : 'undecided'
+}
+
+/** Lists the topics that are impossible for their rule's action, with the rule's number. */
+const unmatchableRules = (acl: readonly RuleSettings[]): readonly string[] =>
+  acl.flatMap(({ action, topics }, index) =>
+    (topics ?? []).flatMap((topic) => (isUnmatchable(topic, action) ? `[[security.acl]] ${index + 1}: ${topic}` : [])),
+  )
+
+function isUnmatchable(topic: string, action: RuleSettings['action']): boolean {
+  if (!topic.startsWith('$')) return false
+  const [prefix, , filter] = topic.split('/', 3)
+  if (prefix === '$delayed') return action === 'subscribe'
+  if (prefix === '$exclusive') return action === 'publish'
+  // A group name must come between '$share' and the filter.
+  return prefix === '$share' && (action === 'publish' || (filter === undefined && !topic.endsWith('#')))
 }

@@ -6,7 +6,7 @@ import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { isAssignedEngine, isBrokerNode } from '#base/node-kind'
+import { hasAssignedId, isAssignedEngine, isBrokerNode } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
@@ -18,10 +18,10 @@ import {
   canHost,
   type GroupSummary,
   isMember,
+  lacksRole,
   unreadyNodes,
 } from './cluster-inspector.ts'
 import { hasQuorum, isLog, logsWithout, logsWithVoteOf, mayVote, metadataGroups, underReplicatedLogs } from './log-groups.ts'
-import { describeNodes, stepAfterAdd, stepAfterPromote } from './next-step.ts'
 import { isRunning, logsStillWith, rejoinObjection, remainingCatchUp, reuseObjection } from './rejoin.ts'
 
 export interface ChangeOptions {
@@ -452,3 +452,30 @@ const describeGroups = (groups: readonly GroupSummary[]): string =>
   groups.length === 1 ? `group ${groups[0]?.group}` : `${groups.length} groups, such as group ${groups[0]?.group}`
 
 const refused = (text: string): PlatformError => new PlatformError(ERROR_CODES.invalid, text)
+
+const PROMOTE = 'robustmq ctl cluster promote'
+
+/** 'node 2', 'nodes 2 and 3', 'nodes 2, 3 and 4' */
+function describeNodes(nodes: readonly NodeId[]): string {
+  const last = nodes.at(-1)
+  return nodes.length === 1 ? `node ${last}` : `nodes ${nodes.slice(0, -1).join(', ')} and ${last}`
+}
+
+/** Looks only at the root metadata group, because commands change all metadata groups alike. */
+function stepAfterAdd(status: ClusterStatus, added: NodeId): string {
+  if (lacksRole(status, added, 'meta')) return 'It gets its votes in the logs without being promoted'
+  const [metadata] = status.groups
+  const { voters = [] } = metadata ?? {}
+  const learners = (metadata?.learners ?? []).filter((node) => !lacksRole(status, node, 'meta') && !hasAssignedId(node))
+  if (learners.length === 0) return 'It is already a voter'
+  if (learners.length > 1 || voters.length % 2 === 0)
+    return `To promote ${learners.length === 1 ? 'it' : `${describeNodes(learners)} in one change`}: ${PROMOTE} ${learners.join(' ')}`
+  if (voters.length === 1)
+    return `Add a third node first, because two voters tolerate no failure. Then promote both in one change: ${PROMOTE} ${learners[0]} NODE`
+  return `It works as a learner. Promoting it (${PROMOTE} ${learners[0]}) improves fault tolerance only together with one more node`
+}
+
+/** Returns '' if no further step is needed. */
+function stepAfterPromote({ groups: [metadata] }: ClusterStatus): string {
+  return metadata?.voters.length === 2 ? '. When either of the two voters stops, so does the cluster: add a third node, and promote it' : ''
+}

@@ -42,7 +42,6 @@ import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
 import type { CommitListener, StripeMachine } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
-import { registerClusterInterest } from './cluster-interest.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createDynamicLogs } from './dynamic/create-dynamic-logs.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic/dynamic-logs.ts'
@@ -503,3 +502,25 @@ export class EngineService implements EngineClient, ShareClient, Component {
 }
 
 const NO_SCRUB_TARGETS: ScrubTargets = { files: async () => ({ damaged: [], verified: new Map() }), ranges: [] }
+
+type Cluster = Pick<EngineCluster, 'addInterest' | 'removeInterest' | 'subscribed' | 'catchUp'>
+
+/**
+ * Registers a filter until `cluster.removeInterest`, or not at all on failure. Resolves with the logs that may match, including any
+ * discovered while catching up. `matching` returns the currently known ones.
+ */
+async function registerClusterInterest(cluster: Cluster, filter: string, matching: () => readonly Stripe[]): Promise<readonly Stripe[]> {
+  const known = new Set(logsOf(matching()))
+  cluster.addInterest(filter)
+  try {
+    await cluster.subscribed([...known])
+    const later = logsOf(matching()).filter((log) => !known.has(log))
+    if (later.length > 0) await cluster.catchUp(later)
+    return matching()
+  } catch (error) {
+    cluster.removeInterest(filter)
+    throw error
+  }
+}
+
+const logsOf = (stripes: readonly Stripe[]): readonly number[] => stripes.map(({ machine }) => machine.log)

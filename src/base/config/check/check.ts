@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cross-key validation. Each conflict names the key that the operator should change.
 
+import { LinearRegex } from '../../text/linear-regex.ts'
+import { hasWildcard } from '../../topic-filter.ts'
 import { checkOrders, checkSources } from '../authentication.ts'
 import type { Conflict } from '../config-error.ts'
 import { type Config, rowPath } from '../schema.ts'
@@ -9,7 +11,6 @@ import { checkArchives } from './archive-check.ts'
 import { checkCluster } from './cluster-check.ts'
 import { findDuplicates } from './duplicates.ts'
 import { checkListeners } from './listener-check.ts'
-import { checkMessages } from './message-check.ts'
 import { checkPorts } from './port-check.ts'
 import { checkSecurity } from './security-check.ts'
 
@@ -70,3 +71,18 @@ const checkTopics = ({ topic }: Config): readonly Conflict[] =>
     path: `${rowPath('topic', index)}.filter`,
     expected: `a filter that ${rowPath('topic', first)} does not have already`,
   }))
+
+const REWRITE = 'mqtt.rewrite'
+
+/** Validates [[mqtt.rewrite]] rules. */
+const checkMessages = ({ mqtt }: Config): readonly Conflict[] =>
+  mqtt.rewrite.flatMap(({ action, regex, to }, index): readonly Conflict[] => {
+    const path = `${rowPath(REWRITE, index)}.to`
+    const groups = LinearRegex.compile(regex)?.groupCount ?? 0
+    const named = [...to.matchAll(/\$(\d)/g)].map(([, digit]) => Number(digit))
+    if (named.some((group) => group === 0 || group > groups)) {
+      return [{ path, expected: `groups from $1 on, of which the regex has ${groups}` }]
+    }
+    if (action !== 'subscribe' && hasWildcard(to)) return [{ path, expected: 'no wildcard, unless action = "subscribe"' }]
+    return []
+  })

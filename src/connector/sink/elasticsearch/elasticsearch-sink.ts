@@ -3,13 +3,16 @@
 import { z } from 'zod'
 import type { HttpResponse } from '#base/port/http'
 import { parseValue, stringifyValue } from '#base/value/json'
+import { numberText } from '#base/value/number'
+import { ExactNumber, isValueObject } from '#base/value/value'
 import { encodeEach, RecordError } from '../record-error.ts'
+import { recordJson } from '../record-json.ts'
+import { fitsFloat, numberIn } from '../scalar.ts'
 import { CA_CERTIFICATE, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
 import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
 import { excerptOf, headerDefects, reasonOf, type SendRequest, unrecognisedOutcome, urlDefects, webSink } from '../web-sink.ts'
-import { documentOf } from './document.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['http', 'https'], 'https://user:password@host:9200').describe(
@@ -133,3 +136,25 @@ export const ELASTICSEARCH_SINK = sinkType({
   preview: linesOf,
   defects,
 })
+
+/** A record as a document. The first value of a field fixes its mapping, so each kind of payload has a field of its own. */
+function documentOf(record: SinkRecord, splitsPayload: boolean): Readonly<Record<string, unknown>> {
+  const { time, ...members } = recordJson(record)
+  const { payload, ...others } = members
+  if (!splitsPayload || payload === undefined || Object.hasOwn(record.fields, 'payload') || mapsAsObject(record.json))
+    return { '@timestamp': time, ...members }
+  const payloadText = record.payload.toString()
+  const payloadNumber = floatIn(payloadText)
+  return { '@timestamp': time, payloadText, ...(payloadNumber !== undefined && { payloadNumber }), ...others }
+}
+
+const mapsAsObject = (json: unknown): boolean => (Array.isArray(json) ? json.every(isValueObject) : isValueObject(json))
+
+/** Always with a fraction: a field that began with 21 would be mapped as long, and index 21.5 as 21. */
+function floatIn(payload: string): ExactNumber | undefined {
+  const number = numberIn(payload)
+  const text = number !== undefined && fitsFloat(number, 64) ? numberText(number) : undefined
+  // Dynamic mapping chooses a 32-bit float, which rejects larger values.
+  if (text === undefined || !Number.isFinite(Math.fround(Number(text)))) return undefined
+  return new ExactNumber(/[.eE]/.test(text) ? text : `${text}.0`)
+}

@@ -14,7 +14,6 @@ import { TEMPLATE } from '../template.ts'
 import { payloadFor } from '../template-bytes.ts'
 import { topicFor } from '../topic-name.ts'
 import { ConnectionLock } from './connection-lock.ts'
-import { SendWindow } from './send-window.ts'
 
 const SCHEMA = z.strictObject({
   url: z
@@ -299,3 +298,26 @@ export const MQTT_SINK = sinkType({
     return { topic, payload: payload.toString(), qos: options.qos, retain: options.retain }
   },
 })
+
+/** Limits in-flight messages to the remote broker's Receive Maximum [MQTT-3.3.4-9]. */
+class SendWindow {
+  #free: number
+  readonly #waiting: (() => void)[] = []
+
+  constructor(size: number) {
+    this.#free = size
+  }
+
+  /** Sends in call order as slots become free. `send` resolves on acknowledgement. */
+  async pass(send: () => Promise<unknown>): Promise<void> {
+    if (this.#free > 0) this.#free--
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    try {
+      await send()
+    } finally {
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#free++
+      else next()
+    }
+  }
+}

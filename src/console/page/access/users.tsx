@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits the users that clients authenticate as.
 import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
-import type { ListResponse, User } from '../../api/types.ts'
+import type { ClusterMember, ListResponse, User } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { CheckField, DialogForm, Field, PasswordOwner, SelectField } from '../../component/dialog-form.tsx'
@@ -12,7 +12,6 @@ import { Outcome } from '../../component/title.tsx'
 import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
 import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
-import { NoUsers } from './no-users.tsx'
 
 export function Users({ api, role, route: { query } }: PageProps) {
   const username = searchTextOf(query, 'name', true)
@@ -114,3 +113,20 @@ const UserForm = ({ isFirst, onSend }: UserFormProps) => (
     )}
   </DialogForm>
 )
+
+const CLIENT_LISTENER = /^(mqtt|ws|kafka)/
+const LOOPBACK = / (127(\.\d+){3}|\[::1\]|localhost):\d+/
+
+/** Empty state of the user list. Warns if a client listener is reachable from other machines. */
+function NoUsers({ api }: { readonly api: AdminApi }) {
+  const nodes = usePolled('listeners', 10_000, () => api.get<ListResponse<ClusterMember>>('/nodes'))
+  return <>There are no users. {exposureOf(nodes.value?.data ?? [])}</>
+}
+
+function exposureOf(nodes: readonly ClusterMember[]): string {
+  const listeners = nodes.flatMap(({ addresses = [] }) => addresses).filter((address) => CLIENT_LISTENER.test(address))
+  const exposed = new Set(listeners.filter((address) => !LOOPBACK.test(address)))
+  if (exposed.size > 0)
+    return `Other machines can reach ${[...exposed].join(', ')}. Where anonymous clients are allowed, anyone may connect.`
+  return listeners.length > 0 && nodes.every(({ answers }) => answers) ? 'Listeners accept connections from this machine only.' : ''
+}

@@ -15,7 +15,6 @@ import type { Tail, TailEntry } from '../tail.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import { FilterSet } from './filter-set.ts'
-import { RecentChunks } from './recent-chunks.ts'
 import { type RecordQuery, RecordSelection } from './record-selection.ts'
 import type { Unpacker } from './unpacker.ts'
 
@@ -395,4 +394,29 @@ function isDense(topics: readonly Topic[], chunk: Chunk | undefined): boolean {
   let count = 0
   for (const topic of topics) if (ids.has(topic.id)) count++
   return count > DENSE_TOPICS || 2 * count >= ids.size
+}
+
+/** Roughly the number of concurrent readers of a log. */
+const CHUNKS_MAX = 16
+
+/** A cached chunk's topics and size may be stale. Its boundaries change only with a snapshot or a backfill, which clears the cache. */
+class RecentChunks {
+  #chunks: Chunk[] = []
+  #next = 0
+
+  add(chunk: Chunk): void {
+    if (this.at(chunk.base) !== undefined) return
+    this.#chunks[this.#next] = chunk
+    this.#next = (this.#next + 1) % CHUNKS_MAX
+  }
+
+  clear(): void {
+    this.#chunks = []
+    this.#next = 0
+  }
+
+  at(position: Position): Chunk | undefined {
+    for (const chunk of this.#chunks) if (chunk.base <= position && position < chunk.end) return chunk
+    return undefined
+  }
 }

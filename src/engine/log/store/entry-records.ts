@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the records of a segment log, where the Raft log is the data log and the store holds only references. A topic that fills much
 // of a chunk is read by whole entries, a sparse one by byte ranges (pieces).
+
+import { must } from '#base/assert'
 import type { Position } from '#contract/client/engine-client'
-import { RecordBatch } from '#contract/record/record-batch'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { PieceRuns, type TopicPart } from '../read/piece-runs.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { EntryBatches } from './entry-batches.ts'
 import { type Chunk, corruptLog } from './key-layout.ts'
-import { ListedRecords } from './listed-records.ts'
 import type { Reference } from './reference.ts'
 import type { StoredLog } from './stored-log.ts'
 import type { RecordSet, StoredRecords, TopicReader } from './stored-records.ts'
@@ -226,4 +228,30 @@ function wholeEntriesOf(parts: readonly TopicPart[]): readonly WholeEntry[] {
   const names = new Set(parts.map(({ topic }) => topic.name))
   const isListed = (topic: string): boolean => names.has(topic)
   return [...indexes].sort((a, b) => a - b).map((index) => ({ index, isListed }))
+}
+
+/** Filters removed records out of a segment log's entries. Their bytes remain until the file is deleted, but must not be served. */
+class ListedRecords {
+  readonly #builder = new RecordBatchBuilder()
+  readonly #cursor = new RecordCursor()
+
+  /** The records whose topic is listed, at their positions: the batch itself when all are, undefined when none is. */
+  of(batch: RecordBatch, isListed: (topic: string) => boolean): RecordBatch | undefined {
+    const { topics } = batch
+    let listed = 0
+    for (const topic of topics) if (isListed(topic)) listed++
+    if (listed === topics.length) return batch
+    if (listed === 0) return undefined
+    const cursor = this.#cursor
+    const builder = this.#builder
+    cursor.reset(batch)
+    while (cursor.next()) {
+      const topic = must(topics[cursor.topic], 'a record has a topic of its batch')
+      if (isListed(topic)) builder.copy(batch, cursor, builder.topic(topic), batch.basePosition)
+    }
+    if (builder.recordCount === 0) return undefined
+    const left = builder.build()
+    left.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
+    return left
+  }
 }

@@ -33,12 +33,11 @@ import type { SessionCore } from '../session/session-core.ts'
 import { reauthorizeSession } from '../subscribe/reauthorize.ts'
 import { queueSubscribe } from '../subscribe/subscribe.ts'
 import { queueUnsubscribe } from '../subscribe/unsubscribe.ts'
-import { connectInfoOf, reportConnected, reportDisconnected } from './client-events.ts'
 import { closeReasonOf } from './close-reason.ts'
 import { causeOf, reportTakeover } from './disconnect-cause.ts'
 import { InboundLimits } from './inbound-limits.ts'
 import { grantedKeepAlive, KeepAlive, type KeepAliveClient } from './keep-alive.ts'
-import { ListedClient } from './listed-client.ts'
+import { type ConnectInfo, ListedClient } from './listed-client.ts'
 import { LoginExpiry } from './login-expiry.ts'
 import { Outgoing } from './outgoing.ts'
 import { PublishHold } from './publish-hold.ts'
@@ -533,4 +532,29 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     void this.#session?.close(!this.#withoutWill)
     if (this.#closed) this.#unregister()
   }
+}
+
+const connectInfoOf = ({ version, cleanStart }: ConnectPacket, rest: Omit<ConnectInfo, 'protocolVersion' | 'cleanStart'>): ConnectInfo => ({
+  protocolVersion: version,
+  cleanStart,
+  remote: rest.remote,
+  listener: rest.listener,
+  connectedMs: rest.connectedMs,
+  keepAliveSeconds: rest.keepAliveSeconds,
+})
+
+function reportConnected(
+  { context, clientId, access }: SessionCore,
+  remote: string,
+  { version, cleanStart, keepAliveSeconds }: ConnectPacket,
+  sessionPresent: boolean,
+): void {
+  context.systemValues.noteConnected()
+  const { userName } = access.principal
+  context.events.emit('clientConnected', clientId, { remote, userName, version, cleanStart, sessionPresent, keepAliveSeconds })
+}
+
+function reportDisconnected({ context: { metrics, events }, clientId }: SessionCore, reason: DisconnectCause, remote: string): void {
+  metrics.disconnects[reason].add(1)
+  events.emit('clientDisconnected', clientId, { reason, remote })
 }

@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handles a client's PUBLISH (MQTT 5 section 3.3). This is the hot path: a message on the same topic as the previous one allocates
 // nothing.
+
+import type { MessageSpans } from '#broker'
 import type { LogId } from '#contract/client/engine-client'
 import { ATTRIBUTE } from '#contract/record/record-batch'
-import { PACKET, type PublishView, REASON } from '../codec/index.ts'
+import type { PublishOwner } from '#messaging'
+import { PACKET, type PublishView, REASON, traceparentIn, withTraceparent } from '../codec/index.ts'
 import { type Destination, destinationOf } from '../session/destination.ts'
 import { drainInbound } from '../session/publish-acks.ts'
 import { logRefusedMessage } from '../session/refused-message.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { publishDelayed, refusePublish } from './delayed-publish.ts'
-import { denyPublish } from './denied-publish.ts'
 import { guardPublish } from './guarded-publish.ts'
-import { tracePublish } from './traced-publish.ts'
 
 /** Returns REASON.success, or the reason code to disconnect with. */
 export function handlePublish(session: SessionCore, publish: PublishView): number {
@@ -131,3 +132,44 @@ const recordAttributes = (qos: number, retain: boolean, expires: boolean, header
   (expires ? ATTRIBUTE.expiry : 0) |
   (qos === 2 ? ATTRIBUTE.sequence : 0) |
   (headers ? ATTRIBUTE.headers : 0)
+
+/** Returns REASON.success, or the reason code to disconnect with. */
+function denyPublish(session: SessionCore, publish: PublishView, topic: string): number {
+  const { security } = session.context
+  security.metrics.denied.publish.add(1)
+  logRefusedMessage(session, 'a message is refused: the rules do not let the client publish to its topic', topic)
+  const { hasReasonCodes } = session.link
+  if (!hasReasonCodes && security.disconnectsDenied) return REASON.notAuthorized
+  // In 3.x an acknowledgement is the only way to keep the client from sending the message again for ever.
+  return refusePublish(session, publish, hasReasonCodes ? REASON.notAuthorized : REASON.success)
+}
+
+/** The replacements for a traced message's headers and owner. */
+interface TracedPublish {
+  readonly headers: Buffer
+  readonly owner: PublishOwner
+}
+
+/** Returns undefined if the message is not sampled. `owner` awaits the append's outcome. */
+function tracePublish(
+  spans: MessageSpans,
+  clientId: string,
+  topic: string,
+  { qos, headers, payloadStart, payloadEnd }: PublishView,
+  owner: PublishOwner | undefined,
+): TracedPublish | undefined {
+  const message = { clientId, topic, qos, payloadBytes: payloadEnd - payloadStart }
+  const span = spans.arrive(message, traceparentIn(headers, 0, headers.length))
+  return (
+    span && {
+      headers: span.traceparent === undefined ? headers : withTraceparent(headers, span.traceparent),
+      owner: {
+        publishEpoch: owner?.publishEpoch ?? 0,
+        published: (tag, outcome) => {
+          span.end(outcome)
+          owner?.published(tag, outcome)
+        },
+      },
+    }
+  )
+}

@@ -4,7 +4,7 @@
 
 import { sleep } from '#base/async/sleep'
 import { LazyMap } from '#base/collection/lazy-map'
-import { type Access, DeliverySample } from '#broker'
+import { type Access, DeliverySample, type MessageSpans } from '#broker'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import { exactly, type Loss } from '#contract/client/loss'
 import type { RetainedValue } from '#contract/client/meta-client'
@@ -25,6 +25,7 @@ import {
   type Target,
   type UnsavedCursors,
 } from '#messaging'
+import { traceparentIn } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
 import type { RetainedFeed, RetainedOutlet } from '../retained/retained-feed.ts'
@@ -44,7 +45,6 @@ import { SessionReplays } from './session-replays.ts'
 import { SessionResends } from './session-resends.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
 import { SharedSubscriptions } from './shared-subscriptions.ts'
-import { traceDelivery } from './traced-delivery.ts'
 
 const READ_BYTES_MIN = 4 * 1024
 const READ_BYTES_MAX = 256 * 1024
@@ -486,3 +486,11 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
 const NO_IDENTIFIERS: readonly number[] = Object.freeze([])
 const NO_OFFSET = -1
+
+/** Records the tracing span of a delivery. Called only while tracing is enabled. */
+function traceDelivery(spans: MessageSpans, clientId: string, qos: number, batch: RecordBatch, cursor: RecordCursor): void {
+  const traceparent = traceparentIn(batch.bytes, cursor.headersStart, cursor.headersEnd)
+  if (traceparent === undefined) return
+  const payloadBytes = cursor.end - cursor.payloadStart
+  spans.deliver({ traceparent, clientId, topic: batch.topics[cursor.topic] as string, qos, payloadBytes, publishedMs: batch.appendTimeMs })
+}

@@ -14,7 +14,6 @@ import type { SessionCore } from '../session/session-core.ts'
 import type { SharedGrant } from '../session/shared-subscriptions.ts'
 import { COMMIT_FILTERS_MAX, storedForm } from '../session/stored-subscription.ts'
 import { hasPrefix } from '../topic/filter-name.ts'
-import { claimExclusive } from './exclusive-claim.ts'
 import { logDeniedSubscription, reauthorizeSession } from './reauthorize.ts'
 import { type ReplayRequest, readReplay } from './replay-request.ts'
 import { emitSubscribed } from './subscription-events.ts'
@@ -310,4 +309,27 @@ export function feedFor(session: SessionCore, subscription: Subscription, concer
   // $SYS values are not stored as retained messages, but are delivered like them.
   const source = isSystemFilter(subscription.filter) ? systemTopics : meta
   return new RetainedFeed({ store, meta: source, clock, turns: feedScheduler, durableLogs }, session, subscription, live)
+}
+
+/** REASON.success when no other session has the filter exclusively. */
+async function claimExclusive(session: SessionCore, filter: string): Promise<number> {
+  const { exclusive } = session.context.meta
+  let claim = await exclusive.claim(filter, session.record)
+  if (claim === 'held' && (await takeFromRemoved(session, filter))) claim = await exclusive.claim(filter, session.record)
+  if (claim === 'fenced') session.link.takenOver()
+  return claim === 'granted' ? REASON.success : REASON.quotaExceeded
+}
+
+/** Ends the exclusive subscription of a deleted user's session. Returns false if the user exists or the session has changed. */
+async function takeFromRemoved({ context, record }: SessionCore, filter: string): Promise<boolean> {
+  const { meta, security } = context
+  const holder = await meta.exclusive.holder(record.tenant, filter)
+  const found = holder && (await meta.findSession(holder))
+  if (holder === undefined || found === undefined || found.session.uid !== holder.uid) return false
+  const { session } = found
+  if (session.user === undefined || security.isUser(session.user)) return false
+  const ended = await meta.unsubscribe(session, session.epoch, [filter])
+  if (ended.kind === 'fenced') return false
+  await meta.exclusive.release([filter], session)
+  return true
 }

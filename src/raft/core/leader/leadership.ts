@@ -4,13 +4,12 @@
 import { type ConfChange, changedConf, encodeConfChange, LEAVE_JOINT } from '../conf-change.ts'
 import type { RaftLog } from '../log.ts'
 import type { Membership } from '../membership.ts'
-import type { AppendResponse, LogIndex, NodeId } from '../message.ts'
+import { type AppendResponse, type LogIndex, NODE_NONE, type NodeId } from '../message.ts'
 import type { RaftTiming } from '../options.ts'
 import type { Outbox } from '../outbox.ts'
 import type { Election } from '../vote/election.ts'
 import { type ReadNumber, ReadQueue } from './read-index.ts'
 import type { Replication } from './replication.ts'
-import { Transfer } from './transfer.ts'
 
 export interface LeadershipOptions {
   readonly node: NodeId
@@ -192,5 +191,37 @@ export class Leadership {
   #sendTimeoutNow(to: NodeId): void {
     const { node, election, outbox } = this.#options
     outbox.send({ kind: 'timeoutNow', from: node, to, term: election.term })
+  }
+}
+
+/**
+ * State of a leadership transfer: proposals stop, the target voter catches up and is told to campaign. The transfer is aborted if
+ * the target is not elected within an election timeout.
+ */
+class Transfer {
+  #to: NodeId = NODE_NONE
+  #elapsedTicks = 0
+
+  /** The target, or NODE_NONE. */
+  get to(): NodeId {
+    return this.#to
+  }
+
+  get isInProgress(): boolean {
+    return this.#to !== NODE_NONE
+  }
+
+  start(to: NodeId): void {
+    this.#to = to
+    this.#elapsedTicks = 0
+  }
+
+  end(): void {
+    this.#to = NODE_NONE
+  }
+
+  /** Aborts the transfer after `ticksMax`. */
+  tick(ticksMax: number): void {
+    if (this.isInProgress && ++this.#elapsedTicks >= ticksMax) this.end()
   }
 }

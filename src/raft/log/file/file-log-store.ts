@@ -7,13 +7,15 @@ import type { Semaphore } from '#base/async/semaphore'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
-import type { Disk } from '#base/port/disk'
+import type { Disk, DiskFile } from '#base/port/disk'
 import type { Entry, GroupId, LogIndex, Term } from '../../core/message.ts'
 import type {
+  CopiedFile,
   EntryCopies,
   EntryPiece,
   GroupWrite,
   HeldLog,
+  LogCopy,
   LogCorruption,
   LogPressure,
   LogScrub,
@@ -35,7 +37,6 @@ import { IndexPages } from './index/index-pages.ts'
 import { isIntact, type Piece, readEntries } from './read.ts'
 import { readPieces } from './read-pieces.ts'
 import { Segment, segmentAt } from './segment.ts'
-import { copySegments } from './segment-copy.ts'
 import { WrittenAhead } from './written-ahead.ts'
 
 export interface FileLogOptions {
@@ -491,3 +492,24 @@ export class FileLogStore implements LogStore {
       throw new PlatformError(ERROR_CODES.stopping, `the log in ${this.#disk.fullPath(this.#directory)} is closed`)
   }
 }
+
+/** A point-in-time view of a log's segments. Pinning keeps them readable even after they are reclaimed, so no data is copied. */
+function copySegments(segments: readonly Segment[]): LogCopy {
+  const copied = [...segments]
+  for (const segment of copied) segment.pin()
+  return {
+    files: copied.flatMap(({ path, file, size, indexPath, index, indexSize }) => [
+      copyOf(path, file, size),
+      ...(index === undefined ? [] : [copyOf(indexPath, index, indexSize)]),
+    ]),
+    close: async () => {
+      for (const segment of copied.splice(0)) await segment.unpin()
+    },
+  }
+}
+
+const copyOf = (path: string, file: DiskFile, size: number): CopiedFile => ({
+  path,
+  size,
+  read: (offset, length) => file.read(offset, Math.min(length, size - offset)),
+})
