@@ -5,5 +5,5 @@ import { SearchEvaluator, type SearchJob } from '#search'
 
 // Every payload that is not JSON or lacks a field raises an error, and capturing its stack would dominate the cost.
 Error.stackTraceLimit = 0
-const sieve = new SearchEvaluator(async () => (await import('#contract/record/message-properties')).decodeMessageProperties)
-parentPort?.on('message', (job: SearchJob) => void sieve.run(job).then((result) => parentPort?.postMessage(result)))
+const evaluator = new SearchEvaluator(async () => (await import('#contract/record/message-properties')).decodeMessageProperties)
+parentPort?.on('message', (job: SearchJob) => void evaluator.run(job).then((result) => parentPort?.postMessage(result)))

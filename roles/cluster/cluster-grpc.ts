@@ -24,19 +24,26 @@ const MESSAGE_OVERHEAD_BYTES = 1024 * 1024
  * configInvalid for an unusable secret or certificate.
  */
 export async function openClusterGrpc(ports: RealPorts, config: Config, isStandalone: boolean): Promise<ClusterLinks> {
-  const book = await PeerFile.open(ports.disk, ports.clock, await firstLineage(ports.disk, ports.random))
+  const peerFile = await PeerFile.open(ports.disk, ports.clock, await firstLineage(ports.disk, ports.random))
   const isSoleFounder = !isStandalone && !config.join && config.metaAddrs.length === 1
-  const guard = new DiskGuard(ports, config.nodeId, book, isSoleFounder)
+  const guard = new DiskGuard(ports, config.nodeId, peerFile, isSoleFounder)
   const { clusterName, nodeId } = config
   const address = config.metaAddrs.find(({ node }) => node === nodeId)?.address ?? joinAddress(config.nodeIp, config.grpcPort)
-  const self = { clusterName, nodeId, diskId: ports.identity.diskId, bootEpoch: book.bootEpoch, address, numbers: groupCountsOf(config) }
-  const { server, transport, client, joins, relays } = createClusterGrpc(ports, { ...self, observer: guard }, book, {
+  const self = {
+    clusterName,
+    nodeId,
+    diskId: ports.identity.diskId,
+    bootEpoch: peerFile.bootEpoch,
+    address,
+    numbers: groupCountsOf(config),
+  }
+  const { server, transport, client, joins, relays } = createClusterGrpc(ports, { ...self, observer: guard }, peerFile, {
     host: config.nodeIp,
     port: config.grpcPort,
     ...(await linkOptions(ports.files, config)),
     readTls: () => readTls(ports.files, config),
   })
-  return { server, transport, client, joins, relays, book, guard, bootEpoch: book.bootEpoch }
+  return { server, transport, client, joins, relays, book: peerFile, guard, bootEpoch: peerFile.bootEpoch }
 }
 
 /** Security and size limits of connections between nodes. Rejects with configInvalid for an unusable secret or certificate. */

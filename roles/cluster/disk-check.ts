@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Before a node opens its data, it compares its disk with the records of every reachable member, so that it never votes with one
-// member while another holds evidence against the disk. A readmitted node also adopts its new generation here (D-050, D-051).
+// Startup check for a wiped, replaced or rolled-back disk, whose node may have forgotten Raft votes and entries and must not vote.
+// Members remember each peer's disk (the "evidence" in a handshake). All reachable members are asked before the data is opened, so
+// that the node never votes with one member while another knows that its disk is stale.
+//
+// Readmitting a node id starts a new generation of it. The node adopts that generation here, with empty data (D-050, D-051).
 
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'

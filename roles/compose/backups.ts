@@ -42,7 +42,7 @@ export function composeBackups(
     pairs: () => pairsOf(ports, host),
     inventory: () => new MetaObjectCounter(),
   })
-  const own: ArchivesOfNode = {
+  const local: ArchivesOfNode = {
     list: () =>
       Promise.all(
         archiving.report().map(async (report) => ({
@@ -67,7 +67,7 @@ export function composeBackups(
   }
   return {
     components: [snapshots, { name: 'backups', start, reportAlarms, stop: async () => {} }],
-    routes: [...backupsOf(ports, config, host, engine, () => isStarted), ...archiveRoutes(nodes, own)],
+    routes: [...backupsOf(ports, config, host, engine, () => isStarted), ...archiveRoutes(nodes, local)],
   }
 }
 

@@ -59,7 +59,7 @@ export const aboutNode = (config: Config): BackupSource['about'] => ({
 const describeMissing = (partialLogs: number): string | undefined =>
   partialLogs === 0
     ? undefined
-    : `other nodes have the older messages of ${partialLogs} logs: ask a node with engine.keep_all = true, or take what is here with asItIs=true`
+    : `other nodes have the older messages of ${partialLogs} logs: ask a node with engine.keep_all = true, or back up the local data with asItIs=true`
 
 export function openCensus(): Inventory {
   const parts = [new MetaObjectCounter(), new LogInventory()]

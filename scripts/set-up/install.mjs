@@ -11,7 +11,7 @@ import { SetUpProblem } from './problem.mjs'
  */
 export function isInstalled(root) {
   const locked = readPackages(path.join(root, 'package-lock.json'))
-  if (locked === undefined) throw new SetUpProblem('package-lock.json is missing or damaged', 'Restore it: git checkout package-lock.json')
+  if (locked === undefined) throw new SetUpProblem('package-lock.json is missing or corrupt', 'Restore it: git checkout package-lock.json')
   const installed = readPackages(path.join(root, 'node_modules/.package-lock.json'))
   if (installed === undefined) return false
   return Object.entries(locked).every(([place, wanted]) => {

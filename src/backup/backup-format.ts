@@ -132,7 +132,7 @@ export function decodePairs(bytes: Buffer): readonly KvPair[] {
 }
 
 const corruptAt = (position: number): PlatformError =>
-  new PlatformError(ERROR_CODES.dataDamaged, `the backup is damaged at byte ${position}`)
+  new PlatformError(ERROR_CODES.dataDamaged, `the backup is corrupt at byte ${position}`)
 
 /** Reads exact byte counts from a stream of arbitrary chunks. */
 class ByteSource {

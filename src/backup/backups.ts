@@ -83,7 +83,7 @@ export class Backups {
       if (missing !== undefined) throw new PlatformError(ERROR_CODES.conflict, missing)
     } catch (error) {
       if (!isPlatformError(error) || error.code === ERROR_CODES.conflict) throw error
-      const text = `a majority of the nodes does not answer, so this node may lack what they have (${error.message}): try again, or take what is here with asItIs=true`
+      const text = `no quorum is reachable, so the data on this node may be stale (${error.message}): try again, or back up the local data with asItIs=true`
       throw new PlatformError(ERROR_CODES.notReady, text, { cause: error })
     }
   }

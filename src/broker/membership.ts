@@ -23,36 +23,36 @@ export interface ClusterDeps {
 }
 
 export class Membership {
-  readonly #standing: ClusterLiveness
+  readonly #liveness: ClusterLiveness
   readonly #failOverClients: () => Promise<void>
   readonly #logger: Logger
   readonly #crash: (reason: Error) => void
   #incarnation: BrokerIdentity | undefined
   #renewing: Promise<void> | undefined
 
-  constructor(standing: ClusterLiveness, failOverClients: () => Promise<void>, logger: Logger, crash: (reason: Error) => void) {
-    this.#standing = standing
+  constructor(liveness: ClusterLiveness, failOverClients: () => Promise<void>, logger: Logger, crash: (reason: Error) => void) {
+    this.#liveness = liveness
     this.#failOverClients = failOverClients
     this.#logger = logger
     this.#crash = crash
   }
 
   start(): void {
-    this.#incarnation = this.#standing.incarnation
-    this.#standing.watch({ fenced: () => this.#renewIfFenced(), cutOff: () => this.#onCutOff() })
+    this.#incarnation = this.#liveness.incarnation
+    this.#liveness.watch({ fenced: () => this.#renewIfFenced(), cutOff: () => this.#onCutOff() })
     this.#renewIfFenced()
   }
 
   get incarnation(): BrokerIdentity {
-    return this.#incarnation ?? this.#standing.incarnation
+    return this.#incarnation ?? this.#liveness.incarnation
   }
 
   get canOpenSessions(): boolean {
-    return this.#renewing === undefined && this.#standing.hasMetadata
+    return this.#renewing === undefined && this.#liveness.hasMetadata
   }
 
   #renewIfFenced(): void {
-    if (this.#renewing !== undefined || !this.#standing.isFenced(this.incarnation)) return
+    if (this.#renewing !== undefined || !this.#liveness.isFenced(this.incarnation)) return
     this.#logger.log('warn', 'the cluster has fenced this broker and closed its sessions; its clients must reconnect')
     this.#renewing = this.#renew().then(
       () => {
@@ -67,12 +67,12 @@ export class Membership {
 
   async #renew(): Promise<void> {
     await this.#failOverClients()
-    this.#incarnation = await this.#standing.renew()
+    this.#incarnation = await this.#liveness.renew()
   }
 
   #onCutOff(): void {
     // Isolation may last for hours, and the controller logs it once.
-    if (!this.#standing.isIsolated)
+    if (!this.#liveness.isIsolated)
       this.#logger.log('warn', 'this broker cannot reach the metadata; disconnecting its clients so that they fail over')
     this.#failOverClients().catch((error: unknown) => this.#crash(errorOf(error)))
   }

@@ -423,7 +423,7 @@ export class RaftHost implements Component {
 
   #logLostEntries(group: GroupId, node: NodeId): void {
     const remedy = lostNodeAdvice(node)
-    this.#ports.logger.log('error', 'a member has lost entries that it had acknowledged, and is not counted any more', {
+    this.#ports.logger.log('error', 'a member has lost entries that it had acknowledged, and no longer counts towards the quorum', {
       group,
       node,
       remedy,

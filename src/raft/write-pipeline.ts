@@ -105,7 +105,7 @@ export class WritePipeline {
     })
   }
 
-  /** Nothing is written or acknowledged any more. */
+  /** Stops all further writes and acknowledgements. */
   halt(): void {
     this.#state = 'halted'
   }

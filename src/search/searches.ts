@@ -27,7 +27,7 @@ export interface Budgets {
   readonly whole: Budget
 }
 
-/** A dashboard asks for all its panels at once. */
+/** Concurrent searches per node. A dashboard queries all its panels in parallel. */
 export const REQUESTS_MAX = 32
 const MIB = 1024 * 1024
 /** Grafana times out after 30 s, so an error that names the cause must arrive sooner. */
@@ -35,7 +35,7 @@ const BUDGETS: Budgets = {
   part: { timeMs: 3000, bytes: 256 * MIB, allowsPartial: true },
   whole: { timeMs: 20_000, bytes: 2048 * MIB, allowsPartial: false },
 }
-const NO_TOKEN: InvalidQuery = { mistakeIn: 'after', message: 'expected the `next` of an earlier response to the same query' }
+const INVALID_TOKEN: InvalidQuery = { mistakeIn: 'after', message: 'expected the `next` of an earlier response to the same query' }
 
 export class Searches implements SearchClient, Component {
   readonly name = 'searches'
@@ -72,13 +72,13 @@ export class Searches implements SearchClient, Component {
   series(query: SeriesQuery): Promise<Series | InvalidQuery> {
     return this.#execute(query, query.takesParts ? this.#budgets.part : this.#budgets.whole, async (scan) =>
       // Only the token of a search for messages can lack an end.
-      Number.isFinite(scan.range.toMs) ? await buildSeries(this.#deps.clock, scan, query) : NO_TOKEN,
+      Number.isFinite(scan.range.toMs) ? await buildSeries(this.#deps.clock, scan, query) : INVALID_TOKEN,
     )
   }
 
   async #execute<T>(query: SearchQuery, budget: Budget, work: (scan: Scan) => Promise<T>): Promise<T | InvalidQuery> {
     const bookmark = query.after === undefined ? undefined : readToken(query.after)
-    if (query.after !== undefined && bookmark === undefined) return NO_TOKEN
+    if (query.after !== undefined && bookmark === undefined) return INVALID_TOKEN
     if (this.#requests === REQUESTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node is busy with ${REQUESTS_MAX} searches: try again in a moment`)
     this.#requests++

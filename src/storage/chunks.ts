@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Databases hold an object in chunks of one size, numbered from 0; only the last is shorter. An empty object has one empty chunk.
+// Database backends store an archive object in fixed-size chunks, numbered from 0; only the last is shorter.
+// An empty object has one empty chunk.
 import type { ByteRange } from '#contract/client/pack-store'
 import { bytesOf } from './backend.ts'
 

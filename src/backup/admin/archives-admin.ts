@@ -135,7 +135,7 @@ function toResponse(reports: readonly NodeReport[]): z.input<typeof ARCHIVE> {
 
 function stateOf(reports: readonly NodeReport[]): Pick<z.input<typeof ARCHIVE>, 'state' | 'error'> {
   for (const { node, damaged: corrupt } of reports)
-    if (corrupt.length > 0) return { state: 'damaged', error: `node ${node}: ${corrupt[0]} is missing or damaged` }
+    if (corrupt.length > 0) return { state: 'damaged', error: `node ${node}: ${corrupt[0]} is missing or corrupt` }
   for (const { node, description } of reports)
     if (description === undefined) return { state: 'unconfigured', error: `node ${node} has no [[archive]] table of this name` }
   for (const { node, failures, snapshots } of reports) {

@@ -79,7 +79,7 @@ export function clientRoutes(clients: ClientDirectory): readonly ApiRoute[] {
 }
 
 const notConnected = (clientId: string): PlatformError =>
-  new PlatformError(ERROR_CODES.notFound, `no client '${clientId}' is connected; /sessions lists those that are away`)
+  new PlatformError(ERROR_CODES.notFound, `no client '${clientId}' is connected; /sessions lists offline sessions`)
 
 const shownOf = (client: ConnectedClient): z.input<typeof CLIENT> => ({
   clientId: client.clientId,

@@ -83,7 +83,7 @@ export function traceRoute(nodes: ClusterQueries, traces: PacketTraces, connecti
           .refine(isValidFilter, 'expected a topic filter')
           .optional()
           .describe('Only messages whose topic matches; alone, of all clients.'),
-        minutes: z.coerce.number().int().min(1).max(MINUTES_MAX).default(5).describe('When it ends by itself.'),
+        minutes: z.coerce.number().int().min(1).max(MINUTES_MAX).default(5).describe('When the trace expires.'),
         ...NODE_QUERY,
       }),
       reply: PACKET,

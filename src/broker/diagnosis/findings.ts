@@ -54,7 +54,7 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
       {
         kind: 'cause',
         code: 'window-full',
-        text: `The client does not acknowledge: it has got ${window.inFlight} messages of QoS 1 and 2, as many as it takes at once, and gets no more before it answers.${waiting.messages === 0 ? '' : ` Behind them ${amount}.`}`,
+        text: `The client does not acknowledge: its in-flight window is full with ${window.inFlight} messages of QoS 1 and 2, so delivery is paused.${waiting.messages === 0 ? '' : ` Behind them ${amount}.`}`,
         advice: `Check the client application: it must acknowledge each message (PUBACK, PUBCOMP), and may hang. When it connects again, it gets them again.`,
         sinceMs: window.waitsSinceMs,
       },
@@ -119,7 +119,7 @@ const refusedConnections = ({ refusals, clientId, end, session }: DeliveryFacts)
       code: 'refused',
       text: sentence(refusal),
       sinceMs: refusal.timeMs,
-      advice: 'Look at users, rules and bans.',
+      advice: 'Check the users, ACL rules and bans.',
     }))
 
 /** A refusal this close to a disconnect belongs to the same event. */

@@ -135,7 +135,7 @@ export class SchemaVersions {
   async add(serial: number, subject: string, source: SchemaSource, given: GivenNumbers): Promise<SchemaVersion | undefined> {
     const { type, schema, references } = source
     if (this.#bytes + bytesOf(source) > TOTAL_BYTES_MAX)
-      throw new PlatformError(ERROR_CODES.quotaExceeded, 'there is no room for more schemas: delete some')
+      throw new PlatformError(ERROR_CODES.quotaExceeded, 'the total size limit for schemas is reached: delete some')
     const id = given.id ?? (await this.findEqual(source, this.#versions.values()))?.id ?? this.#idMax + 1
     const version = given.version ?? this.#versionMaxOf(subject) + 1
     const entry = { subject, version, id, type, schema, ...(references.length > 0 && { references }), createdMs: this.#clock.realtime() }

@@ -160,7 +160,7 @@ function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly 
         ...OF_CHANGES,
         method: 'delete',
         path: '/schemas/{name}/versions/{version}',
-        summary: 'Delete a version of a schema: payloads do not have to fit it any more, and may not',
+        summary: 'Delete a version of a schema: payloads are no longer validated against it',
         params: z.object({ name: NAME, version: COUNT_PARAM }),
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
       },

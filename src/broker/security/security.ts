@@ -296,7 +296,7 @@ export class Security {
     if (isKnown && this.accessOf({ clientId, userName, address }, account).mayPublish(topic, qos, retain)) return true
     this.metrics.denied[kind].add(1)
     const what = kind === 'will' ? 'a will' : 'a delayed message'
-    this.#refusals.refused({ clientId, address }, `${what} is dropped: its author may not publish it any more`, { user: userName, topic })
+    this.#refusals.refused({ clientId, address }, `${what} is dropped: its publisher is no longer authorised`, { user: userName, topic })
     return false
   }
 
@@ -372,7 +372,8 @@ export class Security {
       })
     }
     const idle = unmatchableRules(this.#settings.acl)
-    if (idle.length > 0) this.#logger.log('warn', 'access rules have topics that nothing can match', { count: idle.length, first: idle[0] })
+    if (idle.length > 0)
+      this.#logger.log('warn', 'ACL rules have topic filters that can never match', { count: idle.length, first: idle[0] })
   }
 }
 

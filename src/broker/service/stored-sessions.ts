@@ -64,9 +64,9 @@ export class StoredSessions implements SessionDirectory {
       const found = await this.#meta.sessions({ tenant: this.#tenant, clientId: last }, count)
       const own = found.filter(({ tenant }) => tenant === this.#tenant)
       const fitting = own.filter((session) => fits(session, filter))
-      const room = limit - sessions.length
-      sessions.push(...fitting.slice(0, room))
-      if (fitting.length > room) return { sessions, next: sessions.at(-1)?.clientId }
+      const remaining = limit - sessions.length
+      sessions.push(...fitting.slice(0, remaining))
+      if (fitting.length > remaining) return { sessions, next: sessions.at(-1)?.clientId }
       if (own.length < count) return { sessions, next: undefined }
       last = own.at(-1)?.clientId ?? last
       lookedAt += count

@@ -95,7 +95,7 @@ export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] 
       },
     ),
     change('pause', 'Pause a connector; messages wait for it in the logs'),
-    change('resume', 'Resume a connector, or let it try again now'),
+    change('resume', 'Resume a connector, or retry immediately'),
     route(
       { ...common, method: 'delete', path: '/connectors/{name}', summary: 'Delete a connector', role: 'admin' },
       async ({ params: { name } }) => {
@@ -113,11 +113,11 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
       method: 'post',
       path: '/connector-preview',
       tag: 'Connectors',
-      summary: 'Show what a message would become, and send nothing',
+      summary: 'Preview the output for a message without sending it',
       role: 'admin',
       body: PREVIEW,
       reply: z.object({
-        isCarried: z.boolean().describe('Whether the connector takes the message.'),
+        isCarried: z.boolean().describe('Whether the connector would forward the message.'),
         result: JSON_VALUE.optional().describe('What the sink would be sent.'),
       }),
     },

@@ -245,7 +245,7 @@ export class ConnectorSupervisor {
   async #lose(owned: Ownership): Promise<void> {
     if (this.#owned !== owned) return
     this.#owned = undefined
-    this.#log('info', 'a connector does not run on this node any more')
+    this.#log('info', 'a connector no longer runs on this node')
     await owned.run.stop()
   }
 

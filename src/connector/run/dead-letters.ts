@@ -2,7 +2,7 @@
 // Stores rejected records in the topic '$dlq/NAME', with their original payload and properties plus these user properties:
 //
 //   dlq-reason, dlq-topic, dlq-id, dlq-time, dlq-qos, dlq-retain      why it was refused, and the record as it was
-//   dlq-id, dlq-carried                                               the target has taken it after all: nothing of this id is a dead letter any more
+//   dlq-id, dlq-carried                                               the sink accepted it later, which cancels the dead letters with this id
 //
 // The topic alone determines which dead letters remain. A crash between a replay and its marker causes one duplicate.
 import type { Counter } from '#base/port/metrics'

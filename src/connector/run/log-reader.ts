@@ -110,7 +110,7 @@ export class LogReader {
       while (await this.#readRound()) if (this.#isStopped) break
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      this.#logger.log('warn', 'a connector can not read a log, trying again', { connector: this.#name, reason: messageOf(error) })
+      this.#logger.log('warn', 'a connector cannot read a log, retrying', { connector: this.#name, reason: messageOf(error) })
       waitMs = RETRY_MS
     }
     this.#isReading = false

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Manages partition logs for protocols that address logs directly, such as Kafka. Appends and reads go through EngineClient.
+// A packed record is a producer's batch, stored as one record in its protocol's format. It takes one position (offset) per message.
 import type { Sliced } from '#base/async/slicer'
 import type { RecordBatch } from '../record/record-batch.ts'
 import type { LogId, PartitionName, Position } from './engine-client.ts'

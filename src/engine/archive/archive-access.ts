@@ -86,7 +86,7 @@ export class ArchiveAccess {
       return result
     } catch (error) {
       if (!isPlatformError(error) || isObjectError(error)) throw error
-      if (this.#isStopping()) throw new PlatformError(ERROR_CODES.stopping, `archive '${name}' is not used any more: this node is stopping`)
+      if (this.#isStopping()) throw new PlatformError(ERROR_CODES.stopping, `archive '${name}' is closed: this node is stopping`)
       const lastMs = this.#clock.realtime()
       const known = this.#failures.get(key)
       this.failureCount++
@@ -96,7 +96,7 @@ export class ArchiveAccess {
     }
   }
 
-  /** Rejects with notReady when the archive fails, and with dataDamaged when the pack is missing or damaged. */
+  /** Rejects with notReady when the archive fails, and with dataDamaged when the pack is missing or corrupt. */
   async read<Result>(log: LogId, series: Series, pack: Pack, call: (located: LocatedPack) => Promise<Result>): Promise<Result> {
     try {
       const result = await this.use(series.archive, 'reading', ({ store }) => call({ store, pack }))
@@ -112,7 +112,7 @@ export class ArchiveAccess {
       const corrupt = { log, series, revision: series.progress.revision, pack, reason }
       if (!this.#corruptPacks.has(pack.name) && this.#corruptPacks.size < CORRUPT_PACKS_MAX) {
         this.#corruptPacks.set(pack.name, corrupt)
-        this.#logger.log('error', 'a pack is missing or damaged', { archive: series.archive, pack: pack.name, reason })
+        this.#logger.log('error', 'a pack is missing or corrupt', { archive: series.archive, pack: pack.name, reason })
       }
       throw new PlatformError(ERROR_CODES.dataDamaged, describeCorruption(corrupt), { cause: error })
     }

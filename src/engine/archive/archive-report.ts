@@ -21,7 +21,7 @@ export interface ArchiveReport {
   /** Unarchived bytes in those logs, counting at most one pack per log. */
   readonly waitingBytes: number
   readonly failures: readonly ArchiveFailure[]
-  /** Names of the packs that this node has found missing or damaged. */
+  /** Names of the packs that this node has found missing or corrupt. */
   readonly damaged: readonly string[]
 }
 
@@ -80,7 +80,7 @@ export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: ()
   each('robustmq_archive_waiting_seconds', 'Age of the oldest unarchived message in a log led by this node.', ({ waitingSinceMs }) =>
     waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000,
   )
-  metrics.gauge('robustmq_archive_damaged_packs', 'Packs that this node has found missing or damaged.', () =>
+  metrics.gauge('robustmq_archive_damaged_packs', 'Packs that this node has found missing or corrupt.', () =>
     report().reduce((sum, { damaged: corrupt }) => sum + corrupt.length, 0),
   )
   metrics.gauge('robustmq_archive_written_packs_total', 'Packs that this node has added to archives.', () => counts.written.packs)

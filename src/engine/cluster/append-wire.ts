@@ -2,9 +2,10 @@
 // Wire format of appends between a node and a log's leader.
 //
 //   request := log u32 | boot u64 | number u64 | lowest u64 | record batch
-//   answer  := log u32 | number u64 | kind u8 | position u64                    the position is 0 but for 'appended'
+//   reply   := log u32 | number u64 | kind u8 | position u64                    the position is 0 unless kind is 'appended'
 //
-// A frame holds one request or any number of answers. Integers are big-endian. The connection identifies the writer.
+// A frame holds one request or any number of replies. Integers are big-endian. The connection identifies the writer.
+// `boot`, `number` and `lowest` are its incarnation, the batch's sequence number and its oldest pending one (see `AppendNumber`).
 
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { type Gathered, withHeaderSpace } from '#base/binary/gathered'

@@ -15,10 +15,11 @@ import { type LogReads, type LogSearches, serveReads, serveSearches } from './re
 
 export const RETAINED_CALL = 'retainedUpTo'
 
+/** This node's logs, as the RPC service uses them. Appends, fences and barriers succeed only on a log's leader. */
 export interface LedLogs {
   /** Undefined when there is no such log. */
   replicaOf(log: LogId): LocalReplica | undefined
-  /** Rejects with notLeader on a follower. */
+  /** Waits until the retained messages before `position` are in the metadata. Rejects with notLeader on a follower. */
   retainedUpTo(log: LogId, position: Position): Promise<void>
   /** Undefined on a node that keeps no records. */
   readonly reads: LogReads | undefined

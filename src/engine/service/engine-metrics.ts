@@ -74,7 +74,7 @@ export interface CorruptionGauges {
 }
 
 export function registerCorruptionGauges(metrics: Metrics, gauges: CorruptionGauges): void {
-  metrics.gauge('robustmq_engine_damaged_ranges', 'Ranges of stored records found damaged, which are not served.', () => gauges.ranges())
+  metrics.gauge('robustmq_engine_damaged_ranges', 'Corrupt ranges of stored records, which are not served.', () => gauges.ranges())
   metrics.gauge('robustmq_engine_damaged_places', 'Corrupt regions found in log files and stored values.', () => gauges.places())
   metrics.gauge('robustmq_engine_blocked_readers', 'Sessions and shared subscriptions blocked by a corrupt record.', () => gauges.blocked())
 }

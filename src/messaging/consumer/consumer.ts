@@ -148,7 +148,7 @@ export class Consumer {
     this.#readBehind()
   }
 
-  /** Nothing is offered any more; positions stay readable. */
+  /** Stops delivery; positions stay readable. */
   close(): void {
     if (!this.#closed) for (const { log } of this.#behind) this.#sink.lagTracker?.remove(log)
     this.#closedAt ??= new Map([...this.#progress.keys()].map((log) => [log, this.#liveUpTo(log)]))

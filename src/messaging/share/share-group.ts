@@ -32,7 +32,7 @@ export interface ShareMember {
   /** The member's in-flight records of a group. Required in a cluster. */
   holds?(group: number): readonly HeldRecord[]
   /** The session has rejoined over another connection, possibly before this member's node is known to have failed. */
-  replacedBy?(addMember: ShareMember): void
+  replacedBy?(successor: ShareMember): void
   /** Sends a record; returns false under backpressure. A QoS 1 or 2 delivery must be finished under `group`, possibly synchronously. */
   offer(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor, group: number): boolean
 }
@@ -232,12 +232,12 @@ export class ShareGroup implements ShareSink, JoinedGroup {
   addMember(member: ShareMember, target: Target): void {
     this.#offline.delete(member.uid)
     if (member.epoch !== undefined) this.#epochs.set(member.uid, member.epoch)
-    const addMember = { member, target }
+    const membership = { member, target }
     const at = this.#members.findIndex((other) => other.member.uid === member.uid)
     const before = this.#members[at]?.member
     if (before === undefined) this.#services.connectedMembers.count++
     else if (before !== member) before.replacedBy?.(member)
-    this.#members = at < 0 ? this.#withMember(addMember) : this.#members.with(at, addMember)
+    this.#members = at < 0 ? this.#withMember(membership) : this.#members.with(at, membership)
     this.#recount()
     this.resume()
   }
@@ -262,9 +262,9 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     this.#consumer?.resume()
   }
 
-  #withMember(addMember: MemberEntry): readonly MemberEntry[] {
-    const at = this.#policy.isLocalFirst === true && addMember.member.isRemote !== true ? this.#localCount : this.#members.length
-    return this.#members.toSpliced(at, 0, addMember)
+  #withMember(membership: MemberEntry): readonly MemberEntry[] {
+    const at = this.#policy.isLocalFirst === true && membership.member.isRemote !== true ? this.#localCount : this.#members.length
+    return this.#members.toSpliced(at, 0, membership)
   }
 
   #detachMember(uid: number): void {

@@ -284,7 +284,7 @@ export class RaftCore {
     }
   }
 
-  /** Appends a command to the log of the leader. `data` must not change any more. */
+  /** Appends a command to the log of the leader. `data` must not be modified afterwards. */
   propose(data: Buffer): ProposeOutcome {
     if (this.role !== 'leader') return NOT_LEADER
     if (this.isTransferring) return TRANSFERRING

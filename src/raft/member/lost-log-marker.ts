@@ -32,7 +32,7 @@ export function stepOrCrash(core: RaftCore, message: Message, { id, node, onReje
     if (!(error instanceof LogLost)) throw error
     const { acknowledged, found } = error
     const text =
-      `raft group ${id}: node ${node} had acknowledged the log up to entry ${acknowledged}, and does not hold that any more (its log ends at entry ` +
+      `raft group ${id}: node ${node} had acknowledged the log up to entry ${acknowledged}, but no longer has that entry (its log ends at entry ` +
       `${found}): its disk has lost it, or an earlier copy has taken its place. ${remedyFor(node)}`
     crash(new PlatformError(ERROR_CODES.dataDamaged, text, { detail: { group: id, acknowledged, found }, cause: error }))
     return false

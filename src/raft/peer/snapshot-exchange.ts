@@ -27,7 +27,7 @@ const UNTHROTTLED_BYTES = 256 * 1024
 export interface SnapshotGroup {
   readonly id: GroupId
   readonly machine: StateMachine
-  /** The offer that goes with a snapshot of the state at `index`; undefined when this replica does not lead any more. */
+  /** The offer that goes with a snapshot of the state at `index`; undefined when this replica is no longer the leader. */
   offer(to: NodeId, index: LogIndex): SnapshotOffer | undefined
   /** Reports the index that the peer installed, or undefined after a failure. */
   snapshotDone(to: NodeId, index: LogIndex | undefined): void
@@ -109,7 +109,7 @@ export class SnapshotExchange {
       await group.offered(offer)
       throw new Error('the snapshot is not needed')
     }
-    if (this.#receiving.has(id) || this.#receiving.size >= RECEIVES_MAX) throw new Error('too many snapshots at once')
+    if (this.#receiving.has(id) || this.#receiving.size >= RECEIVES_MAX) throw new Error('too many concurrent snapshots')
     this.#receiving.add(id)
     try {
       this.#logger.log('info', 'receiving a snapshot', { group: id, from, index: offer.start.index })

@@ -142,7 +142,7 @@ export class GrpcPool {
     const beforeMs = this.#loggedAtMs.get(to)
     if (beforeMs !== undefined && nowMs - beforeMs < FAILURE_LOG_INTERVAL_MS) return
     this.#loggedAtMs.set(to, nowMs)
-    logger.log('warn', 'cannot talk to another node', { node: to, address: this.#addresses.get(to), reason: error.message })
+    logger.log('warn', 'cannot communicate with another node', { node: to, address: this.#addresses.get(to), reason: error.message })
   }
 
   close(): void {

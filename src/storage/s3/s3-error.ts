@@ -25,7 +25,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ['ExpiredToken', 'session_token has expired'],
   ['InvalidToken', 'session_token does not match access_key'],
   ['AccessDenied', 'the key needs the permission PutObject, and for an archive also GetObject, DeleteObject and ListBucket'],
-  ['InvalidObjectState', 'the object was moved to a storage class that cannot be read at once, such as Glacier'],
+  ['InvalidObjectState', 'the object was moved to a storage class that must be restored before reading, such as Glacier'],
 ])
 
 /** Corruption or a timeout in transit, a conflicting request, or a full bucket. */

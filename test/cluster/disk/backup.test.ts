@@ -98,7 +98,7 @@ test('a backup of a node under load has all that was acknowledged; one that is n
       assert.match(stderr, problem)
       assert.deepEqual(readdirSync(directory), [])
     }
-    await Promise.all([refused('cut', /the backup is cut short/), refused('changed', /the backup is damaged at byte/)])
+    await Promise.all([refused('cut', /the backup is cut short/), refused('changed', /the backup is corrupt at byte/)])
   })
 
   const directory = temporaryDirectory(context)

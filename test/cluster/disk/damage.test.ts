@@ -109,7 +109,7 @@ async function reactionOf(server: ServerProcess): Promise<'ends' | 'quarantines'
   const ended = server.exited.then(() => true)
   for (const endMs = performance.now() + REACTION_MS_MAX; performance.now() < endMs; ) {
     const { status, text } = await fetchText(server, '/health/ready').catch(() => ({ status: 0, text: '' }))
-    if (status === 200 && text.includes('are damaged and not served')) return 'quarantines'
+    if (status === 200 && text.includes('are corrupt and not served')) return 'quarantines'
     if (await Promise.race([ended, pause(20, false)])) return 'ends'
   }
   return 'none'

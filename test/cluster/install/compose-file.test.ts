@@ -18,7 +18,7 @@ test('the three services form a cluster, whichever is there first, and find one 
   for (const [index, name] of names.entries()) {
     hosts.join(name, `10.213.0.${index + 1}`)
     processes.push(await containers.start(name))
-    if (index === 0) await processes[0]?.untilWritten('cannot talk to another node')
+    if (index === 0) await processes[0]?.untilWritten('cannot communicate with another node')
   }
   await Promise.all(processes.map((process) => process.untilReady()))
   for (const name of names) containers.checkHealth(name)

@@ -34,7 +34,7 @@ test('three pods form a cluster, though their names come late and are still thos
       })
     }),
   )
-  await Promise.all(pods.map((pod) => pod.untilWritten('cannot talk to another node')))
+  await Promise.all(pods.map((pod) => pod.untilWritten('cannot communicate with another node')))
   for (const [index, name] of names.entries()) hosts.addName(name, `${name}.${nodes.spec?.serviceName}`, `10.213.0.${index + 101}`)
   await Promise.all(pods.map((pod) => pod.untilReady()))
   for (const pod of pods) assert.equal(await pod.stop(), 0)

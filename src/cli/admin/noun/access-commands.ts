@@ -68,7 +68,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
       option('retain', 'body.retain', 'Only retained messages'),
       option('no-retain', 'body.retain', 'Only messages that are not retained', 'no'),
     ],
-    done: 'rule {name} is in force',
+    done: 'rule {name} is in effect',
   }),
   command('rules delete', 'DELETE /rules/{name}', 'Delete an ACL rule', {
     operands: [operand('NAME', 'path.name', 'Name of the rule')],

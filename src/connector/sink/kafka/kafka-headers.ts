@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// The properties of a message as the headers of a Kafka record, and back.
+// Converts between MQTT message properties and Kafka record headers.
 import type { IHeaders } from 'kafkajs'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PROPERTY_BYTES_MAX, PROPERTY_HEADER, propertyText, utf8Text } from '#contract/record/property-headers'
 import type { SinkRecord } from '../sink.ts'
 
 export const HEADER = Object.freeze({ id: 'robustmq-id', topic: 'mqtt.topic', ...PROPERTY_HEADER })
-const OWN_NAMES: readonly string[] = Object.values(HEADER)
+const RESERVED_NAMES: readonly string[] = Object.values(HEADER)
 
 export type Header = readonly [name: string, value: string | Buffer]
 
-/** A user property that has the name of one of the other headers is left out: a publisher must not choose its id or its topic. */
-export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, further: readonly Header[]): readonly Header[] {
+/** Drops extra headers that use a reserved name, so that a publisher cannot spoof the id or topic. */
+export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, extra: readonly Header[]): readonly Header[] {
   const { isText, contentType, responseTopic, correlationData } = properties
   const own: readonly (readonly [string, string | Buffer | undefined])[] = [
     [HEADER.id, id],
@@ -23,7 +23,7 @@ export function headersOf({ id, topic, qos, retain, properties }: SinkRecord, fu
     [HEADER.responseTopic, responseTopic],
     [HEADER.correlationData, correlationData],
   ]
-  return [...further.filter(([name]) => !OWN_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
+  return [...extra.filter(([name]) => !RESERVED_NAMES.includes(name)), ...own.filter((header): header is Header => header[1] !== undefined)]
 }
 
 /** Omits headers that MQTT cannot represent. `metadata` is appended as user properties. */
@@ -31,7 +31,7 @@ export function propertiesOf(headers: IHeaders, payload: Buffer, metadata: reado
   const userProperties: (readonly [string, string])[] = []
   const found: { -readonly [Name in keyof MessageProperties]: MessageProperties[Name] } = { userProperties }
   for (const [name, values] of Object.entries(headers)) {
-    // Templates take the first property of a name: a header must not pass for the key.
+    // Templates take the first property of a name: a header must not shadow `kafka.key`.
     if (propertyText(Buffer.from(name)) === undefined || name.startsWith('kafka.')) continue
     for (const value of [values].flat()) {
       if (!Buffer.isBuffer(value)) continue

@@ -270,7 +270,7 @@ export class Scrubber {
     )
     for (const { from, to, topics } of ranges) {
       if (known.some((range) => range.from === from && range.to === to)) continue
-      const remedy = 'restore them from a copy, or remove the damaged range'
+      const remedy = 'restore them from a copy, or remove the corrupt range'
       this.#ports.logger.log('error', 'stored records are corrupt and are not served', { log, from, to, topics: topics.join(' '), remedy })
     }
   }

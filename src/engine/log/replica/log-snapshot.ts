@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Raft snapshots of a stored log: its key-value pairs without the log prefix, starting with the state.
 //
-// A rocksdb log sends all pairs. A segment log keeps its records in the Raft log, so its snapshot is dated just before the first entry
+// A rocksdb log sends all pairs. A segment log keeps its records in the Raft log, so its snapshot has the index just before the first entry
 // with records; the receiver gets the later entries through Raft and rebuilds the index. That snapshot also carries the relocated
 // records and the current tables, over which older entries can safely be replayed (state/replicated-table.ts).
 
@@ -29,7 +29,7 @@ export const LOG_SNAPSHOT_FORMAT = 1
 
 const CHUNKS_STEP = 1000
 
-/** Where the snapshot of a log of type segment ends. */
+/** The Raft index and log position at which a segment log's snapshot ends. */
 interface Base {
   readonly index: number
   readonly end: Position
@@ -37,7 +37,7 @@ interface Base {
   readonly movedBytes: number
 }
 
-/** The log must have been persisted. */
+/** Opens a streaming snapshot, which the caller must close. The log must have been persisted. */
 export async function takeLogSnapshot(kv: Kv, log: StoredLog, tables: TableSet, content: SnapshotContent): Promise<StateSnapshot> {
   const base = content === 'segment' ? await baseOf(log) : undefined
   const isTablesOnly = content === 'tables' || content === 'names'

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Searches local logs, for this node and for peers with partial replicas.
+// Finds positions in local logs by timestamp or topic filter, for this node and for peers with partial replicas.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's proxy for a shared subscription, whichever broker dispatches it. It tracks the records that local members hold and reports
-// them to each new owner.
+// A node's proxy for a shared subscription, whichever broker dispatches it. One broker owns the group and runs its dispatcher,
+// which assigns records to members. The proxy tracks which records local members hold (unacknowledged) or have finished, and reports
+// them to the new owner after a failover.
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -60,7 +61,7 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   readonly epoch = 0
   /** Subscribe operations in progress. */
   pins = 0
-  /** Whether this node pins the group at its dispatcher. */
+  /** Whether this node keeps the group open at its dispatcher. */
   isPinned = false
   readonly #deps: ClusterGroupDeps
   #dispatcher: Dispatcher | undefined
@@ -127,7 +128,7 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
     this.#queuedSessionRecords = []
     this.#queuedEpochs.clear()
     for (const call of calls) call(dispatcher)
-    for (const addMember of this.#memberships.values()) dispatcher.addMember(addMember, addMember.member.holds(this.number))
+    for (const membership of this.#memberships.values()) dispatcher.addMember(membership, membership.member.holds(this.number))
     dispatcher.synced()
   }
 
@@ -163,7 +164,7 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
     this.#dispatcher?.unpin()
   }
 
-  /** Detaches for good, so that losing the dispatcher starts no new search. */
+  /** Detaches permanently, so that losing the dispatcher starts no new search. */
   drop(): void {
     this.#dispatcher?.detach([])
     this.#dispatcher = undefined
@@ -230,17 +231,17 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   // ---- members
 
   addMember(member: SessionMember, target: Target): void {
-    let addMember = this.#memberships.get(member.uid)
-    if (addMember === undefined) {
-      addMember = { number: this.#deps.nextMemberNumber(), member, target, qosMax: target.qos, waiting: [] }
-      this.#memberships.set(member.uid, addMember)
-      this.#byNumber.set(addMember.number, addMember)
+    let membership = this.#memberships.get(member.uid)
+    if (membership === undefined) {
+      membership = { number: this.#deps.nextMemberNumber(), member, target, qosMax: target.qos, waiting: [] }
+      this.#memberships.set(member.uid, membership)
+      this.#byNumber.set(membership.number, membership)
       this.#deps.connectedMembers.count++
     }
-    addMember.target = target
-    addMember.qosMax = Math.max(addMember.qosMax, target.qos)
+    membership.target = target
+    membership.qosMax = Math.max(membership.qosMax, target.qos)
     // Without a dispatcher, `attach` adds the member later.
-    this.#dispatcher?.addMember(addMember, member.holds(this.number))
+    this.#dispatcher?.addMember(membership, member.holds(this.number))
   }
 
   markOffline(uid: number, qos: number): void {
@@ -258,48 +259,48 @@ export class ClusterGroup implements JoinedGroup, DispatchReceiver {
   }
 
   #detachMember(uid: number): void {
-    const addMember = this.#memberships.get(uid)
-    if (addMember === undefined) return
+    const membership = this.#memberships.get(uid)
+    if (membership === undefined) return
     this.#memberships.delete(uid)
-    this.#byNumber.delete(addMember.number)
-    this.#waiting.delete(addMember)
+    this.#byNumber.delete(membership.number)
+    this.#waiting.delete(membership)
     this.#deps.connectedMembers.count--
-    const held = addMember.member.holds(this.number)
+    const held = membership.member.holds(this.number)
     for (const { log, position } of held) this.#unsubscribed.add(`${log} ${position}`)
-    this.#dispatcher?.detachMember(addMember, held)
+    this.#dispatcher?.detachMember(membership, held)
   }
 
   // ---- records
 
   deliver(number: number, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
-    const addMember = this.#byNumber.get(number)
-    if (addMember === undefined) return
-    if (addMember.waiting.length === 0 || cursor.qos === 0) {
-      if (this.#offer(addMember, log, batch, cursor)) return
-      if (Math.min(cursor.qos, addMember.target.qos) === 0) {
+    const membership = this.#byNumber.get(number)
+    if (membership === undefined) return
+    if (membership.waiting.length === 0 || cursor.qos === 0) {
+      if (this.#offer(membership, log, batch, cursor)) return
+      if (Math.min(cursor.qos, membership.target.qos) === 0) {
         this.#deps.dropped(this.shared, batch.topics[cursor.topic] as string)
-        if (cursor.qos > 0 && addMember.qosMax > 0) this.finish(log, cursor.position)
+        if (cursor.qos > 0 && membership.qosMax > 0) this.finish(log, cursor.position)
         return
       }
     }
-    addMember.waiting.push({ log, position: cursor.position, batch: copyRecord(batch, cursor) })
-    this.#waiting.add(addMember)
+    membership.waiting.push({ log, position: cursor.position, batch: copyRecord(batch, cursor) })
+    this.#waiting.add(membership)
   }
 
   /** Call when a member has capacity again. */
   resume(): void {
     this.#dispatcher?.resume()
-    for (const addMember of this.#waiting) {
+    for (const membership of this.#waiting) {
       const record = new RecordCursor()
       let sent = 0
-      for (; sent < addMember.waiting.length; sent++) {
-        const { log, batch } = addMember.waiting[sent] as QueuedRecord
+      for (; sent < membership.waiting.length; sent++) {
+        const { log, batch } = membership.waiting[sent] as QueuedRecord
         record.reset(batch)
         record.next()
-        if (!this.#offer(addMember, log, batch, record)) break
+        if (!this.#offer(membership, log, batch, record)) break
       }
-      addMember.waiting.splice(0, sent)
-      if (addMember.waiting.length === 0) this.#waiting.delete(addMember)
+      membership.waiting.splice(0, sent)
+      if (membership.waiting.length === 0) this.#waiting.delete(membership)
     }
   }
 

@@ -23,9 +23,9 @@ export interface Dispatcher {
   /** Whether this node owns the group. */
   readonly isLocal: boolean
   /** Adds a connected member, or updates its subscription. */
-  addMember(addMember: Membership, held: readonly HeldRecord[]): void
+  addMember(membership: Membership, held: readonly HeldRecord[]): void
   /** Stops dispatching to a member. `held` lists the records it has sent but not finished. */
-  detachMember(addMember: Membership, held: readonly HeldRecord[]): void
+  detachMember(membership: Membership, held: readonly HeldRecord[]): void
   markOffline(uid: number, qos: number): void
   leave(uid: number): void
   finish(log: LogId, position: Position): void

@@ -20,17 +20,17 @@ export type FoundTopics = Pick<KafkaTopics, 'byName' | 'byId' | 'upToDate'>
 export class PartitionLookup {
   readonly #slicer: Slicer
   readonly #topics: FoundTopics
-  readonly #standing: Pick<ClusterLiveness, 'hasMetadata'> | undefined
+  readonly #liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
 
   constructor(topics: FoundTopics, liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined, slicer: Slicer) {
     this.#slicer = slicer
     this.#topics = topics
-    this.#standing = liveness
+    this.#liveness = liveness
   }
 
   /** Whether this node has lost the meta service and may serve stale data. */
   get isCutOff(): boolean {
-    return this.#standing?.hasMetadata === false
+    return this.#liveness?.hasMetadata === false
   }
 
   /** Maps each requested partition through `found` or `refused`, in request order. */

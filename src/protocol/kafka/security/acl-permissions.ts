@@ -89,7 +89,7 @@ export class AclPermissions implements KafkaPermissions {
 
   #deny(action: 'publish' | 'subscribe', what: string, fields: Readonly<Record<string, string | undefined>>): false {
     this.#security.metrics.denied[action].add(1)
-    this.#caller.refused(`a Kafka request is refused: the rules do not let its client ${what}`, fields)
+    this.#caller.refused(`a Kafka request is refused: the ACL rules do not let its client ${what}`, fields)
     return false
   }
 }

@@ -44,7 +44,7 @@ export class OrphanLogs {
       this.#isWanted = false
       await this.#sweepOnce().catch((error: unknown) => {
         if (!isPlatformError(error)) throw error
-        if (!this.#isStopped) this.#logger.log('warn', 'logs of removed topics stay for now', { error: error.message })
+        if (!this.#isStopped) this.#logger.log('warn', 'the logs of removed topics could not be deleted yet', { error: error.message })
       })
     } while (this.#isWanted)
     this.#sweeping = undefined

@@ -33,7 +33,7 @@ interface Change {
 }
 
 const READ_DEADLINE_MS = 3_000
-/** With room for name and id. */
+/** Leaves space for the name and id. */
 const CHANGES_PER_COMMIT = Math.floor(KV_LIMITS.transactionBytesMax / (SETTINGS_LENGTH_MAX + 1024))
 const WAITING_MAX = 20_000
 /** Each failed attempt means that another node has succeeded. */

@@ -137,7 +137,7 @@ const recordAttributes = (qos: number, retain: boolean, expires: boolean, header
 function denyPublish(session: SessionCore, publish: PublishView, topic: string): number {
   const { security } = session.context
   security.metrics.denied.publish.add(1)
-  logRefusedMessage(session, 'a message is refused: the rules do not let the client publish to its topic', topic)
+  logRefusedMessage(session, 'a message is refused: the ACL rules do not let the client publish to its topic', topic)
   const { hasReasonCodes } = session.link
   if (!hasReasonCodes && security.disconnectsDenied) return REASON.notAuthorized
   // In 3.x an acknowledgement is the only way to keep the client from sending the message again for ever.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retained feeds of a session's new subscriptions. In a persistent session, an unfinished feed continues on the next connection.
+// Delivers retained messages to a session's new subscriptions, with one `RetainedFeed` per subscription.
+// In a persistent session, an unfinished feed continues on the next connection.
 import { LazyMap } from '#base/collection/lazy-map'
 import { slicesOf } from '#base/collection/slices'
 import type { Subscription } from '#contract/record/session'
@@ -32,7 +33,7 @@ export class SessionFeeds {
     this.#owner = owner
   }
 
-  /** Call it in the turn in which their subscriptions become live. They send nothing until they are queued. */
+  /** Registers feeds, which send nothing until queued. Call in the event-loop turn in which their subscriptions become live. */
   add(feeds: readonly RetainedFeed[]): void {
     for (const feed of feeds) {
       this.#touched ??= new TouchedTopics()
@@ -96,7 +97,7 @@ export class SessionFeeds {
     if (this.#queue === undefined && this.#feeds.size === 0) this.#touched = undefined
   }
 
-  /** False when the session cannot be written any more. */
+  /** False when the session was fenced or the write failed. */
   async #save(subscriptions: readonly Subscription[]): Promise<boolean> {
     const { tenant, clientId } = this.#owner.record
     const { meta, durableLogs } = this.#context

@@ -21,7 +21,7 @@ export function reauthorizeSession(session: SessionCore): void {
   else {
     const lost = deniedFilter(session)
     if (lost !== undefined)
-      disconnect(session, REASON.notAuthorized, 'a client is disconnected: the rules do not allow one of its subscriptions', lost)
+      disconnect(session, REASON.notAuthorized, 'a client is disconnected: the ACL rules do not allow one of its subscriptions', lost)
   }
 }
 
@@ -42,7 +42,7 @@ function disconnect({ context, access, link }: SessionCore, reasonCode: number, 
 /** Logs a subscription that the ACL denied. */
 export function logDeniedSubscription({ context, access }: SessionCore, filter: string): void {
   const { clientId, userName, address } = access.principal
-  context.refusals.refused({ clientId, address }, 'a subscription is refused: the rules do not allow the filter', {
+  context.refusals.refused({ clientId, address }, 'a subscription is refused: the ACL rules do not allow the filter', {
     user: userName,
     filter,
   })

@@ -50,7 +50,7 @@ export function isNodeFull({ context, access }: SessionCore, filter: string): bo
   metrics.limits[isFull ? 'subscriptions_total' : 'heap'].add(1)
   const reason = isFull
     ? 'the node has as many as it may have (mqtt.subscriptions_total_max)'
-    : 'the heap has no room for it (--max-old-space-size)'
+    : 'not enough heap memory (--max-old-space-size)'
   refusals.refused(access.principal, `a subscription is refused: ${reason}`)
   return true
 }

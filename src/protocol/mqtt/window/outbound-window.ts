@@ -62,7 +62,7 @@ export class OutboundWindow {
 
   /** Adds a message and returns an unused packet id for it. `group` is its shared subscription's number, or 0. */
   push(log: LogId, position: Position, qos: 1 | 2, group = 0, retained = false): number {
-    assert(!this.full, 'a message is sent only when the window has room')
+    assert(!this.full, 'a message is sent only when the window has capacity')
     let packetId = this.#lastPacketId
     do packetId = nextPacketId(packetId)
     while (this.#find(packetId) !== -1)

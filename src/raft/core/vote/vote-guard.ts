@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Restricts the vote of a replica that may have lost acknowledged entries, for example with a torn tail. Its own log then no longer proves that a candidate has
-// every committed entry, so it compares the candidate with the logs of all other voters, which it learns from their pre-vote requests. A voter that stays away
+// every committed entry, so it compares the candidate with the logs of all other voters, which it learns from their pre-vote requests. A voter that stays offline
 // delays the election by the grace period at most (D-062).
 import type { LogIndex, NodeId, Term } from '../message.ts'
 

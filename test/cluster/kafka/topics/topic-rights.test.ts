@@ -139,7 +139,7 @@ test('rights of Kafka clients', async (context) => {
     assert.equal(await allowed((name) => ann.call(DELETE_RECORDS, { topics: [{ name, partitions: [{ index: 0, offset: 0 }] }] })), 'own')
     assert.equal(await allowed((_, id) => ann.call(DELETE_TOPICS, { topics: [{ id }] })), 'own')
     assert.ok(has(await ann.call(OFFSET_COMMIT, commitOf('billing', 'in')), 30))
-    await server.untilWritten('the rules do not let its client use the consumer group')
+    await server.untilWritten('the ACL rules do not let its client use the consumer group')
   })
 
   await context.test('what a producer without acknowledgements sends before it closes is stored', async () => {

@@ -142,7 +142,7 @@ test('a snapshot with a changed byte is passed over for the one before', async (
   bytes.write('S', bytes.indexOf('second'))
   const { newest, damage } = await bucket.choose()
   assert.deepEqual(newest?.visitor.all, ['first'])
-  assert.match(damage.join(), /^a\/snapshots\/0+2-.* is damaged/)
+  assert.match(damage.join(), /^a\/snapshots\/0+2-.* is corrupt/)
 })
 
 test('a restored cluster is preferred to the old one, unless that has gone on; nobody removes snapshots of another', async () => {

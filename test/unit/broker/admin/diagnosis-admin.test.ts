@@ -59,7 +59,7 @@ it('sees a client that does not acknowledge what it has got', async () => {
   await client.subscribeAsync('jobs', { qos: 1 })
   const publisher = await node.connect('publisher')
   for (let at = 0; at < 5; at++) await publisher.publishAsync('jobs', String(at), { qos: 1 })
-  assert.match(await causeOf('stuck', 'jobs'), /^window-full: .*has got 2 messages/)
+  assert.match(await causeOf('stuck', 'jobs'), /^window-full: .*is full with 2 messages/)
 })
 
 it('remembers that the session of a client has expired, also when the client is back without its subscriptions', async () => {

@@ -67,7 +67,7 @@ export const BOUND_LENGTH_MAX = 256
 export const boundOf = (topic: string): string => topic.slice(0, BOUND_LENGTH_MAX)
 
 export const corruptPack = (name: string, what: string): PlatformError =>
-  new PlatformError(ERROR_CODES.dataDamaged, `the pack ${name} is damaged: ${what}`, { detail: { object: name } })
+  new PlatformError(ERROR_CODES.dataDamaged, `the pack ${name} is corrupt: ${what}`, { detail: { object: name } })
 
 /** Maps columns and bands to piece indexes. */
 export class PieceNumbers {

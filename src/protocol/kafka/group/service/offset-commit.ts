@@ -55,17 +55,17 @@ async function commitAfter(
 
 async function commit(deps: GroupDeps, group: LoadedGroup, request: Request, caller: Caller): Promise<Response> {
   const committedAtMs = deps.ports.clock.realtime()
-  let room = deps.coordinator.freeBytes
+  let freeBytes = deps.coordinator.freeBytes
   const put = (topic: KafkaTopic | undefined, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
     const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs }
     if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) return KAFKA_ERROR.offsetMetadataTooLarge
     const growth = group.offsets.growthBy(topic.id, index, committed)
-    if (growth > 0 && growth > room) {
+    if (growth > 0 && growth > freeBytes) {
       logRejection(caller, group.id, KAFKA_ERROR.invalidCommitOffsetSize)
       return KAFKA_ERROR.invalidCommitOffsetSize
     }
-    room -= growth
+    freeBytes -= growth
     group.offsets.set(topic.id, index, committed)
     return KAFKA_ERROR.none
   }

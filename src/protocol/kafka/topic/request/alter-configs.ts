@@ -72,9 +72,12 @@ async function alterAll(
 ) {
   const alter = async ({ type, name, changes }: Alteration): Promise<unknown> => {
     if (changes instanceof Refusal) return changes
-    if (type === RESOURCE.broker) return checkBrokerHas(deps, caller, name, changes)
+    if (type === RESOURCE.broker) return rejectBrokerChanges(deps, caller, name, changes)
     if (type === RESOURCE.group)
-      return new Refusal(KAFKA_ERROR.policyViolation, 'Groups are set in the configuration of RobustMQ, section [kafka].')
+      return new Refusal(
+        KAFKA_ERROR.policyViolation,
+        'Group configs are read-only. Set them in the [kafka] section of the RobustMQ configuration.',
+      )
     if (type !== RESOURCE.topic) return unknownResource(type)
     return authorizeManage(caller.permissions, deps.topics, name) ?? (await deps.topics.changes.alter(name, changes, options))
   }
@@ -83,12 +86,15 @@ async function alterAll(
 }
 
 /** Broker configs are read-only, but no-op changes succeed so that declarative tools work. */
-function checkBrokerHas(deps: TopicDeps, caller: Caller, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
+function rejectBrokerChanges(deps: TopicDeps, caller: Caller, broker: string, changes: readonly SettingChange[]): Refusal | undefined {
   const settings = brokerSettings(deps, caller, broker)
   if (settings instanceof Refusal) return settings
-  const inForce = new Map([...settings, ...deps.settings.ofTopic({}, true)].map(({ name, value }) => [name, value]))
+  const effective = new Map([...settings, ...deps.settings.ofTopic({}, true)].map(({ name, value }) => [name, value]))
   const holds = ({ name, operation, value }: SettingChange): boolean =>
-    operation === 'delete' || (operation === 'set' && inForce.get(name) === value)
+    operation === 'delete' || (operation === 'set' && effective.get(name) === value)
   if (changes.every(holds)) return undefined
-  return new Refusal(KAFKA_ERROR.policyViolation, 'Brokers are set in the configuration of RobustMQ, sections [kafka] and [engine].')
+  return new Refusal(
+    KAFKA_ERROR.policyViolation,
+    'Broker configs are read-only. Set them in the [kafka] and [engine] sections of the RobustMQ configuration.',
+  )
 }

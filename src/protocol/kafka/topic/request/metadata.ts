@@ -134,7 +134,7 @@ async function resolveMissing(
     if (isById(wanted) || topics.byName(name) !== undefined || NEVER_AUTO_CREATED.has(name) || !caller.permissions.mayWrite(name)) return
     const outcome = await orTimeout(topics.changes.create({ name }, { hasQuota }))
     if (!(outcome instanceof Refusal) || outcome.error === KAFKA_ERROR.topicAlreadyExists) return
-    // The response has no room for the reason.
+    // The response has no field for the reason.
     caller.refused('a topic was not created', { topic: name, reason: outcome.message })
     errors.set(wanted, outcome.error === KAFKA_ERROR.requestTimedOut ? KAFKA_ERROR.leaderNotAvailable : outcome.error)
   }

@@ -169,7 +169,7 @@ export class PacketReader {
     if (this.#isAtPublish) this.resume()
   }
 
-  /** Stops for good and discards any remaining input. */
+  /** Stops permanently and discards any remaining input. */
   stop(): void {
     this.#state = STOPPED
     this.#dropCarry()

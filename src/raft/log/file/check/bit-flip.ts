@@ -6,7 +6,7 @@
 // n bits is mistaken for a flip with probability n / 2^32, which errs towards refusing to start rather than losing data. If the lost
 // range was all zeros except one bit, the caller decides by that bit's position.
 
-/** Castagnoli's polynomial, bits reversed, as in #base/crc32c. */
+/** Castagnoli's polynomial, bits reversed, as in #base/binary/crc32c. */
 const POLYNOMIAL = 0x82f63b78
 
 /** Whether flipping one bit of `length` bytes, or of the stored checksum itself, makes the checksum right. Both checksums are CRC-32C. */
