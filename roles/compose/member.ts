@@ -10,7 +10,7 @@ import type { Ports } from '#base/port/ports'
 import type { ClusterDeps, ProtocolFactory } from '#broker'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { NodeHealth } from '#contract/client/meta-admin-client'
-import { type BrokerIncarnations, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
+import { type BrokerIncarnations, type EngineService, NodeScrubber, ReplicaCounts, STORAGE_TYPES } from '#engine'
 import {
   ADMIN_SERVICE,
   type AddressBook,
@@ -40,7 +40,7 @@ import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMeta, dropLog, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
-import { composePlacement, type PlacedGroups, type Placement } from './placement.ts'
+import { composePlacement, composeRoutes, type PlacedGroups, type Placement } from './placement.ts'
 
 /** Deadline of a status or membership query to another node. */
 const QUERY_TIMEOUT_MS = 5_000
@@ -96,7 +96,8 @@ export function composeMember(
   const ports = { ...basePorts, clock }
   const { metaAddrs, nodeId, join, roles } = config
   const founders = metaAddrs.map(({ node }) => node).filter((node) => !join || node !== nodeId)
-  const { service, metadata, groups } = composeMeta(ports, config, host, founders, (group): boolean => roster.hasDutiesOf(group))
+  const groupRoutes = composeRoutes(config, host, founders)
+  const { service, metadata } = composeMeta(ports, config, host, founders, (group): boolean => roster.hasDutiesOf(group))
   const members = (): readonly number[] => membersOf(metadata.group)
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
@@ -112,8 +113,7 @@ export function composeMember(
   const own = { node: nodeId, boot: bootEpoch, server, client, supportsForwardingProbes: () => service.supportsForwardingProbes }
   const logHosts: Placement['logHosts'] = () => placement.logHosts()
   const options = { ...own, incarnations: incarnationsOf(service, controller), others, members: conf, logHosts, replicas, ...catalogue }
-  const stripes: RaftGroup[] = []
-  const shared = { founders, groups: stripes, options, copies: stores.copies, reserve: stores.reserve }
+  const shared = { founders, groups: [], options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const archiving = { ...archiveOptions(stores, config, service), fullNodes: (): readonly number[] => placement.fullNodes() }
   const engine = hasLogs(roles) ? composeEngine(ports, config, host, service, stores.segments, shared, archiving) : undefined
@@ -123,12 +123,12 @@ export function composeMember(
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
   const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, QUERY_TIMEOUT_MS).status()
-  const all = { meta: groups, stripes, logs: (): readonly RaftGroup[] => [...stripes, ...host.dynamicGroups()], statusOf }
+  const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf }
   const placed = { ...all, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, worker !== undefined)
   serveMembership(server, config, view, service, placed, placement)
   // Starts before the Raft host, because a removed node would wait there forever.
-  const removal = watchRemoval(ports, nodeId, placement, groups, { directory, client, liveness: controller })
+  const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const adminView = viewOf(view, host, messaging.connections)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
   const watched = { ...adminView, engineShortage: placement.engineShortage, components: [...messaging.components, ...backups.components] }
@@ -137,7 +137,7 @@ export function composeMember(
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
   const metaUsers = [...trust.late, ...admin.access, directory, time, controller, ...placement.late]
-  const starting = [service, ...metaUsers, ...messaging.components, roster]
+  const starting = [placement.routes, service, ...metaUsers, ...messaging.components, roster]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal]
   return [
     ...beforeQuorum,
@@ -149,6 +149,16 @@ export function composeMember(
     leadershipTransfer(host),
     ...(workers === undefined ? [] : [workers.component((ended) => removeDeadWorker(ended, controller, placement))]),
   ]
+}
+
+function localReplicas({ meta, engine }: Config, { replicas }: RaftHost): Pick<PlacedGroups, 'meta' | 'stripes' | 'logs'> {
+  const range = (first: number, length: number): readonly RaftGroup[] =>
+    Array.from({ length }, (_, at) => replicas.get(first + at) ?? []).flat()
+  return {
+    meta: () => [...range(GROUP.metadata, 1), ...range(GROUP.offset, meta.offsetGroups), ...range(GROUP.data, meta.dataGroups)],
+    stripes: () => range(GROUP.log, STORAGE_TYPES.length * engine.stripes),
+    logs: () => [...replicas.values()].filter(({ id }) => id >= GROUP.log),
+  }
 }
 
 /** What the broker needs of the cluster. `others` leaves out meta-only nodes, which take no part in messaging. */
@@ -205,7 +215,7 @@ function serveMembership(
     drop: (group: number) => dropLog(service, group),
   }
   const health = (): NodeHealth => ({ roles: config.roles, unready: view.unready() })
-  const membership = new AdminService(meta.map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)
+  const membership = new AdminService(() => meta().map(toAdministeredGroup), service.members, groupCountsOf(config), kept, nodes, health)
   server.register(KV_SERVICE, kvRpcService(service.kv))
   server.register(ADMIN_SERVICE, membership.rpcService())
 }

@@ -3,7 +3,7 @@
 import { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { hasDurableLogs, hasLogs } from '#base/node-kind'
+import { hasDurableLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
@@ -62,7 +62,7 @@ export function composeNode(
     {
       nodeId: config.nodeId,
       walBytesMax: config.engine.walBytes,
-      ...(hasLogs(config.roles) && { dynamicGroupsFrom: GROUP.log }),
+      dynamicGroupsFrom: cluster === undefined ? GROUP.log : GROUP.offset,
       ...(reserve && { diskQuota: { firstGroup: GROUP.log, isBulk: isBatch, reserve: (bytes) => reserve.reserveForReplica(bytes) } }),
       alarms,
       ...(cluster?.guard && { rejoinIndexes: cluster.guard.peers.rejoinIndexes }),

@@ -24,6 +24,7 @@ export type { LogGroups, OpenedGroup, ReplicatedGroup } from './service/dynamic/
 export type { EngineMachine, EngineMeta, EngineOptions, EnginePorts, EngineRetention } from './service/engine-options.ts'
 export { EngineService } from './service/engine-service.ts'
 export { kindOfLog, type LogKind } from './service/log-kind.ts'
+export { STORAGE_TYPES } from './service/log-table.ts'
 export { topicLimits } from './service/maintenance/maintenance.ts'
 export { NodeScrubber } from './service/maintenance/node-scrubber.ts'
 export { ReplicaCounts, STRIPE_REPLICAS } from './service/replica-counts.ts'

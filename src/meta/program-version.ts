@@ -9,6 +9,9 @@ export const PROGRAM_VERSION = 7
 /** Earlier versions would mistake engines with assigned ids for brokers and evict them. */
 export const ASSIGNED_ENGINES_SINCE = 6
 
+/** Earlier versions expect every node to replicate every group. */
+export const PLACEMENT_SINCE = 7
+
 /** Earlier versions would mistake partial replicas for full ones. */
 export const PARTIAL_REPLICAS_SINCE = 3
 

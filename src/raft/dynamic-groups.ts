@@ -4,7 +4,7 @@
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { GroupId, NodeId } from './core/message.ts'
+import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import type { GroupDriver } from './group/driver.ts'
 import type { Lane } from './lane.ts'
@@ -19,7 +19,12 @@ export interface AddGroupOptions {
   /** A `LogStore` is dedicated: it is opened and closed with the group. */
   readonly store: 'durable' | 'retained' | 'ephemeral' | LogStore
   /** Absent for a local group. */
-  readonly members?: GroupMembers
+  readonly members?: GroupMembers & {
+    /** For a node that may have deleted an earlier replica: it neither votes nor campaigns before it has this index. */
+    readonly votesFrom?: LogIndex
+  }
+  /** One of the few groups that are created with the cluster. It has its own gauges, the usual timing and an ordinary first election. */
+  readonly isInitial?: boolean
 }
 
 /** The initial configuration of a group. It must be identical on all nodes, so it comes from committed metadata. */
@@ -47,14 +52,17 @@ export interface DynamicGroupsHost {
   readonly newGroup: (id: GroupId, members: GroupMembers | undefined) => RecoveredGroup
   /** A lane that only one group uses. */
   readonly createLane: (store: LogStore) => Lane
-  readonly createDriver: (lane: Lane, id: GroupId, machine: StateMachine, isReplicated: boolean) => GroupDriver
+  readonly createDriver: (lane: Lane, options: AddGroupOptions) => GroupDriver
   /** Completes a snapshot installation that a crash interrupted, and returns the group's resulting log state. */
   readonly finishInstallation: (lane: Lane, recovered: RecoveredGroup, machine: StateMachine) => Promise<RecoveredGroup>
   /** The lane that has the log of the group: it may have moved from the one given. */
   readonly findLog: (group: GroupDriver, lane: Lane) => Promise<Lane>
   /** Connects the group to its peers; `detach` disconnects it. */
   readonly attach: (group: GroupDriver) => void
-  readonly detach: (id: GroupId) => void
+  /** Returns false for a local group. */
+  readonly detach: (id: GroupId) => boolean
+  /** Removes a snapshot whose installation a crash interrupted. */
+  readonly discardInstallation: (id: GroupId) => Promise<void>
   /** Restarts the tick timer, which a standalone node stops once all its groups lead. */
   readonly resumeTicks: () => void
 }
@@ -86,12 +94,13 @@ export class DynamicGroups {
     this.#host = host
   }
 
-  add({ id, machine, store, members }: AddGroupOptions): AddedGroup {
+  add(options: AddGroupOptions): AddedGroup {
+    const { id, store, members, isInitial = false } = options
     this.#assertChangeable(id)
     const lane = typeof store === 'string' ? this.#laneOf(store) : this.#dedicatedLane(store)
-    if (members !== undefined) this.#replicated.add(id)
-    const group = this.#host.createDriver(lane, id, machine, members !== undefined)
-    const serving = this.#bringUp(lane, group, members).catch(async (error: unknown) => {
+    if (members !== undefined && !isInitial) this.#replicated.add(id)
+    const group = this.#host.createDriver(lane, options)
+    const serving = this.#bringUp(lane, group, options).catch(async (error: unknown) => {
       if (this.#dedicated.has(lane)) await this.#close(lane)
       throw error
     })
@@ -109,10 +118,6 @@ export class DynamicGroups {
   /** Reclaims the log of a group with a dedicated store. */
   async reclaim(id: GroupId): Promise<void> {
     for (const lane of this.#dedicated) if (lane.groups.has(id)) await lane.reclaimer.reclaim()
-  }
-
-  get replicated(): readonly GroupDriver[] {
-    return this.#lanes.flatMap(({ groups }) => [...groups.values()].filter(({ id }) => this.#replicated.has(id)))
   }
 
   /** The timing of replicated dynamic groups, of which there may be thousands. */
@@ -136,7 +141,7 @@ export class DynamicGroups {
     await Promise.all(this.#changes.values())
   }
 
-  async #bringUp(given: Lane, group: GroupDriver, members: GroupMembers | undefined): Promise<void> {
+  async #bringUp(given: Lane, group: GroupDriver, { members, isInitial = false }: AddGroupOptions): Promise<void> {
     const { id, machine } = group
     const { node } = this.#host
     if (this.#dedicated.has(given)) await given.open()
@@ -154,7 +159,7 @@ export class DynamicGroups {
     if (!this.#host.isRunning()) group.close()
     if (members !== undefined) {
       this.#host.attach(group)
-      if (known === undefined && members.voters[0] === node) await group.campaign()
+      if (known === undefined && !isInitial && members.voters[0] === node) await group.campaign()
       return
     }
     // A sole voter leads after its first tick. One restored from a cluster's backup must first apply the removal of the other members.
@@ -165,14 +170,15 @@ export class DynamicGroups {
 
   async #remove(id: GroupId): Promise<void> {
     const lane = this.#lanes.find(({ groups, unclaimed }) => groups.has(id) || unclaimed.has(id))
-    if (lane === undefined) return
+    if (lane === undefined) return await this.#host.discardInstallation(id)
     const group = lane.groups.get(id)
-    if (group !== undefined && this.#replicated.delete(id)) {
-      this.#host.detach(id)
+    this.#replicated.delete(id)
+    if (group === undefined) await this.#host.discardInstallation(id)
+    else if (this.#host.detach(id)) {
       lane.groups.delete(id)
       await lane.reclaimer.idle()
       await group.abandon()
-    } else if (group !== undefined) await lane.end(group, SHUTDOWN_TICKS)
+    } else await lane.end(group, SHUTDOWN_TICKS)
     if (this.#dedicated.has(lane)) await this.#close(lane)
     else await lane.pipeline.writeOnce({ group: id, entries: [], dropped: true })
     lane.unclaimed.delete(id)

@@ -61,6 +61,10 @@ export class RaftHost implements Component {
   readonly #rejections: RejectionReport
   /** Only replicated groups are listed. */
   readonly #initialMembers = new Map<GroupId, GroupMembers & { readonly onlyAtFirstStart: boolean }>()
+  /** The running replicas of replicated groups. */
+  readonly #replicas = new Map<GroupId, GroupDriver>()
+  readonly #gauged = new Set<GroupId>()
+  #isFirstStart = false
   readonly #optional = new Set<GroupId>()
   /** Undefined on a standalone node. */
   readonly #hub: PeerHub | undefined
@@ -91,9 +95,10 @@ export class RaftHost implements Component {
       isRunning: () => this.#phase === 'running',
       newGroup: (id, members) => this.#newGroup(id, members),
       createLane: (store) => this.#lane(DEDICATED_LANE, store, Number.POSITIVE_INFINITY),
-      createDriver: (lane, id, machine, isShared) => this.#dynamicDriver(lane, id, machine, isShared),
+      createDriver: (lane, added) => this.#dynamicDriver(lane, added),
       finishInstallation: (lane, recovered, machine) => this.#finishInstallation(lane, recovered, machine),
-      attach: (group) => must(this.#hub, 'a group with other members has a transport').add(group),
+      attach: (group) => this.#attach(group),
+      discardInstallation: async (id) => this.#hub?.discardInstallation(id),
       findLog: (group, lane) => this.locations.find(group, lane),
       resumeTicks: () => {
         if (this.#ticks === undefined && this.#phase !== 'crashed') this.#tick()
@@ -101,6 +106,7 @@ export class RaftHost implements Component {
       detach: (id) => {
         this.#hub?.remove(id)
         this.#optional.delete(id)
+        return this.#replicas.delete(id)
       },
     })
     this.#rejections = new RejectionReport(this.#ports, options.alarms)
@@ -117,10 +123,10 @@ export class RaftHost implements Component {
     const group = this.#driver(lane, id, machine, hub)
     lane.groups.set(id, group)
     if (!isRequired) this.#optional.add(id)
-    hub?.add(group)
     if (voters !== undefined) {
+      this.#attach(group)
       this.#initialMembers.set(id, { voters, learners, onlyAtFirstStart })
-      this.#registerGauges(group)
+      this.#registerGauges(id)
     }
     return group
   }
@@ -132,7 +138,7 @@ export class RaftHost implements Component {
 
   /**
    * Stops a group and durably drops its log. A dedicated store is closed, and the caller removes its files. Call it only while the
-   * host runs, and only once the group's deletion is certain.
+   * host runs, and only once the group is deleted or no longer counts on this replica.
    */
   removeGroup(id: GroupId): Promise<void> {
     return this.#dynamic.remove(id)
@@ -143,9 +149,14 @@ export class RaftHost implements Component {
     return this.#lanes.flatMap(({ unclaimed }) => [...unclaimed.keys()])
   }
 
-  /** The replicated groups that were added at run time. */
-  dynamicGroups(): readonly RaftGroup[] {
-    return this.#dynamic.replicated
+  /** This node's replicas of replicated groups. */
+  get replicas(): ReadonlyMap<GroupId, RaftGroup> {
+    return this.#replicas
+  }
+
+  /** Whether the host started without any stored log. */
+  get isFirstStart(): boolean {
+    return this.#isFirstStart
   }
 
   /** The status of every group, ordered by id. */
@@ -155,7 +166,12 @@ export class RaftHost implements Component {
       .sort((a, b) => a.id - b.id)
   }
 
-  #driver(lane: Lane, id: GroupId, machine: StateMachine, hub: PeerHub | undefined, timing = this.#timing): GroupDriver {
+  #attach(group: GroupDriver): void {
+    this.#replicas.set(group.id, group)
+    must(this.#hub, 'a group with other members has a transport').add(group)
+  }
+
+  #driver(lane: Lane, id: GroupId, machine: StateMachine, hub: PeerHub | undefined, timing = this.#timing, votesFrom = 0): GroupDriver {
     assert(
       this.#lanes.every(({ groups }) => !groups.has(id)),
       `group ${id} is created once`,
@@ -168,7 +184,7 @@ export class RaftHost implements Component {
       limits: this.#limits,
       timing,
       random: (min, max) => random.range(min, max),
-      rejoinIndex: hub && this.#rejoinIndexes.get(id),
+      rejoinIndex: hub && Math.max(votesFrom, this.#rejoinIndexes.get(id) ?? 0),
       link: hub?.link(id, machine),
       waitingBytesMax: this.#limits.waitingBytesMax,
       applyBytesMax: this.#limits.applyBytesMax,
@@ -194,7 +210,8 @@ export class RaftHost implements Component {
     const machineOf = (id: GroupId): StateMachine | undefined => this.#groups().find((group) => group.id === id)?.machine
     const installed = (await this.#hub?.recover(machineOf)) ?? new Map<GroupId, LogStart>()
     for (const lane of this.#lanes) await lane.open()
-    if (this.unclaimedGroups().length > 0)
+    this.#isFirstStart = this.unclaimedGroups().length === 0
+    if (!this.#isFirstStart)
       for (const [id, members] of this.#initialMembers)
         if (members.onlyAtFirstStart) this.#initialMembers.set(id, { ...members, voters: [] })
     await this.locations.findAll()
@@ -361,16 +378,12 @@ export class RaftHost implements Component {
   }
 
   /** The node's readiness does not depend on dynamic replicated groups. */
-  #dynamicDriver(lane: Lane, id: GroupId, machine: StateMachine, isShared: boolean): GroupDriver {
-    if (!isShared) return this.#driver(lane, id, machine, undefined)
+  #dynamicDriver(lane: Lane, { id, machine, members, isInitial = false }: AddGroupOptions): GroupDriver {
+    if (members === undefined) return this.#driver(lane, id, machine, undefined)
     this.#optional.add(id)
-    return this.#driver(
-      lane,
-      id,
-      machine,
-      must(this.#hub, 'a group with other members has a transport'),
-      this.#dynamic.timingOf(this.#timing),
-    )
+    if (isInitial) this.#registerGauges(id)
+    const timing = isInitial ? this.#timing : this.#dynamic.timingOf(this.#timing)
+    return this.#driver(lane, id, machine, must(this.#hub, 'a group with other members has a transport'), timing, members.votesFrom)
   }
 
   async #finishInstallation(lane: Lane, recovered: RecoveredGroup, machine: StateMachine): Promise<RecoveredGroup> {
@@ -430,15 +443,22 @@ export class RaftHost implements Component {
     })
   }
 
-  #registerGauges(group: GroupDriver): void {
-    const labels = { group: String(group.id) }
-    const gauge = (name: string, help: string, read: () => number): void =>
-      this.#ports.metrics.gauge(`robustmq_raft_group_${name}`, help, () => (group.isRestored ? read() : 0), labels)
-    gauge('leads', 'Whether this node leads the group.', () => (group.isLeader ? 1 : 0))
-    gauge('leader', 'Node that is known to lead the group; 0 for none.', () => group.status().leader)
-    gauge('term', 'Term of the group.', () => group.term)
-    gauge('applied', 'Index of the last entry applied.', () => group.applied)
-    gauge('commit', 'Index of the last entry known to be committed.', () => group.status().commit)
+  /** The gauges read 0 while the node has no replica of the group. */
+  #registerGauges(id: GroupId): void {
+    if (this.#gauged.has(id)) return
+    this.#gauged.add(id)
+    const gauge = (name: string, help: string, read: (group: GroupDriver) => number): void => {
+      const current = (): number => {
+        const group = this.#replicas.get(id)
+        return group?.isRestored === true ? read(group) : 0
+      }
+      this.#ports.metrics.gauge(`robustmq_raft_group_${name}`, help, current, { group: String(id) })
+    }
+    gauge('leads', 'Whether this node leads the group.', (group) => (group.isLeader ? 1 : 0))
+    gauge('leader', 'Node that is known to lead the group; 0 for none.', (group) => group.status().leader)
+    gauge('term', 'Term of the group.', (group) => group.term)
+    gauge('applied', 'Index of the last entry applied.', (group) => group.applied)
+    gauge('commit', 'Index of the last entry known to be committed.', (group) => group.status().commit)
   }
 
   #requiredGroups(): readonly GroupDriver[] {

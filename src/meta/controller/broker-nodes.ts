@@ -53,7 +53,7 @@ export class BrokerNodes implements Component {
   readonly #incarnations: NodeIncarnations
   readonly #probe: Probe
   /** The first group is the root metadata group, whose leader removes dead brokers. */
-  readonly #groups: readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[]
+  readonly #groups: () => readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[]
   /** For each node without a live incarnation: when that was noticed, or when the node last answered a probe. */
   #deadSinceMs = new Map<NodeId, number>()
   readonly #removesSelf: boolean
@@ -70,7 +70,7 @@ export class BrokerNodes implements Component {
     addresses: NodeAddresses,
     incarnations: NodeIncarnations,
     probe: Probe,
-    groups: readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[],
+    groups: () => readonly Pick<RaftGroup, 'isLeader' | 'status' | 'changeMembers'>[],
     removesSelf = true,
   ) {
     this.#ports = { ...ports, logger: ports.logger.scope('members') }
@@ -149,8 +149,8 @@ export class BrokerNodes implements Component {
 
   async #round(): Promise<void> {
     const present = [...this.#table.entries].filter(([, { isGone }]) => isGone !== true).map(([name]) => Number(name))
-    for (const group of this.#groups) if (group.isLeader) await this.#reconcile(group, present)
-    if (this.#groups[0]?.isLeader !== true || present.length === 0) this.#deadSinceMs = new Map()
+    for (const group of this.#groups()) if (group.isLeader) await this.#reconcile(group, present)
+    if (this.#groups()[0]?.isLeader !== true || present.length === 0) this.#deadSinceMs = new Map()
     else await this.#removeDead(present)
   }
 

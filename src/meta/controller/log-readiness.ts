@@ -14,13 +14,13 @@ type Stripe = Pick<RaftGroup, 'id' | 'hearsLeader' | 'canBootstrap'>
 export class LogReadiness implements Component {
   readonly name = 'logs'
   readonly #logger: Ports['logger']
-  readonly #stripes: readonly Stripe[]
+  readonly #stripes: () => readonly Stripe[]
   readonly #members: () => MemberRoles
   readonly #rounds: PeriodicTask
   #loggedReason: string | undefined
 
   /** Only stripes count: an unavailable log of a single topic must not take every node out of the load balancer. */
-  constructor({ clock, logger }: Pick<Ports, 'clock' | 'logger'>, stripes: readonly Stripe[], members: () => MemberRoles) {
+  constructor({ clock, logger }: Pick<Ports, 'clock' | 'logger'>, stripes: () => readonly Stripe[], members: () => MemberRoles) {
     this.#logger = logger.scope('controller')
     this.#stripes = stripes
     this.#members = members
@@ -36,7 +36,7 @@ export class LogReadiness implements Component {
   }
 
   unready(): string | undefined {
-    const leaderless = this.#stripes.filter(({ hearsLeader }) => !hearsLeader)
+    const leaderless = this.#stripes().filter(({ hearsLeader }) => !hearsLeader)
     if (leaderless.length === 0) return undefined
     const { engines, eligible, unreported } = this.#members()
     if (engines.length === 0) return 'the cluster has no engine: add a node with the role "engine"'

@@ -74,10 +74,14 @@ export class ReplicaPlanner implements Component, LeaderPolicy {
     this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
   }
 
-  async start(): Promise<void> {
+  async load(): Promise<void> {
     await this.#profiles.watch(() => undefined)
     await this.#drained.watch(() => undefined)
     this.#isLoaded = true
+  }
+
+  async start(): Promise<void> {
+    if (!this.#isLoaded) await this.load()
     await this.#round()
     this.#rounds.start()
   }

@@ -24,7 +24,7 @@ type Stripe = Pick<RaftGroup, 'id' | 'isLeader' | 'status' | 'canBootstrap' | 'b
 
 export interface StripeBootstrapOptions {
   readonly self: NodeId
-  readonly stripes: readonly Stripe[]
+  readonly stripes: () => readonly Stripe[]
   readonly votesMax: (group: number) => number
   readonly members: () => MemberRoles
   /** The groups of another node, the root metadata group first. */
@@ -69,16 +69,16 @@ export class StripeBootstrap implements Component {
   }
 
   async #recordStarted(): Promise<void> {
-    const led = this.#options.stripes.filter(({ id, isLeader }) => isLeader && this.#records.entries.get(String(id))?.state !== 'started')
+    const led = this.#options.stripes().filter(({ id, isLeader }) => isLeader && this.#records.entries.get(String(id))?.state !== 'started')
     if (led.length > 0) await this.#record(led, { state: 'started' })
   }
 
   async #bootstrapStranded(): Promise<void> {
     const { self, stripes, members, statusOf, votesMax } = this.#options
-    if (!stripes.some((stripe) => this.#mayClaim(stripe))) return
+    if (!stripes().some((stripe) => this.#mayClaim(stripe))) return
     const { replicas, eligible } = members()
     const others = await Promise.all(replicas.filter((node) => node !== self).map(statusOf))
-    const claimed = stripes.filter((stripe) => this.#mayClaim(stripe) && others.every((groups) => hasEmptyReplica(groups, stripe.id)))
+    const claimed = stripes().filter((stripe) => this.#mayClaim(stripe) && others.every((groups) => hasEmptyReplica(groups, stripe.id)))
     if (claimed.length === 0 || !(await this.#record(claimed, { state: 'claimed', node: self })) || !this.#rounds.isRunning) return
     for (const stripe of claimed.filter(({ canBootstrap }) => canBootstrap)) {
       const voters = [...new Set([self, ...roundRobin(eligible, stripe.id)])].slice(0, votesMax(stripe.id))

@@ -129,6 +129,11 @@ export class PeerHub implements TransportHandler {
     return this.#unfinished.delete(id) ? await this.#snapshots.installMarked(id, machine) : undefined
   }
 
+  /** Removes the snapshot of a deleted replica whose installation was interrupted. */
+  async discardInstallation(id: GroupId): Promise<void> {
+    if (this.#unfinished.delete(id)) await this.#snapshots.installed(id)
+  }
+
   /** Reports that the group's log now starts at its snapshot. */
   recovered(id: GroupId): Promise<void> {
     return this.#snapshots.installed(id)

@@ -51,7 +51,7 @@ const NO_NODES: AdministeredNodes = {
 }
 
 export class AdminService implements MetaAdminClient {
-  readonly #groups: ReadonlyMap<number, AdministeredGroup>
+  readonly #groups: () => readonly AdministeredGroup[]
   readonly #members: AdministeredMembers
   readonly #numbers: ReadonlyMap<string, number>
   readonly #logs: AdministeredLogs
@@ -60,14 +60,14 @@ export class AdminService implements MetaAdminClient {
 
   /** `numbers` holds this node's values of the settings that must be equal on all nodes. */
   constructor(
-    groups: readonly AdministeredGroup[],
+    groups: () => readonly AdministeredGroup[],
     members: AdministeredMembers,
     numbers: ReadonlyMap<string, number>,
     logs = NO_LOGS,
     nodes = NO_NODES,
     health?: () => NodeHealth,
   ) {
-    this.#groups = new Map(groups.map((group) => [group.id, group]))
+    this.#groups = groups
     this.#members = members
     this.#numbers = numbers
     this.#logs = logs
@@ -76,7 +76,7 @@ export class AdminService implements MetaAdminClient {
   }
 
   async status(): Promise<readonly MetaGroupStatus[]> {
-    return [...this.#groups.values(), ...this.#logs.groups()].map((group) => ({ group: group.id, ...group.status() }))
+    return [...this.#groups(), ...this.#logs.groups()].map((group) => ({ group: group.id, ...group.status() }))
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
@@ -97,7 +97,7 @@ export class AdminService implements MetaAdminClient {
   }
 
   async standing(node: NodeId): Promise<MembershipStatus> {
-    for (const group of this.#groups.values()) if ((await group.currentMembers()).includes(node)) return 'member'
+    for (const group of this.#groups()) if ((await group.currentMembers()).includes(node)) return 'member'
     const { members } = await this.members()
     return members.some((member) => member.node === node && member.programVersion > 0) ? 'removed' : 'stranger'
   }
@@ -190,7 +190,7 @@ export class AdminService implements MetaAdminClient {
   }
 
   #groupOf(id: number): AdministeredGroup {
-    const group = this.#groups.get(id)
+    const group = this.#groups().find((hosted) => hosted.id === id)
     if (group !== undefined) return group
     throw new PlatformError(ERROR_CODES.notFound, `this node has no group ${id}; its status lists those it has`, { detail: { group: id } })
   }

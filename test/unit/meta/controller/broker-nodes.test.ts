@@ -45,7 +45,7 @@ function nodeOf(stored: Stored, clock = new HandClock(), answering: ReadonlySet<
     return {}
   }
   const metadata = { isLeader: true, status: () => ({ id: 0, ...INITIAL_STATUS }), changeMembers: async () => undefined }
-  return new BrokerNodes({ clock, logger }, 1, tables, addresses, lives, probe, [metadata])
+  return new BrokerNodes({ clock, logger }, 1, tables, addresses, lives, probe, () => [metadata])
 }
 
 it('a node that is asked before it has started gives no id that others have had', async () => {

@@ -47,7 +47,7 @@ async function bootstrapped({
     { serialTable },
     {
       self: 4,
-      stripes: [
+      stripes: () => [
         {
           id: STRIPE,
           isLeader: false,

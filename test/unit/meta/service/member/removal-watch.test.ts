@@ -98,17 +98,17 @@ describe('the standing of a node', () => {
   }
 
   it('is that of a member as long as one group has it', async () => {
-    const admin = new AdminService([group(1, async () => [1]), group(2, async () => [1, 3])], addresses, new Map())
+    const admin = new AdminService(() => [group(1, async () => [1]), group(2, async () => [1, 3])], addresses, new Map())
     assert.equal(await admin.standing(3), 'member')
   })
 
   it('tells who was removed from who has never served', async () => {
-    const admin = new AdminService([group(1, async () => [1]), group(2, async () => [1])], addresses, new Map())
+    const admin = new AdminService(() => [group(1, async () => [1]), group(2, async () => [1])], addresses, new Map())
     assert.deepEqual([await admin.standing(3), await admin.standing(2), await admin.standing(9)], ['removed', 'stranger', 'stranger'])
   })
 
   it('is not known while one group has no majority', async () => {
-    const admin = new AdminService([group(1, async () => [1]), group(2, () => Promise.reject(NO_MAJORITY))], addresses, new Map())
+    const admin = new AdminService(() => [group(1, async () => [1]), group(2, () => Promise.reject(NO_MAJORITY))], addresses, new Map())
     await assert.rejects(admin.standing(3), { code: ERROR_CODES.notLeader })
   })
 })
