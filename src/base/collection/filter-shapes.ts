@@ -18,6 +18,15 @@ export class FilterShapes {
     for (const filter of filters) this.add(filter)
   }
 
+  /** Number of distinct shapes. */
+  get size(): number {
+    return this.#counts.size
+  }
+
+  hasShapeOf(filter: string): boolean {
+    return this.#counts.has(shapeOf(filter))
+  }
+
   add(filter: string): void {
     if (!hasWildcard(filter)) return
     const shape = shapeOf(filter)

@@ -6,7 +6,7 @@ import type { Counter } from '#base/port/metrics'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import { InterestTable } from '../interest/interest-table.ts'
+import { HashedInterest } from '../interest/hashed-interest.ts'
 import { BatchFilter } from './batch-filter.ts'
 import { decodeSubscriberFrame, encodeBatch, encodeConfirmation, encodeProbing, type FilterChange } from './forwarding-wire.ts'
 
@@ -24,9 +24,7 @@ interface Waiter {
 export class ForwardingTarget implements DuplexListener {
   readonly #stream: RpcDuplex
   readonly #clock: Clock
-  /** Deduplicates filters, which may arrive twice when a stream opens. */
-  readonly #filters = new Set<string>()
-  readonly #interest = new InterestTable()
+  readonly #interest: HashedInterest
   readonly #batchFilter = new BatchFilter()
   readonly #dropped: Counter
   readonly #onEnd: (target: ForwardingTarget) => void
@@ -44,6 +42,7 @@ export class ForwardingTarget implements DuplexListener {
   constructor(stream: RpcDuplex, clock: Clock, dropped: Counter, onEnd: (target: ForwardingTarget) => void) {
     this.#stream = stream
     this.#clock = clock
+    this.#interest = new HashedInterest(clock)
     this.#dropped = dropped
     this.#onEnd = onEnd
   }
@@ -84,13 +83,10 @@ export class ForwardingTarget implements DuplexListener {
   }
 
   #change({ kind, change, filters }: FilterChange): void {
+    // The peer may repeat a filter, or drop one that it never sent.
     for (const filter of filters) {
-      if (kind === 'drops') {
-        if (this.#filters.delete(filter)) this.#interest.remove(filter)
-      } else if (!this.#filters.has(filter)) {
-        this.#filters.add(filter)
-        this.#interest.add(filter)
-      }
+      if (kind === 'drops') this.#interest.remove(filter)
+      else if (!this.#interest.has(filter)) this.#interest.add(filter)
     }
     // The confirmation may bypass the queue, whose messages predate the subscription.
     this.#stream.write(encodeConfirmation(change))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A fixed-size map from each key to its latest position, like the offset map of Kafka's log cleaner. Keys are identified by a 128-bit
 // hash. Accidental collisions are negligible, and a producer that crafts one could equally overwrite the key itself.
+import { seededHash } from '#base/binary/seeded-hash'
 import type { Position } from '#contract/client/engine-client'
 import type { MessageKey } from '#contract/client/partition-client'
 
@@ -52,7 +53,7 @@ export class LatestPositions {
   #slotOf(key: MessageKey): number {
     const slots = this.#slots
     const hash = this.#hash
-    hashKey(key, this.#seed, hash)
+    seededHash(key.bytes, key.start, key.end, this.#seed, hash)
     for (let slot = (hash[0] as number) & this.#mask; ; slot = (slot + 1) & this.#mask) {
       const at = slot * SLOT_WORDS
       if (slots[at + 4] === 0) return at
@@ -60,33 +61,3 @@ export class LatestPositions {
     }
   }
 }
-
-/** Absorbs the zero-padded key with two HalfSipHash rounds per word and eight final rounds. The four state words are the hash. */
-function hashKey({ bytes, start, end }: MessageKey, seed: number, hash: Uint32Array): void {
-  let a = seed
-  let b = end - start
-  let c = 0x6c79_6765
-  let d = 0x7465_6462
-  for (let at = start, last = end + 4 * 4; at < last; at += 4) {
-    const word = at + 4 <= end ? bytes.readInt32LE(at) : at < end ? bytes.readUIntLE(at, end - at) : 0
-    d ^= word
-    for (let round = 0; round < 2; round++) {
-      a = (a + b) | 0
-      b = rotated(b, 5) ^ a
-      c = (c + d) | 0
-      d = rotated(d, 8) ^ c
-      a = (rotated(a, 16) + d) | 0
-      d = rotated(d, 7) ^ a
-      c = (c + b) | 0
-      b = rotated(b, 13) ^ c
-      c = rotated(c, 16)
-    }
-    a ^= word
-  }
-  hash[0] = a
-  hash[1] = b
-  hash[2] = c
-  hash[3] = d
-}
-
-const rotated = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))
