@@ -11,7 +11,7 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
 import type { EngineClient } from '#contract/client/engine-client'
-import type { KvClient } from '#contract/client/kv-client'
+import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { SearchClient } from '#contract/client/search-client'
@@ -51,7 +51,7 @@ import { PacketTraces } from './trace/packet-traces.ts'
 /** What the rest of the node supplies to the broker. */
 export interface BrokerDeps {
   readonly ports: Ports
-  readonly meta: MetaClient & { readonly tables: ClusterTables; readonly kv: KvClient }
+  readonly meta: MetaClient & { readonly tables: ClusterTables; readonly kv: KvClient; readonly kvShards: KvShards }
   readonly engine: ShardStore & ShareClient & Pick<EngineClient, 'describe'> & { readonly partitions: PartitionClient }
   /** The topics that have stored messages. */
   readonly topics: TopicDirectory

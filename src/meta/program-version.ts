@@ -18,6 +18,9 @@ export const PARTIAL_REPLICAS_SINCE = 3
 /** Earlier versions would mistake partitions for topic logs and stop at the first packed record. */
 export const PARTITIONS_SINCE = 4
 
+/** Earlier versions would stop at the first key-value command in an offset group. */
+export const KV_SHARDS_SINCE = 7
+
 /** Earlier versions would stop at the first archive entry. */
 export const ARCHIVES_SINCE = 5
 

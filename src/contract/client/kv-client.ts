@@ -166,3 +166,14 @@ export interface KvClient {
   /** Returns a new session id. Sessions expire after an idle hour, or are evicted when there are too many. */
   openSession(options?: KvCallOptions): Promise<number>
 }
+
+/** A key-value store without history. Its revisions are unrelated to those of any other store. */
+export type KvShard = Pick<KvClient, 'get' | 'range' | 'transaction' | 'openSession'>
+
+/** One store per offset group, for state that changes too often for the root store, which every node replicates. */
+export interface KvShards {
+  /** Whether this node knows that all members support the shards. They must not be used before some node has seen true. */
+  readonly isEnabled: boolean
+  /** A name maps to the same shard on every node. */
+  of(name: string): KvShard
+}

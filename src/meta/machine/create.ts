@@ -42,7 +42,7 @@ function createMachines(kind: MetaGroupKind, keys: GroupKeys, ordinal: number, g
     case 'metadata':
       return [new NodeMachine(keys), new MemberMachine(keys), new KvMachine(keys), new LogCatalogueMachine(keys)]
     case 'offset':
-      return [new CursorMachine(keys)]
+      return [new CursorMachine(keys), new KvMachine(keys, { keepsHistory: false })]
     case 'data':
       return [
         new SessionMachine(keys, ordinal, groupCount),

@@ -31,8 +31,11 @@ const TOO_LARGE: KvReply = Object.freeze({ kind: 'tooLarge' })
 export class KvMachine implements Machine<KvTransaction> {
   readonly commandTypes = [COMMAND.transactKv]
   readonly #keys: GroupKeys
+  readonly #keepsHistory: boolean
 
-  constructor(keys: GroupKeys) {
+  /** A table without history cannot be watched. */
+  constructor(keys: GroupKeys, { keepsHistory } = { keepsHistory: true }) {
+    this.#keepsHistory = keepsHistory
     this.#keys = keys
   }
 
@@ -57,7 +60,10 @@ export class KvMachine implements Machine<KvTransaction> {
     const next = head.revision + 1
     const events: StoredEvent[] = []
     const results = actions.map((action) => this.#applyAction(action, next, events, view))
-    if (events.length > 0) this.#record(head, events, view)
+    if (events.length > 0) {
+      if (this.#keepsHistory) this.#record(head, events, view)
+      else view.put(this.#keys.kvHead, encodeKvHead({ ...head, revision: next }))
+    }
     return { kind: 'done', succeeded, revision: events.length > 0 ? next : head.revision, results }
   }
 

@@ -10,7 +10,7 @@ import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
 import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
-import type { KvClient } from '#contract/client/kv-client'
+import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type {
   CloseSessionRequest,
   Displace,
@@ -44,6 +44,7 @@ import { DelayedService, delayedTable } from './delayed-service.ts'
 import { ExclusiveService } from './exclusive-service.ts'
 import { GroupClient, type GroupClientPorts, LeaderTimeout } from './group-client.ts'
 import { KvService } from './kv/kv-service.ts'
+import { createKvShards } from './kv/kv-shards.ts'
 import { KvTables } from './kv/kv-table.ts'
 import { LogCatalogueService } from './log-catalogue-service.ts'
 import { LogDirectoryService } from './log-directory-service.ts'
@@ -93,6 +94,7 @@ export class MetaService implements MetaClient, Component {
   readonly exclusive: ExclusiveService
   readonly topicSettings: TopicSettingsService
   readonly tables: KvTables
+  readonly kvShards: KvShards
   readonly members: MemberService
   /** Used by brokers in a cluster. Requires the data groups' signals. */
   readonly sessionWatch: SessionWatch
@@ -133,6 +135,7 @@ export class MetaService implements MetaClient, Component {
     this.#groups = [metadata, ...offset, ...data]
     this.#kv = new KvService(metadata, ports.clock, signal)
     this.topicSettings = new TopicSettingsService(this.#kv, ports.clock, this.#logger)
+    this.kvShards = createKvShards(offset, gate, ports.clock)
     this.tables = new KvTables(this.#kv, ports.clock, this.#logger)
     this.#nodes = new NodeService(metadata, gate, signal, groups.members, ports.crash)
     this.members = new MemberService(metadata, this.#nodes)

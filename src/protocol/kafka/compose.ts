@@ -31,6 +31,7 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
     shared,
     partitions: engine.partitions,
     kv: meta.kv,
+    kvShards: meta.kvShards,
     tables: meta.tables,
     nodes,
     liveness: cluster?.liveness,

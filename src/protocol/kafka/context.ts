@@ -7,7 +7,7 @@ import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
-import type { KvClient } from '#contract/client/kv-client'
+import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 
 export interface KafkaContext {
@@ -19,6 +19,7 @@ export interface KafkaContext {
   readonly shared: SharedServices
   readonly partitions: PartitionClient
   readonly kv: KvClient
+  readonly kvShards: KvShards
   readonly tables: ClusterTables
   readonly nodes: ClusterQueries
   /** Undefined on a standalone node. */

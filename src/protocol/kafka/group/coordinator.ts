@@ -9,6 +9,7 @@ import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Counter } from '#base/port/metrics'
+import type { KvShard } from '#contract/client/kv-client'
 import type { Brokers } from '../cluster/brokers.ts'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
@@ -17,7 +18,8 @@ import { type GroupHost, LoadedGroup } from './loaded-group.ts'
 import { GROUP_ID_BYTES_MAX } from './store/group-keys.ts'
 import { GroupStore, type StoredClaim } from './store/group-store.ts'
 
-export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kv' | 'liveness'> & {
+export type CoordinatorContext = Pick<KafkaContext, 'config' | 'kvShards' | 'liveness'> & {
+  readonly kv: KvShard
   readonly ports: Pick<KafkaContext['ports'], 'clock' | 'logger' | 'crash' | 'metrics' | 'random'>
 }
 
@@ -52,11 +54,11 @@ export class Coordinator implements Component {
   #isRunning = false
 
   constructor(context: CoordinatorContext, brokers: Brokers, topics: KafkaTopics, rebalances: Counter) {
-    const { ports, kv } = context
+    const { ports, kv, kvShards } = context
     this.#context = context
     this.#brokers = brokers
     this.#topics = topics
-    this.#store = new GroupStore(ports.clock, kv, brokers.self)
+    this.#store = new GroupStore(ports.clock, kv, kvShards, brokers.self)
     this.#sweeps = new PeriodicTask(ports.clock, SWEEP_PAUSE_MS, () => this.#sweep())
     this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>
       inTurns(ports.clock, this.#loaded.values(), (group) => this.#expire(group)),
@@ -262,7 +264,18 @@ export class Coordinator implements Component {
     const isSettled = !this.#haveBrokersChanged
     this.#haveBrokersChanged = false
     this.#unloadIfUnavailable()
-    if (isSettled) await this.loadAll('stale')
+    if (!isSettled) return
+    if (this.#context.kvShards.isEnabled) for (const group of this.#loaded.values()) if (!group.isSharded) this.#unloadForMove(group)
+    await this.loadAll('stale')
+  }
+
+  /** The next load moves the group from the root store to its shard. Requests wait meanwhile, so that queued writes are not fenced. */
+  #unloadForMove(group: LoadedGroup): void {
+    this.#unload(group)
+    void this.#markBusy(
+      group.id,
+      group.saved().then(() => KAFKA_ERROR.none),
+    )
   }
 
   #onTopics(removed: readonly KafkaTopic[]): void {

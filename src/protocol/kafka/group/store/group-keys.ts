@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Key layout of groups in the meta service's key-value store.
+// Key layout of groups in the meta service's key-value stores. The root store has the claim. The group's shard has a second claim and
+// the state, which is in the root store before cluster version 7.
 //
 //   claim   := 'kafka/group-claim/' group id                           names the coordinator, in JSON; its revision fences the writes of former ones
 //   state   := 'kafka/group/' length u16 | group id | one of
+//                'c'                                                   the state in the root store has been copied here
 //                'h'                                                   head of the members
 //                'm' slot u8 | index u16                               what does not fit into the head
 //                'o' topic id (16 bytes) | block u32                   committed offsets
@@ -31,6 +33,7 @@ export function statePrefix(groupId: string): Buffer {
 // Names: what follows the prefix, in hexadecimal digits.
 const hex = (value: number, bytes: number): string => value.toString(16).padStart(2 * bytes, '0')
 
+export const COPIED_NAME = '63'
 export const HEAD_NAME = '68'
 export const CHUNK_NAMES = '6d'
 export const BLOCK_NAMES = '6f'

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Persists groups in the key-value store. A node becomes coordinator by writing the group's claim, whose revision fences all its later
-// writes (D-840).
-import { must } from '#base/assert'
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+// Persists groups. A node becomes coordinator by writing the group's claim to the root store, where every node can look it up (D-840).
+// Members and offsets change often, so they live in the group's shard, fenced by a second claim there (D-1041).
 import type { Clock } from '#base/port/clock'
-import type { KvAction, KvClient, KvItem, KvRangeRequest, KvReadOptions, KvRevision } from '#contract/client/kv-client'
+import type { KvItem, KvRevision, KvShard, KvShards } from '#contract/client/kv-client'
 import type { OffsetBlock } from '../core/offset-table.ts'
+import { type BatchedStore, type Change, ClaimedKeys, READ, readAll } from './claimed-keys.ts'
 import { decodeHead, decodeMembers, decodeOffsets, encodeHead, encodeMembers, encodeOffsets, type StoredMembers } from './group-codec.ts'
 import {
   allClaims,
@@ -14,14 +12,13 @@ import {
   blockName,
   blockOfName,
   CHUNK_NAMES,
+  COPIED_NAME,
   chunkName,
   claimKey,
   groupOfClaim,
   HEAD_NAME,
-  spanOf,
-  statePrefix,
 } from './group-keys.ts'
-import { WRITE_ACTIONS_MAX, WRITE_BYTES_MAX, WriteBatcher } from './write-batcher.ts'
+import { WriteBatcher } from './write-batcher.ts'
 
 export interface ClaimedGroup {
   readonly record: GroupRecord
@@ -34,55 +31,53 @@ export interface StoredClaim {
   readonly revision: KvRevision
   /** Undefined when the last coordinator has released the group. */
   readonly node: number | undefined
+  /** Never reverts, so that a node that learns the cluster version late still uses the shard. */
+  readonly isSharded: boolean
 }
 
 type Consistency = 'linearizable' | 'stale'
 
-/** The name of a key of the group, and its new value; undefined to delete it. */
-type Change = readonly [string, Buffer | undefined]
-
 const CHUNK_BYTES = 128 * 1024
-/** A client that waits longer for a coordinator is better off looking for another. */
-const READ: KvReadOptions = { deadlineMs: 5_000 }
-const RELEASED = Buffer.from('{}')
+const NO_VALUE = Buffer.alloc(0)
 
 /** Every method rejects as the calls of a KvClient do, and with fenced when another node has claimed the group. */
 export class GroupStore {
-  readonly #kv: KvClient
-  readonly #writes: WriteBatcher
-  readonly #claimValue: Buffer
+  readonly #clock: Clock
+  readonly #root: KvShard
+  readonly #shards: KvShards
+  readonly #node: number
+  readonly #batchers = new Map<KvShard, WriteBatcher>()
 
-  constructor(clock: Clock, kv: KvClient, node: number) {
-    this.#kv = kv
-    this.#writes = new WriteBatcher(clock, kv)
-    this.#claimValue = Buffer.from(JSON.stringify({ node }))
+  constructor(clock: Clock, root: KvShard, shards: KvShards, node: number) {
+    this.#clock = clock
+    this.#root = root
+    this.#shards = shards
+    this.#node = node
   }
 
   /** All claims, by group id. */
   async claims(consistency: Consistency): Promise<ReadonlyMap<string, StoredClaim>> {
-    const items = await this.#readAll(allClaims(), { ...READ, consistency })
+    const items = await readAll(this.#root, allClaims(), { ...READ, consistency })
     return new Map(items.map((item) => [groupOfClaim(item.key), claimIn(item)]))
   }
 
   /** Undefined when there is no such group. */
   async claimOf(groupId: string, consistency: Consistency): Promise<StoredClaim | undefined> {
-    const { item } = await this.#kv.get(claimKey(groupId), { ...READ, consistency })
+    const { item } = await this.#root.get(claimKey(groupId), { ...READ, consistency })
     return item && claimIn(item)
   }
 
   /** Replaces the claim `former`, or creates the group. The state is read after the claim is written, when no former coordinator can change it any more. */
   async acquire(groupId: string, former: StoredClaim | undefined): Promise<ClaimedGroup> {
-    const claim = claimKey(groupId)
-    const actions = [{ kind: 'put', key: claim, value: this.#claimValue }] as const
-    const bytes = 2 * claim.length + this.#claimValue.length
-    const revision = await this.#writes.write({ claim, revision: former?.revision ?? 0, actions, bytes })
-    if (revision === undefined) throw fenced()
-    const prefix = statePrefix(groupId)
-    const items = former === undefined ? [] : await this.#readAll(spanOf(prefix), READ)
-    const values = new Map(items.map(({ key, value }) => [key.toString('hex', prefix.length), value]))
-    const record = new GroupRecord(this.#kv, this.#writes, { claim, prefix, revision }, values)
-    // Pages that were read while another node wrote would not fit together.
-    if (items.length > 1) await record.confirm()
+    const shard = this.#shards.isEnabled || former?.isSharded === true ? this.#shards.of(groupId) : undefined
+    // Read before claiming the root, so that a delayed claimant cannot take the shard from its successor.
+    const formerInShard = (await shard?.get(claimKey(groupId), READ))?.item?.modRevision ?? 0
+    const claim = encodeClaim({ node: this.#node, isSharded: shard !== undefined })
+    const inRoot = await ClaimedKeys.claim(this.#batched(this.#root), groupId, former?.revision ?? 0, claim)
+    const inShard = shard && (await ClaimedKeys.claim(this.#batched(shard), groupId, formerInShard, NO_VALUE))
+    const values = await (inShard === undefined ? inRoot.read() : readMoved(inRoot, inShard))
+    const record = new GroupRecord(inRoot, inShard, values)
+    await record.confirm()
     const blocks = [...values].filter(([name]) => name.startsWith(BLOCK_NAMES))
     return {
       record,
@@ -91,53 +86,55 @@ export class GroupStore {
     }
   }
 
-  idle(): Promise<void> {
-    return this.#writes.idle()
+  async idle(): Promise<void> {
+    await Promise.all([...this.#batchers.values()].map((writes) => writes.idle()))
   }
 
-  async #readAll(request: KvRangeRequest, options: KvReadOptions): Promise<readonly KvItem[]> {
-    const all: KvItem[] = []
-    for (let { gte } = request; ; ) {
-      const { items, more } = await this.#kv.range({ ...request, gte }, options)
-      all.push(...items)
-      if (!more) return all
-      gte = Buffer.concat([must(items.at(-1), 'a page that is not the last has a pair').key, Buffer.of(0)])
-    }
+  #batched(kv: KvShard): BatchedStore {
+    const writes = this.#batchers.get(kv) ?? new WriteBatcher(this.#clock, kv)
+    this.#batchers.set(kv, writes)
+    return { kv, writes }
   }
 }
 
-interface Claim {
-  readonly claim: Buffer
-  readonly prefix: Buffer
-  readonly revision: KvRevision
+/**
+ * Reads the state from the shard, after copying what an earlier version left in the root store. That state is frozen, so an interrupted
+ * copy is simply repeated. It stays until the group is deleted, because a running backup may have captured the shard before the copy.
+ */
+async function readMoved(inRoot: ClaimedKeys, inShard: ClaimedKeys): Promise<ReadonlyMap<string, Buffer>> {
+  const [original, moved] = await Promise.all([inRoot.read(), inShard.read()])
+  if (original.size === 0 || moved.has(COPIED_NAME)) return moved
+  await inShard.write([...original, [COPIED_NAME, NO_VALUE]])
+  return original
 }
 
 /** The stored state of a group that this node has claimed. One write at a time, and none after a rejection. */
 export class GroupRecord {
-  readonly #kv: KvClient
-  readonly #writes: WriteBatcher
-  readonly #claim: Claim
-  /** Size of each stored value, by name. */
-  readonly #sizes: Map<string, number>
+  readonly #inRoot: ClaimedKeys
+  readonly #inShard: ClaimedKeys | undefined
+  /** Where members and offsets are written. */
+  readonly #state: ClaimedKeys
   #slot: number
 
-  constructor(kv: KvClient, writes: WriteBatcher, claim: Claim, values: ReadonlyMap<string, Buffer>) {
-    this.#kv = kv
-    this.#writes = writes
-    this.#claim = claim
-    this.#sizes = new Map([...values].map(([name, { length }]) => [name, length]))
+  constructor(inRoot: ClaimedKeys, inShard: ClaimedKeys | undefined, values: ReadonlyMap<string, Buffer>) {
+    this.#inRoot = inRoot
+    this.#inShard = inShard
+    this.#state = inShard ?? inRoot
     const head = values.get(HEAD_NAME)
     this.#slot = head === undefined ? 0 : decodeHead(head).slot
   }
 
   get revision(): KvRevision {
-    return this.#claim.revision
+    return this.#inRoot.revision
+  }
+
+  get isSharded(): boolean {
+    return this.#inShard !== undefined
   }
 
   /** Resolves if no other node had claimed the group at the time of the call. */
-  async confirm(): Promise<void> {
-    const { item } = await this.#kv.get(this.#claim.claim, READ)
-    if (item?.modRevision !== this.revision) throw fenced()
+  confirm(): Promise<void> {
+    return this.#inRoot.confirm()
   }
 
   /** Membership is replaced atomically, as is each offset block. Resolves with the membership's encoded size. */
@@ -146,20 +143,21 @@ export class GroupRecord {
       ({ topicId, index, offsets }): Change => [blockName(topicId, index), offsets.length === 0 ? undefined : encodeOffsets(offsets)],
     )
     const bytes = members && encodeMembers(members)
-    await this.#write([...offsets, ...(bytes === undefined ? [] : this.#memberChanges(bytes))])
+    await this.#state.write([...offsets, ...(bytes === undefined ? [] : this.#memberChanges(bytes))])
     return bytes?.length ?? 0
   }
 
-  /** Deletes the head before its chunks and the claim last, so a crash leaves a valid group with fewer offsets. */
+  /** Deletes the outdated state in the root store first and the claims last, so a crash leaves a valid group with fewer offsets. */
   async erase(): Promise<void> {
-    await this.#write([...this.#sizes.keys()].sort().map((name) => [name, undefined]))
-    await this.#guarded([{ kind: 'delete', key: this.#claim.claim }], 2 * this.#claim.claim.length)
+    await this.#inRoot.clear()
+    await this.#inShard?.clear()
+    await this.#inShard?.replaceClaim(undefined)
+    await this.#inRoot.replaceClaim(undefined)
   }
 
   /** Takes this node out of the claim. Nothing can be written after that. */
   async release(): Promise<void> {
-    const { claim } = this.#claim
-    await this.#guarded([{ kind: 'put', key: claim, value: RELEASED }], 2 * claim.length + RELEASED.length)
+    await this.#inRoot.replaceClaim(encodeClaim({ node: undefined, isSharded: this.isSharded }))
   }
 
   /** Writes chunks to the inactive slot, switches the head to it, then deletes the old chunks. */
@@ -170,41 +168,17 @@ export class GroupRecord {
     for (let at = CHUNK_BYTES; at < bytes.length; at += CHUNK_BYTES)
       chunks.set(chunkName(slot, chunks.size), bytes.subarray(at, at + CHUNK_BYTES))
     const head = encodeHead({ slot, chunkCount: chunks.size, first: bytes.subarray(0, CHUNK_BYTES) })
-    const outdated = [...this.#sizes.keys()].filter((name) => name.startsWith(CHUNK_NAMES) && !chunks.has(name))
+    const outdated = this.#state.names.filter((name) => name.startsWith(CHUNK_NAMES) && !chunks.has(name))
     return [...chunks, [HEAD_NAME, head], ...outdated.map((name): Change => [name, undefined])]
-  }
-
-  /** Writes in order, in as few transactions as the store's limits allow. */
-  async #write(changes: readonly Change[]): Promise<void> {
-    const { claim, prefix } = this.#claim
-    let actions: KvAction[] = []
-    let bytes = claim.length
-    for (const [name, value] of changes) {
-      const key = Buffer.concat([prefix, Buffer.from(name, 'hex')])
-      const cost = key.length + Math.max(value?.length ?? 0, this.#sizes.get(name) ?? 0)
-      if (actions.length === WRITE_ACTIONS_MAX || bytes + cost > WRITE_BYTES_MAX) {
-        await this.#guarded(actions, bytes)
-        actions = []
-        bytes = claim.length
-      }
-      actions.push(value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value })
-      bytes += cost
-      if (value === undefined) this.#sizes.delete(name)
-      else this.#sizes.set(name, value.length)
-    }
-    if (actions.length > 0) await this.#guarded(actions, bytes)
-  }
-
-  async #guarded(actions: readonly KvAction[], bytes: number): Promise<void> {
-    const { claim, revision } = this.#claim
-    if ((await this.#writes.write({ claim, revision, actions, bytes })) === undefined) throw fenced()
   }
 }
 
-const claimIn = ({ modRevision, value }: KvItem): StoredClaim => ({
-  revision: modRevision,
-  node: (JSON.parse(value.toString()) as { readonly node?: number }).node,
-})
+const encodeClaim = (claim: Omit<StoredClaim, 'revision'>): Buffer => Buffer.from(JSON.stringify(claim))
+
+function claimIn({ modRevision, value }: KvItem): StoredClaim {
+  const { node, isSharded = false } = JSON.parse(value.toString()) as Partial<StoredClaim>
+  return { revision: modRevision, node, isSharded }
+}
 
 function membersOf(values: ReadonlyMap<string, Buffer>): StoredMembers | undefined {
   const head = values.get(HEAD_NAME)
@@ -213,5 +187,3 @@ function membersOf(values: ReadonlyMap<string, Buffer>): StoredMembers | undefin
   const chunks = Array.from({ length: chunkCount }, (_, index) => values.get(chunkName(slot, index)) ?? [])
   return decodeMembers(Buffer.concat([first, ...chunks.flat()]))
 }
-
-const fenced = (): PlatformError => new PlatformError(ERROR_CODES.fenced, 'another node has claimed the consumer group')

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Batches the writes of this node's groups into few transactions. Each transaction costs a Raft entry and a revision that every
-// watcher must read.
+// Batches the writes of this node's groups to one store into few transactions, each of which costs a Raft entry.
 
 import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -9,8 +8,8 @@ import type { Clock } from '#base/port/clock'
 import {
   KV_LIMITS,
   type KvAction,
-  type KvClient,
   type KvRevision,
+  type KvShard,
   type KvTransaction,
   type KvTransactionReply,
 } from '#contract/client/kv-client'
@@ -48,13 +47,13 @@ const SESSION_IDLE_MS_MAX = 600_000
 
 export class WriteBatcher {
   readonly #clock: Clock
-  readonly #kv: KvClient
+  readonly #kv: KvShard
   readonly #waiting: PendingWrite[] = []
   #session: Session | undefined
   #running: Promise<void> | undefined
   #nextRoundMs = 0
 
-  constructor(clock: Clock, kv: KvClient) {
+  constructor(clock: Clock, kv: KvShard) {
     this.#clock = clock
     this.#kv = kv
   }

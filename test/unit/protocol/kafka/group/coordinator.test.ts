@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvClient } from '#contract/client/kv-client'
 import { readRequest } from '../../../../../src/protocol/kafka/codec/api.ts'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
@@ -27,7 +26,7 @@ import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from '../../../../../src/p
 import { GroupMetrics } from '../../../../../src/protocol/kafka/group/operator/group-metrics.ts'
 import { LagCalculator } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
 import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/local-groups.ts'
-import { type GroupNode, GroupWorld } from './group-nodes.ts'
+import { type GroupNode, GroupWorld, type Tap } from './group-nodes.ts'
 
 const DAY_MS = 86_400_000
 const OUTSIDER = { groupId: 'g', memberId: '', generation: -1 }
@@ -67,12 +66,6 @@ const listed = async (node: GroupNode): Promise<string> =>
 const coordinatorAt = async (node: GroupNode): Promise<number | undefined> =>
   (await node.call(FIND_COORDINATOR, { keys: ['g'] })).coordinators[0]?.nodeId
 
-/** The store of the world, whose transactions go through `transaction`. */
-function tapped({ meta }: GroupWorld, transaction: KvClient['transaction']): KvClient {
-  const { kv } = meta.service
-  return { transaction, get: kv.get.bind(kv), range: kv.range.bind(kv), openSession: kv.openSession.bind(kv) } as KvClient
-}
-
 describe('a coordinator that follows another', () => {
   it('goes on with the members and offsets without a rebalance, and the former one can neither commit nor tell offsets', async () => {
     const world = await GroupWorld.create()
@@ -94,15 +87,13 @@ describe('a coordinator that follows another', () => {
     const sender = await member(one, assignment)
     assert.ok((await two.call(SYNC_GROUP, { ...sender, assignments: [] })).assignment.equals(assignment))
     await two.call(LEAVE_GROUP, sender, 0)
-    assert.equal(await world.storedKeys(), 2)
+    assert.deepEqual(await world.storedKeys(), [1, 2])
   })
 
   it('finds the state before a large write that was cut short', async () => {
     const world = await GroupWorld.create()
     let left = Number.POSITIVE_INFINITY
-    const dying = tapped(world, (...call) =>
-      left-- > 0 ? world.meta.service.kv.transaction(...call) : Promise.reject(new PlatformError(ERROR_CODES.stopping, 'dies')),
-    )
+    const dying: Tap = (run) => (left-- > 0 ? run() : Promise.reject(new PlatformError(ERROR_CODES.stopping, 'dies')))
     const one = await world.node(1, [], dying)
     const { memberId, generation } = await one.call(JOIN_GROUP, JOIN, 3)
     left = 2
@@ -177,9 +168,11 @@ describe('committed offsets', () => {
     const commits = Array.from({ length: 50 }, (_, group) => ({ ...OUTSIDER, groupId: `g${group}` }))
     await world.settle(Promise.all(commits.flatMap((sender) => [1, 2].map((offset) => one.send(OFFSET_COMMIT, commitOf(offset, sender))))))
     assert.equal(await committed(one, 'g7'), 2)
-    const before = world.meta.metadata.entries.length
+    const entries = () => [world.meta.metadata.entries.length, world.meta.offset[0]?.entries.length ?? 0] as const
+    const [inRoot, inShard] = entries()
     await world.settle(Promise.all(Array.from({ length: 1000 }, (_, at) => one.send(OFFSET_COMMIT, commitOf(at, commits[at % 50])))))
-    assert.ok(world.meta.metadata.entries.length - before <= 2)
+    assert.equal(entries()[0], inRoot)
+    assert.ok(entries()[1] - inShard <= 2)
     assert.equal(await committed(await world.node(2), 'g49'), 999)
   })
 
@@ -199,14 +192,13 @@ describe('committed offsets', () => {
 
   it('are not overwritten by an earlier commit whose outcome was unknown and that arrives late', async () => {
     const world = await GroupWorld.create()
-    const { kv } = world.meta.service
-    const late: Parameters<KvClient['transaction']>[] = []
+    const late: Parameters<Tap>[0][] = []
     let isCutOff = false
-    const slow = tapped(world, async (...call) => {
-      if (!isCutOff) return await kv.transaction(...call)
-      late.push(call)
+    const slow: Tap = async (run) => {
+      if (!isCutOff) return await run()
+      late.push(run)
       throw new PlatformError(ERROR_CODES.outcomeUnknown, 'no answer')
-    })
+    }
     const one = await world.node(1, [], slow)
     await commit(one, 1)
     isCutOff = true
@@ -214,7 +206,7 @@ describe('committed offsets', () => {
     isCutOff = false
     assert.equal(await committed(one), 1)
     assert.equal(await commit(one, 3), 0)
-    for (const call of late) await kv.transaction(...call)
+    for (const run of late) await run()
     assert.equal(await committed(await world.node(2)), 3)
   })
 
@@ -222,7 +214,7 @@ describe('committed offsets', () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     await commit(one, 1)
-    world.meta.metadata.answer = new PlatformError(ERROR_CODES.outcomeUnknown, 'the leader has changed')
+    for (const group of world.meta.offset) group.answer = new PlatformError(ERROR_CODES.outcomeUnknown, 'the leader has changed')
     assert.equal(await commit(one, 2), 0)
   })
 
@@ -246,7 +238,13 @@ describe('committed offsets', () => {
       ],
     )
     const { results } = await two.call(DELETE_GROUPS, { groupIds: ['g', 'none'] })
-    assert.deepEqual([results.map(({ error }) => error), await world.storedKeys()], [[0, KAFKA_ERROR.groupIdNotFound], 0])
+    assert.deepEqual(
+      [results.map(({ error }) => error), await world.storedKeys()],
+      [
+        [0, KAFKA_ERROR.groupIdNotFound],
+        [0, 0],
+      ],
+    )
   })
 
   it('are taken in version 1, which has a time for each partition and no retention', async () => {
@@ -265,7 +263,7 @@ describe('committed offsets', () => {
     const one = await world.node(1)
     await commit(one, 5)
     world.topics.create('t', 4)
-    assert.deepEqual([await committed(one), await world.storedKeys()], [-1, 1])
+    assert.deepEqual([await committed(one), await world.storedKeys()], [-1, [1, 1]])
   })
 
   it('expire seven days after the last member has left, or when no member reads their topic', async () => {
@@ -287,7 +285,7 @@ describe('committed offsets', () => {
     assert.deepEqual(await afterDays(6), [5, -1])
     assert.deepEqual(await afterDays(2), [-1, -1])
     await afterDays(1)
-    assert.equal(await world.storedKeys(), 0)
+    assert.deepEqual(await world.storedKeys(), [0, 0])
   })
 
   it('cannot be deleted while a member reads their topic', async () => {
@@ -301,6 +299,91 @@ describe('committed offsets', () => {
     assert.deepEqual(errors, [KAFKA_ERROR.groupSubscribedToTopic, 0, KAFKA_ERROR.unknownTopicOrPartition])
     assert.deepEqual([await committed(one), await committed(one, 'g', 'unread')], [5, -1])
     assert.equal((await one.call(DELETE_GROUPS, { groupIds: ['g'] })).results[0]?.error, KAFKA_ERROR.nonEmptyGroup)
+  })
+})
+
+describe('a group from before cluster version 7', () => {
+  async function oldNode(world: GroupWorld, id: number): Promise<GroupNode> {
+    const node = await world.node(id)
+    node.shards.isEnabled = false
+    return node
+  }
+
+  const dyingAfter =
+    (budget: { left: number }): Tap =>
+    (run) =>
+      budget.left-- > 0 ? run() : Promise.reject(new PlatformError(ERROR_CODES.stopping, 'dies'))
+
+  it('moves to its shard under a committing member, and a node that learns the version late follows it', async () => {
+    const world = await GroupWorld.create()
+    const one = await oldNode(world, 1)
+    const sender = await member(one)
+    await commit(one, 5, sender)
+    assert.deepEqual(await world.storedKeys(), [3, 0])
+    one.shards.isEnabled = true
+    const inFlight = one.send(OFFSET_COMMIT, commitOf(6, sender))
+    await world.pass(5000)
+    assert.equal((await inFlight).topics[0]?.partitions[0]?.error, 0)
+    assert.deepEqual([await world.storedKeys(), await committed(one)], [[3, 4], 6])
+    assert.equal(await commit(one, 7, sender), 0)
+    assert.equal(await committed(await oldNode(world, 2)), 7)
+  })
+
+  it('keeps its members and offsets if the move stops after any transaction', async () => {
+    const assignment = Buffer.alloc(500_000, 'needs two transactions')
+    for (const left of [0, 1, 2, 3, 4]) {
+      const world = await GroupWorld.create()
+      const one = await oldNode(world, 1)
+      const sender = await member(one, assignment)
+      await commit(one, 5, sender)
+      assert.equal(await committed(await world.node(2, [], dyingAfter({ left }))), left < 4 ? 'error 16' : 5)
+      assert.equal(await commit(one, 6, sender), left === 0 ? 0 : KAFKA_ERROR.notCoordinator)
+      const three = await world.node(3)
+      assert.equal(await committed(three), left === 0 ? 6 : 5)
+      await commit(three, 7, sender)
+      const four = await world.node(4)
+      assert.equal(await committed(four), 7)
+      assert.ok((await four.call(SYNC_GROUP, { ...sender, assignments: [] })).assignment.equals(assignment))
+    }
+  })
+
+  it('keeps newer commits when a delayed move resumes at any transaction', async () => {
+    for (const delayed of [0, 1, 2]) {
+      const world = await GroupWorld.create()
+      await commit(await oldNode(world, 1), 5)
+      let count = 0
+      let resume = (): void => assert.fail('the move is delayed')
+      const two = await world.node(2, [], async (run) => {
+        if (count++ === delayed)
+          await new Promise<void>((resolve) => {
+            resume = resolve
+          })
+        return await run()
+      })
+      const moving = two.side.coordinator.ensureLoaded('g', 'find')
+      await world.pass(0)
+      const three = await world.node(3)
+      assert.equal(await commit(three, 6), 0)
+      resume()
+      assert.equal(await world.settle(moving), KAFKA_ERROR.notCoordinator)
+      assert.equal(await committed(await world.node(4)), 6)
+    }
+  })
+
+  it('never returns to its old offsets if its deletion stops after any transaction', async () => {
+    for (const left of [0, 1, 2, 3, 4]) {
+      const world = await GroupWorld.create()
+      await commit(await oldNode(world, 1), 5)
+      const budget = { left: Number.POSITIVE_INFINITY }
+      const two = await world.node(2, [], dyingAfter(budget))
+      await commit(two, 6)
+      budget.left = left
+      await two.call(DELETE_GROUPS, { groupIds: ['g'] })
+      const three = await world.node(3)
+      assert.equal(await committed(three), left < 2 ? 6 : -1)
+      await three.call(DELETE_GROUPS, { groupIds: ['g'] })
+      assert.deepEqual(await world.storedKeys(), [0, 0])
+    }
   })
 })
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { must } from '#base/assert'
 import { loadConfig } from '#base/config/load'
-import type { KvClient } from '#contract/client/kv-client'
+import type { KvShard, KvShards } from '#contract/client/kv-client'
 import type { Brokers } from '../../../../../src/protocol/kafka/cluster/brokers.ts'
 import type { Api } from '../../../../../src/protocol/kafka/codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from '../../../../../src/protocol/kafka/codec/field.ts'
@@ -12,6 +12,7 @@ import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.
 import { groupServices } from '../../../../../src/protocol/kafka/group/compose-groups.ts'
 import { Coordinator } from '../../../../../src/protocol/kafka/group/coordinator.ts'
 import type { GroupDeps } from '../../../../../src/protocol/kafka/group/service/group-deps.ts'
+import { readAll } from '../../../../../src/protocol/kafka/group/store/claimed-keys.ts'
 import type { Caller, Service } from '../../../../../src/protocol/kafka/service.ts'
 import type { KafkaTopic, KafkaTopics } from '../../../../../src/protocol/kafka/topic/topic.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
@@ -41,6 +42,16 @@ export class FakeTopics implements KafkaTopics {
   createLog = (): never => assert.fail('groups create no logs')
 }
 
+/** Intercepts the transactions of a node. `run` performs one. */
+export type Tap = (run: () => ReturnType<KvShard['transaction']>) => ReturnType<KvShard['transaction']>
+
+const tapped = (kv: KvShard, tap: Tap): KvShard => ({
+  transaction: (...call) => tap(() => kv.transaction(...call)),
+  get: kv.get.bind(kv),
+  range: kv.range.bind(kv),
+  openSession: kv.openSession.bind(kv),
+})
+
 export class GroupWorld {
   readonly clock = new HandClock(NOW_MS)
   readonly topics = new FakeTopics()
@@ -56,8 +67,8 @@ export class GroupWorld {
   }
 
   /** Each node believes that it is the coordinator of all groups, until it is told otherwise. */
-  async node(id: number, settings: readonly string[] = [], kv: KvClient = this.meta.service.kv): Promise<GroupNode> {
-    const node = new GroupNode(this, id, settings, kv)
+  async node(id: number, settings: readonly string[] = [], tap: Tap = (run) => run()): Promise<GroupNode> {
+    const node = new GroupNode(this, id, settings, tap)
     await node.side.coordinator.start()
     return node
   }
@@ -82,8 +93,15 @@ export class GroupWorld {
     for (let turn = 0; turn < 100; turn++) await this.#turn()
   }
 
-  async storedKeys(): Promise<number> {
-    return (await this.meta.service.kv.range({ gte: Buffer.from('kafka/'), lt: Buffer.from('kafka0'), keysOnly: true })).items.length
+  /** The only shard. */
+  get shard(): KvShard {
+    return this.meta.service.kvShards.of('')
+  }
+
+  /** The number of keys in the root store and in the shard. */
+  storedKeys(): Promise<readonly number[]> {
+    const span = { gte: Buffer.from('kafka/'), lt: Buffer.from('kafka0') }
+    return Promise.all([this.meta.service.kv, this.shard].map(async (kv) => (await readAll(kv, span, {})).length))
   }
 
   async #turn(): Promise<void> {
@@ -95,6 +113,8 @@ export class GroupWorld {
 
 export class GroupNode {
   readonly side: GroupDeps
+  /** Disable them for a node that has not seen cluster version 7. */
+  readonly shards: Pick<KvShards, 'of'> & { isEnabled: boolean }
   readonly metrics = new SimMetrics()
   /** Names of topics and groups that the client may not use. */
   readonly denied = new Set<string>()
@@ -105,7 +125,9 @@ export class GroupNode {
   readonly #live: number[]
   #picked: number
 
-  constructor(world: GroupWorld, self: number, settings: readonly string[], kv: KvClient) {
+  constructor(world: GroupWorld, self: number, settings: readonly string[], tap: Tap) {
+    const shard = tapped(world.shard, tap)
+    this.shards = { isEnabled: true, of: () => shard }
     this.#world = world
     this.#picked = self
     this.#live = [self]
@@ -129,7 +151,13 @@ export class GroupNode {
       pick: () => this.#picked,
       watch: (changed) => void this.#followers.push(changed),
     }
-    const context = { ports, config: () => loaded.config, kv, liveness: undefined }
+    const context = {
+      ports,
+      config: () => loaded.config,
+      kv: tapped(world.meta.service.kv, tap),
+      kvShards: this.shards,
+      liveness: undefined,
+    }
     const coordinator = new Coordinator(context, brokers, world.topics, this.metrics.counter('rebalances', ''))
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
     this.#services = groupServices(this.side)
