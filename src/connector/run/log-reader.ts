@@ -144,22 +144,26 @@ export class LogReader {
     const gone = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
     if (gone > 0) this.#owner.lost(gone, log)
     const page = new PageReader(result.batches)
+    await this.#share.enter()
+    if (this.#isStopped) return
     while (page.next(progress.next)) {
+      // The record is copied before the budget check, so that a large payload is not copied and parsed in the same turn.
+      const record = this.#copyIfMatching(progress, page)
       const turn = this.#share.enter()
       if (turn !== undefined) await turn
       if (this.#isStopped) return
-      this.#take(progress, page)
+      if (record !== undefined) this.#owner.take(record)
     }
     progress.next = result.next
     this.#owner.endPage()
   }
 
-  #take(progress: LogProgress, { batch, topic, record }: PageReader): void {
-    if (!this.#filters.some((filter) => matches(filter, topic))) return
+  #copyIfMatching(progress: LogProgress, { batch, topic, record }: PageReader): StoredRecord | undefined {
+    if (!this.#filters.some((filter) => matches(filter, topic))) return undefined
     const { bytes, appendTimeMs: timeMs } = batch
     const { position, qos, retain } = record
     const payload = Buffer.from(bytes.subarray(record.payloadStart, record.end))
     const headers = Buffer.from(bytes.subarray(record.headersStart, record.headersEnd))
-    this.#owner.take(new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain }))
+    return new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain })
   }
 }

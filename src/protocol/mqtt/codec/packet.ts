@@ -136,6 +136,8 @@ export interface PacketHandler {
   onAck(type: AckType, packetId: number, reasonCode: number): void
   onSubscribe(packet: SubscribePacket): void
   onUnsubscribe(packet: UnsubscribePacket): void
+  /** A slice of a large SUBSCRIBE or UNSUBSCRIBE was decoded. The handler may suspend the reader before the next one. */
+  onDecodeSlice?(): void
   onPingreq(): void
   onDisconnect(packet: DisconnectPacket): void
   onAuth(packet: AuthPacket): void

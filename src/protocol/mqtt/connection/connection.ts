@@ -247,6 +247,11 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
     else this.#changed(this.#session, queueUnsubscribe(this.#session, packet, this.#out))
   }
 
+  onDecodeSlice(): void {
+    if (this.#session === undefined) this.#refuseBeforeConnack()
+    else this.chargeValidation(Number.POSITIVE_INFINITY)
+  }
+
   #changed({ changes }: SessionCore, isTaken: boolean): void {
     if (!isTaken) this.disconnect(REASON.quotaExceeded)
     this.#hold ??= new PublishHold(this.#context.clock, this.#reader, changes, (isOver) => {

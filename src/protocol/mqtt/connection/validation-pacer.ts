@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Time-slices a connection's schema validation. Each payload has a work budget, but one chunk can hold hundreds of payloads.
+// Time-slices a connection's input validation: the schema checks of pipelined payloads, and the filters of a very large packet.
 import type { PacketReader } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { InboundLimits } from './inbound-limits.ts'

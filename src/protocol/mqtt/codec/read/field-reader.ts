@@ -60,6 +60,10 @@ export class FieldReader {
     this.#limits = limits
   }
 
+  get offset(): number {
+    return this.#at
+  }
+
   get isAtEnd(): boolean {
     return this.#at === this.#end
   }

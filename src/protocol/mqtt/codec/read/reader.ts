@@ -4,6 +4,7 @@
 //
 // Only a trailing partial packet is buffered, and only after its fixed header has passed the type and size checks.
 
+import type { Sliced } from '#base/async/slicer'
 import { getUint16 } from '#base/binary/bytes'
 import { type AckType, PACKET, type PacketHandler, type ProtocolVersion } from '../packet.ts'
 import { ALLOWED, PropertyCursor } from '../property.ts'
@@ -13,7 +14,7 @@ import { CONNECT_BEGINNING_SIZE, decodeConnect, replyVersionOf } from './connect
 import { decodeAuth, decodeDisconnect } from './disconnect-auth.ts'
 import { frameSize, headerViolation, packetTypeOf, repeatedTypeOf } from './frame.ts'
 import { PublishReader } from './publish-reader.ts'
-import { bridgeRequest, decodeSubscribe, decodeUnsubscribe, type FilterLimits } from './subscribe.ts'
+import { bridgeRequest, DECODE_SLICE_BYTES, decodeSubscribe, decodeUnsubscribe, type FilterLimits } from './subscribe.ts'
 
 export interface ReaderLimits extends FilterLimits {
   /** Largest packet, in bytes, fixed header included. */
@@ -78,6 +79,8 @@ export class PacketReader {
   #carryEnd = 0
   /** Bytes taken since the pause began. */
   #keptSize = 0
+  /** A large packet whose decoding was paused. It precedes the carried bytes. */
+  #decoding: { readonly slices: Sliced<void>; readonly size: number } | undefined
 
   /** All readers with the same limits can share one `cursor`, because packets are decoded synchronously. */
   constructor(handler: PacketHandler, limits: ReaderLimits = READER_LIMITS, cursor = new PropertyCursor(limits.userPropertiesMax)) {
@@ -103,12 +106,12 @@ export class PacketReader {
 
   /** Bytes buffered because of a pause. */
   get keptBytes(): number {
-    return this.#state === PAUSED ? this.#carryEnd - this.#carryStart : 0
+    return this.#state === PAUSED ? this.#carryEnd - this.#carryStart + (this.#decoding?.size ?? 0) : 0
   }
 
   /** Memory held for bytes that have not been read. */
   get carriedBytes(): number {
-    return this.#carry.length
+    return this.#carry.length + (this.#decoding?.size ?? 0)
   }
 
   /** Parses a chunk. Any bytes needed later are copied. */
@@ -150,7 +153,11 @@ export class PacketReader {
     this.#state = OPEN
     this.#isSuspended = false
     this.#isAtPublish = false
-    if (this.#isBusy || this.#carryEnd === 0) return
+    if (this.#isBusy) return
+    this.#isBusy = true
+    this.#continueDecoding()
+    this.#isBusy = false
+    if (this.#carryEnd === 0) return
     const bytes = this.#carry
     const start = this.#carryStart
     const end = this.#carryEnd
@@ -172,6 +179,7 @@ export class PacketReader {
   /** Stops permanently and discards any remaining input. */
   stop(): void {
     this.#state = STOPPED
+    this.#decoding = undefined
     this.#dropCarry()
   }
 
@@ -305,14 +313,12 @@ export class PacketReader {
     if (type === PACKET.connect) return this.#deliverConnect(bytes, start, end)
     const limits = this.#limits
     const version = this.#version as ProtocolVersion
-    if (type === PACKET.subscribe) {
-      const packet = decodeSubscribe(bytes, start, end, version, this.#cursor, limits)
-      if (packet instanceof ProtocolViolation) return packet
-      this.#handler.onSubscribe(this.#isBridge ? bridgeRequest(packet) : packet)
-    } else if (type === PACKET.unsubscribe) {
-      const packet = decodeUnsubscribe(bytes, start, end, version, this.#cursor, limits)
-      if (packet instanceof ProtocolViolation) return packet
-      this.#handler.onUnsubscribe(packet)
+    if (type === PACKET.subscribe || type === PACKET.unsubscribe) {
+      const body = bytes.subarray(start, end)
+      // A paused packet outlives the caller's chunk. A carry of that size is never reused.
+      const needsCopy = body.length > DECODE_SLICE_BYTES && bytes !== this.#carry
+      this.#decoding = { slices: this.#deliverFilters(type, needsCopy ? Buffer.from(body) : body, version), size: body.length }
+      this.#continueDecoding()
     } else if (type === PACKET.pingreq) {
       if (start !== end) return VIOLATION.trailing
       this.#handler.onPingreq()
@@ -326,6 +332,19 @@ export class PacketReader {
       this.#handler.onAuth(packet)
     }
     return undefined
+  }
+
+  *#deliverFilters(type: number, body: Buffer, version: ProtocolVersion): Sliced<void> {
+    const decode = type === PACKET.subscribe ? decodeSubscribe : decodeUnsubscribe
+    const packet = yield* decode(body, 0, body.length, version, this.#cursor, this.#limits)
+    this.#decoding = undefined
+    if (packet instanceof ProtocolViolation) this.#fail(packet)
+    else if ('identifier' in packet) this.#handler.onSubscribe(this.#isBridge ? bridgeRequest(packet) : packet)
+    else this.#handler.onUnsubscribe(packet)
+  }
+
+  #continueDecoding(): void {
+    while (this.#state === OPEN && this.#decoding?.slices.next().done === false) this.#handler.onDecodeSlice?.()
   }
 
   #deliverConnect(bytes: Buffer, start: number, end: number): ProtocolViolation | undefined {

@@ -4,6 +4,7 @@
 //   SUBSCRIBE   := packet id u16 | [properties] | (filter text, options u8)+
 //   options     := QoS 0x03 | no local 0x04 | retain as published 0x08 | retain handling 0x30 | reserved 0xc0       3.x: QoS | reserved 0xfc
 //   UNSUBSCRIBE := packet id u16 | [properties] | (filter text)+
+import type { Sliced } from '#base/async/slicer'
 import { isValidFilter } from '#base/topic-filter'
 import type { ProtocolVersion, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../packet.ts'
 import { ALLOWED, PROPERTY, type PropertyCursor } from '../property.ts'
@@ -18,49 +19,42 @@ export interface FilterLimits extends TopicLimits {
 
 const OPTION = Object.freeze({ qos: 0x03, noLocal: 0x04, retainAsPublished: 0x08, retainHandling: 0x30, reserved: 0xc0, reserved3: 0xfc })
 
+/** Decoding pauses after this many bytes of filters. */
+export const DECODE_SLICE_BYTES = 1024 * 1024
+
 const SHARE_PREFIX = '$share/'
 
 /** Decodes the body of a SUBSCRIBE, which is `bytes[start, end)`. */
-export function decodeSubscribe(
+export function* decodeSubscribe(
   bytes: Buffer,
   start: number,
   end: number,
   version: ProtocolVersion,
   cursor: PropertyCursor,
   limits: FilterLimits,
-): SubscribePacket | ProtocolViolation {
+): Sliced<SubscribePacket | ProtocolViolation> {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const packetId = fields.packetId()
   const properties = version === 5 ? fields.properties(ALLOWED.subscribe) : new PropertyValues()
-  if (fields.isAtEnd) fields.fail(VIOLATION.filtersNone)
-  const filters: SubscriptionRequest[] = []
-  while (!fields.isAtEnd) {
-    if (filters.length === limits.filtersMax) fields.fail(VIOLATION.filtersMany)
-    filters.push(readRequest(fields, version))
-  }
+  const filters = yield* readList(fields, limits, () => readRequest(fields, version))
   if (fields.violation !== undefined) return fields.violation
   const identifier = properties.number(PROPERTY.subscriptionIdentifier) ?? 0
   return { packetId, identifier, filters, userProperties: properties.userProperties }
 }
 
 /** Decodes the body of an UNSUBSCRIBE, which is `bytes[start, end)`. */
-export function decodeUnsubscribe(
+export function* decodeUnsubscribe(
   bytes: Buffer,
   start: number,
   end: number,
   version: ProtocolVersion,
   cursor: PropertyCursor,
   limits: FilterLimits,
-): UnsubscribePacket | ProtocolViolation {
+): Sliced<UnsubscribePacket | ProtocolViolation> {
   const fields = new FieldReader(bytes, start, end, cursor, limits)
   const packetId = fields.packetId()
   const properties = version === 5 ? fields.properties(ALLOWED.unsubscribe) : new PropertyValues()
-  if (fields.isAtEnd) fields.fail(VIOLATION.filtersNone)
-  const filters: string[] = []
-  while (!fields.isAtEnd) {
-    if (filters.length === limits.filtersMax) fields.fail(VIOLATION.filtersMany)
-    filters.push(readFilter(fields))
-  }
+  const filters = yield* readList(fields, limits, () => readFilter(fields))
   return fields.violation ?? { packetId, filters, userProperties: properties.userProperties }
 }
 
@@ -69,6 +63,20 @@ export const bridgeRequest = (packet: SubscribePacket): SubscribePacket => ({
   ...packet,
   filters: packet.filters.map((request) => ({ ...request, noLocal: !request.filter.startsWith(SHARE_PREFIX), retainAsPublished: true })),
 })
+
+function* readList<Item>(fields: FieldReader, { filtersMax }: FilterLimits, readItem: () => Item): Sliced<Item[]> {
+  if (fields.isAtEnd) fields.fail(VIOLATION.filtersNone)
+  const items: Item[] = []
+  for (let sliceStart = fields.offset; !fields.isAtEnd; ) {
+    if (fields.offset - sliceStart > DECODE_SLICE_BYTES) {
+      yield
+      sliceStart = fields.offset
+    }
+    if (items.length === filtersMax) fields.fail(VIOLATION.filtersMany)
+    items.push(readItem())
+  }
+  return items
+}
 
 function readFilter(fields: FieldReader): string {
   const filter = fields.filter()

@@ -157,6 +157,28 @@ test('A suspended reader buffers past the limit, and unsuspending does not undo 
   assert.equal(calls.length, 3)
 })
 
+test('A large UNSUBSCRIBE is decoded in slices, ahead of the packets behind it', () => {
+  const filters = Array.from({ length: 60 }, (_, at) => text(`${at}/${'a'.repeat(60_000)}`))
+  const stream = bytesOf(`${packet(0xa2, '0001', ...filters)}c000`)
+  const unsliced = connected(4)
+  unsliced.reader.push(stream)
+  assert.deepEqual(kinds(unsliced.calls), ['unsubscribe', 'pingreq'])
+  for (const chunkSize of [65_536, stream.length]) {
+    const recorder = connected(4)
+    const { reader, calls } = Object.assign(recorder, { onDecodeSlice: () => recorder.reader.suspend() })
+    for (let at = 0; at < stream.length; at += chunkSize) {
+      const chunk = Buffer.from(stream.subarray(at, at + chunkSize))
+      reader.push(chunk)
+      chunk.fill(0)
+    }
+    for (let slice = 0; slice < 3; slice++) {
+      assert.equal(calls.length, 0)
+      reader.unsuspend()
+    }
+    assert.deepEqual(calls, unsliced.calls)
+  }
+})
+
 test('A paused reader takes a bounded number of bytes', () => {
   const recorder = connected(4, { keptSizeMax: 1000 })
   recorder.reader.pause()
