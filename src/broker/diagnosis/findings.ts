@@ -31,23 +31,24 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
   const { session, window, waiting, end, clientId } = facts
   if (session === undefined) return [...noSession(facts), ...refusedConnections(facts)]
   const count = `${waiting.isMore ? 'more than ' : ''}${waiting.messages}`
-  const amount = waiting.messages === 0 ? 'nothing waits' : `${count} ${waiting.messages === 1 ? 'message waits' : 'messages wait'}`
+  const amount =
+    waiting.messages === 0 ? 'nothing is queued' : `${count} ${waiting.messages === 1 ? 'message is queued' : 'messages are queued'}`
   if (session.owner === undefined) {
-    const ends = session.expirySeconds === EXPIRY_NEVER ? 'has no end' : `is kept for ${durationText(session.expirySeconds)}`
-    const away: Finding = {
+    const ends = session.expirySeconds === EXPIRY_NEVER ? 'never expires' : `is kept for ${durationText(session.expirySeconds)}`
+    const offline: Finding = {
       kind: 'cause',
       code: 'away',
       text: `The client is not connected. Its session ${ends}, and ${amount} for it.`,
       advice: 'It gets the backlog when it connects again with the same client id, and without a clean start.',
       sinceMs: session.disconnectedAtMs,
     }
-    return [away, ...refusedConnections(facts)]
+    return [offline, ...refusedConnections(facts)]
   }
   if (window === undefined) {
     const text = facts.isSilent
-      ? `Node ${session.owner.node}, to which the client is connected, does not answer: little is known of it.`
+      ? `Node ${session.owner.node}, to which the client is connected, is not responding, so the diagnosis is incomplete.`
       : 'The client is connecting or disconnecting at this moment.'
-    return [{ kind: 'hint', code: facts.isSilent ? 'node-silent' : 'in-between', text, advice: 'Look again in a moment.' }]
+    return [{ kind: 'hint', code: facts.isSilent ? 'node-silent' : 'in-between', text, advice: 'Try again in a moment.' }]
   }
   if (window.inFlight >= window.inFlightMax) {
     return [
@@ -55,7 +56,7 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
         kind: 'cause',
         code: 'window-full',
         text: `The client does not acknowledge: its in-flight window is full with ${window.inFlight} messages of QoS 1 and 2, so delivery is paused.${waiting.messages === 0 ? '' : ` Behind them ${amount}.`}`,
-        advice: `Check the client application: it must acknowledge each message (PUBACK, PUBCOMP), and may hang. When it connects again, it gets them again.`,
+        advice: `Check the client application: it must acknowledge each message (PUBACK, PUBCOMP), and may be stuck. Unacknowledged messages are redelivered when it reconnects.`,
         sinceMs: window.waitsSinceMs,
       },
     ]
@@ -65,13 +66,13 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
       {
         kind: 'cause',
         code: 'not-reading',
-        text: 'The client does not read from its connection, or the network to it is too slow: what was sent to it has not left yet.',
+        text: 'The client does not read from its connection, or the network to it is too slow: its send buffer is full.',
         advice: 'Check the client application and its network. Messages of QoS 0 are dropped meanwhile.',
       },
     ]
   }
   const expired = end?.isOfSession === true && facts.claims.count === 0 ? [sessionLost(end.timeMs)] : []
-  return [{ kind: 'good', code: 'connected', text: `'${clientId}' is connected, and takes messages.` }, ...expired]
+  return [{ kind: 'good', code: 'connected', text: `'${clientId}' is connected and accepting messages.` }, ...expired]
 }
 
 function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
@@ -82,7 +83,7 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
         kind: 'cause',
         code: 'unknown-client',
         text,
-        advice: 'Compare the client id with the one that the device uses; upper and lower case differ.',
+        advice: 'Compare the client id with the one that the device uses; client ids are case-sensitive.',
       },
     ]
   }
@@ -91,7 +92,7 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
     {
       kind: 'cause',
       code: 'session-not-kept',
-      text: `The client has left (${(end.reason ?? 'closed').replaceAll('_', ' ')}), and its session ended with the connection: nothing is kept for it.`,
+      text: `The client disconnected (${(end.reason ?? 'closed').replaceAll('_', ' ')}), and its session ended with the connection: nothing is kept for it.`,
       advice:
         'It must connect and subscribe again. To receive messages published while it is offline, it needs a persistent session: a Session Expiry in MQTT 5, no clean session in 3.1.1.',
       sinceMs: end.timeMs,
@@ -102,7 +103,7 @@ function noSession({ clientId, end }: DeliveryFacts): readonly Finding[] {
 const sessionLost = (timeMs: number): Finding => ({
   kind: 'cause',
   code: 'session-expired',
-  text: 'The session of the client has expired while it was offline, and its subscriptions and waiting messages with it.',
+  text: 'The session of the client has expired while it was offline, along with its subscriptions and backlog.',
   advice:
     'The client must subscribe again whenever CONNACK says that no session is present. To stay offline longer, it must ask for a longer Session Expiry; mqtt.session_expiry_max is the limit.',
   sinceMs: timeMs,
@@ -158,7 +159,7 @@ function denied({ clientId, topic, refused, right }: DeliveryFacts): Finding {
   const common = { kind: 'cause', code: 'denied', sinceMs: refused?.timeMs } as const
   if (by.allows) {
     const text = `The client was refused its subscription to '${filter}'. The current ACL allows it.`
-    return { ...common, text, advice: 'It must subscribe again: disconnect it, and most clients do.' }
+    return { ...common, text, advice: 'The client must subscribe again. Most clients do so after you disconnect them.' }
   }
   return {
     ...common,
@@ -188,7 +189,7 @@ function topicFindings({ topic, published: { rate, last, near }, refusals }: Del
       {
         kind: 'good',
         code: 'published',
-        text: `Messages come to '${topic}' now: ${rate < 10 ? rate.toFixed(1) : Math.round(rate)} per second.`,
+        text: `Messages are being published to '${topic}': ${rate < 10 ? rate.toFixed(1) : Math.round(rate)} per second.`,
       },
     ]
   const refused = refusals.find((refusal) => refusal.topic === topic && refusal.what.startsWith('a message '))
@@ -209,8 +210,8 @@ function topicFindings({ topic, published: { rate, last, near }, refusals }: Del
     return [...denied, { kind: 'good', code: 'published', text, sinceMs: last.timeMs }]
   }
   if (near.length > 0) return [...denied, publishedElsewhere(topic, near)]
-  const text = `Nothing was published to '${topic}' during this check, and no message of it is stored; most of QoS 0 never are.`
-  const advice = 'Compare the topic with the one that the publishing device uses, or look for a longer time with a trace.'
+  const text = `Nothing was published to '${topic}' during this check, and it has no stored messages. QoS 0 messages are usually not stored.`
+  const advice = 'Compare the topic with the one that the publishing device uses, or start a trace to watch for longer.'
   return [...denied, { kind: 'hint', code: 'not-published', text, advice }]
 }
 

@@ -176,19 +176,19 @@ function kafkaRecordOf({ topic, key, payload, headers }: Settings, record: SinkR
 
 function requestsOf(records: readonly Numbered[]): readonly (readonly Numbered[])[] {
   const requests: Numbered[][] = []
-  let room = 0
+  let freeBytes = 0
   for (const record of records) {
     const { key, value, headers } = record
     const bytes = headers.reduce(
       (sum, [name, text]) => sum + name.length + text.length,
       RECORD_OVERHEAD_BYTES + key.length + (value?.length ?? 0),
     )
-    if (bytes > room) {
+    if (bytes > freeBytes) {
       requests.push([])
-      room = REQUEST_BYTES_MAX
+      freeBytes = REQUEST_BYTES_MAX
     }
     requests.at(-1)?.push(record)
-    room -= bytes
+    freeBytes -= bytes
   }
   return requests
 }

@@ -17,7 +17,7 @@ export const MARK = 0xd7
 export const PREFACE_ACK = 1
 export const TICKET_BYTES = 32
 
-export const KIND = Object.freeze({ message: 0, room: 1, accepted: 2, end: 3, failure: 4 })
+export const KIND = Object.freeze({ message: 0, credit: 1, accepted: 2, end: 3, failure: 4 })
 
 export const HEADER_BYTES = 4
 const KIND_SHIFT = 29

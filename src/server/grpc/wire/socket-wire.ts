@@ -179,7 +179,7 @@ export class SocketWire implements ClientWire, ServerWire {
 
   #onElement(kind: number, bytes: Buffer): void {
     if (kind === KIND.message) this.#onMessage(bytes)
-    else if (kind === KIND.room && bytes.length === CREDIT_BYTES) this.#onCredit(bytes.readUInt32BE())
+    else if (kind === KIND.credit && bytes.length === CREDIT_BYTES) this.#onCredit(bytes.readUInt32BE())
     else if (kind === KIND.accepted) this.#listener?.onAccepted?.()
     else if (kind === KIND.end) {
       this.#hasPeerEnded = true
@@ -229,7 +229,7 @@ export class SocketWire implements ClientWire, ServerWire {
     const credit = Buffer.allocUnsafe(CREDIT_BYTES)
     credit.writeUInt32BE(this.#consumedBytes)
     this.#consumedBytes = 0
-    this.#send(KIND.room, credit)
+    this.#send(KIND.credit, credit)
   }
 
   readonly #tick = (): void => {

@@ -118,7 +118,7 @@ it('an element stays as it was when its chunk is used again', () => {
 for (const [what, bytes, code] of [
   ['a message that is too large', element(KIND.message, Buffer.alloc(MIB + 1)).subarray(0, HEADER_BYTES), ERROR_CODES.tooLarge],
   ['an element of an unknown kind', element(7, Buffer.alloc(0)), ERROR_CODES.invalid],
-  ['a report of room without its number', element(KIND.room, Buffer.alloc(0)), ERROR_CODES.invalid],
+  ['a report of room without its number', element(KIND.credit, Buffer.alloc(0)), ERROR_CODES.invalid],
   ['more than there is room for', Buffer.concat(Array(10).fill(element(KIND.message, Buffer.alloc(MIB)))), ERROR_CODES.invalid],
 ] as const)
   it(`${what} breaks the wire of a reader that pauses`, async (context) => {
