@@ -87,6 +87,7 @@ export function composeEngine(
     stripes,
     memoryBytes,
     tailBytes,
+    topicCacheBytes: config.engine.topicCacheBytes,
     scrubRate,
     scrubbed,
     independentLogsMax,

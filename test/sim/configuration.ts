@@ -151,6 +151,7 @@ export function drawSharedSettings(random: SimRandom): readonly string[] {
 
 function drawSettings(random: SimRandom): readonly string[] {
   return [
+    `engine.topic_cache_bytes=${random.stream('topic cache').pick(['1KiB', '1MiB'])}`,
     `engine.stripes=${random.pick([1, 2, 4, 7])}`,
     `engine.default_storage=${random.stream('storage').pick(['rocksdb', 'segment'])}`,
     `engine.default_model=${random.stream('model').pick(['shared', 'shared', 'independent'])}`,

@@ -140,6 +140,12 @@ export const SCHEMA = section('', {
       max: '64GiB',
       text: 'Size of the cache of recent records. Consumers that lag behind it read from the log.',
     }),
+    topicCacheBytes: size({
+      default: '32MiB',
+      min: '1KiB',
+      max: '2GiB',
+      text: 'Size of the cache of recently written topics, which take 250 to 550 bytes each. Other topics are looked up on disk.',
+    }),
     segmentBytes: size({
       default: 'auto',
       min: '1MiB',

@@ -89,8 +89,9 @@ export class LocalCopies {
     if (last === undefined || machine.isPartial) return false
     const policies = new Map<number, ReturnType<ArchivePlan['removedAt']>>()
     const firstPositions = await firstPositionsIn(machine, old)
+    const names = await dictionary.namesOf(old.flatMap(({ topicIds }) => topicIds))
     const shouldRemove = (chunk: Chunk, id: number): boolean => {
-      const name = dictionary.byId(id)?.name
+      const name = names.get(id)
       if (name === undefined) return false
       if (!policies.has(id)) policies.set(id, plan.removedAt(name, ageMs))
       // A series is removed when its last pack expires, but a lagging replica may still have copies of its records.

@@ -38,7 +38,8 @@ import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
 import { Tail, type TailBudget } from './tail.ts'
-import type { Topic } from './topic/topic.ts'
+import type { TopicRow } from './topic/topic.ts'
+import type { TopicBudget } from './topic/topic-budget.ts'
 import { TopicDictionary } from './topic/topic-dictionary.ts'
 
 /** Bytes read per step when retained messages are replayed. */
@@ -72,6 +73,7 @@ export interface StripeDeps {
   readonly listener: CommitListener
   readonly metrics: StripeMetrics
   readonly budget: TailBudget
+  readonly topicBudget: TopicBudget
   readonly chunkBuilder: ChunkWriter
   readonly entryCache: EntryCache
   readonly unpacker: Unpacker
@@ -135,8 +137,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#listener = deps.listener
     this.#metrics = deps.metrics
     const isStored = storage !== 'memory' && deps.keepsRecords
-    const mayStoreTopic = (topic: string): boolean => isStored && (this.isPartial || this.stored?.dictionary.byName(topic) !== undefined)
-    this.#tableSet = new TableSet(log, { node: deps.node, isStored, mayStoreTopic }, deps.tableTypes)
+    this.#tableSet = new TableSet(log, { node: deps.node, isStored }, deps.tableTypes)
     this.tables = this.#tableSet.byName
     this.tail = new Tail(deps.budget, 0, !isStored)
     this.entries = isStored && storage === 'segment' ? new EntryBatches(deps.entryCache) : undefined
@@ -144,7 +145,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     if (isStored) {
       const stored = must(this.#storedLog, 'a stored log has a store')
       const start = (): Position => this.#start
-      const dictionary = new TopicDictionary()
+      const dictionary = new TopicDictionary(stored, deps.topicBudget)
       const records =
         this.entries === undefined
           ? new RunRecords(stored, start)
@@ -211,14 +212,30 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     return this.retained.upTo(this.#end)
   }
 
+  /** Queries the dictionary once it has the topics of everything applied so far. Undefined for a log without a store. */
+  async readTopics<Result>(query: (dictionary: TopicDictionary) => Promise<Result>): Promise<Result | undefined> {
+    const { stored } = this
+    if (stored === undefined) return undefined
+    return await this.replacement.read(async () => {
+      if (this.#isAbandoned) return undefined
+      await stored.writer.flush()
+      return await query(stored.dictionary)
+    })
+  }
+
+  findTopic(name: string): Promise<TopicRow | undefined> {
+    return this.readTopics((dictionary) => dictionary.find(name))
+  }
+
   /** Loads the stored state, replacing what is in memory. Resolves with the applied index. */
   async open(): Promise<number> {
     if (this.#storedLog === undefined) return 0
     const loaded = await this.#storedLog.load()
     if (loaded === undefined) return 0
-    const { state, topics, lastAppendTimeMs } = loaded
+    const { state, lastAppendTimeMs } = loaded
+    const topics = await this.stored?.dictionary.load(state)
     this.#tableSet.load(await this.#tableSet.read(this.#storedLog))
-    this.stored?.dictionary.restore(state.nextTopicId, topics)
+    if (topics !== undefined) this.stored?.dictionary.restore(state, topics)
     this.#lastAppendTimeMs = lastAppendTimeMs
     this.stored?.writer.restore(state)
     this.tail.reset(state.end)
@@ -392,22 +409,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const number = entryNumberOf(data, batch.bytes.length)
     const operations = this.#tableSet.applyBatch(batch, number)
     if (this.stored !== undefined) {
-      const topics = this.#touch(this.stored.dictionary, batch, end - 1)
       this.tail.append(batch, base, end)
-      this.stored.writer.enqueue({ index, end, batch, topics, operations, writer: number?.node, skipsRecords: this.#skipsRecords() })
+      this.stored.writer.enqueue({ index, end, batch, operations, writer: number?.node, skipsRecords: this.#skipsRecords() })
     } else if (this.isPartial || batch.qosMax > 0) this.tail.append(batch, base, end)
     else this.tail.skip(end)
     this.#metrics.appendedRecords.add(batch.recordCount)
     this.#metrics.appendedBytes.add(batch.bytes.length)
     this.#listener.onCommitted(this.log, batch, number?.node)
     if (batch.hasRetained) this.retained.add(batch)
-  }
-
-  #touch(dictionary: TopicDictionary, batch: RecordBatch, last: Position): readonly Topic[] {
-    const names = batch.topics
-    const topics = new Array<Topic>(names.length)
-    for (let at = 0; at < names.length; at++) topics[at] = dictionary.touch(names[at] as string, last)
-    return topics
   }
 
   #applyControl(index: number, data: Buffer): unknown {
@@ -421,7 +430,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     else reply = this.#tableSet.applyCommand(record, context)
     if (this.tables.holdings.own !== own) this.#onHoldingChanged(index)
     const { operations, deferredOperations, endsChunk, digest } = context
-    this.stored?.writer.enqueue({ index, end, batch: undefined, topics: [], operations, writer: undefined, deferredOperations, endsChunk })
+    this.stored?.writer.enqueue({ index, end, batch: undefined, operations, writer: undefined, deferredOperations, endsChunk })
     this.#hash.add(data)
     if (digest !== undefined) this.#hash.add(digest)
     return reply

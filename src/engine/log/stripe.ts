@@ -174,6 +174,7 @@ export class Stripe implements Proposals, AppendOwner {
   async ended(): Promise<void> {
     await this.machine.persist()
     this.machine.tail.abandon()
+    this.machine.stored?.dictionary.release()
   }
 
   /** Reverts `close('busy')`. */
@@ -280,11 +281,10 @@ export class Stripe implements Proposals, AppendOwner {
 
   /**
    * Deletes a topic and its current records from a replicated log. Each replica removes them in its next retention round, or in
-   * `TopicRetention.removeTopic`. Resolves after the commit, with whether the topic was known.
+   * `TopicRetention.removeTopic`. Resolves after the commit.
    */
-  async removeTopic(topic: string): Promise<boolean> {
-    const [isKnown] = await this.execute<[boolean]>(encodeRemove(topic))
-    return isKnown
+  async removeTopic(topic: string): Promise<void> {
+    await this.execute(encodeRemove(topic))
   }
 
   /** Proposes a table's command, from any replica, and resolves with the table's reply. Does not retry after a leader change. */

@@ -102,7 +102,7 @@ export function gaugesOf(table: LogTable, feed: TailFeed, tailBytes: (storage: S
     tailBytes,
     backlogBytes: () => sum(({ stored }) => stored?.writer.backlogBytes ?? 0),
     storedBytes: (storage) => sum(({ stored }) => stored?.writer.storedBytes ?? 0, storage),
-    topics: () => sum(({ stored }) => stored?.dictionary.size ?? 0),
+    topics: () => sum(({ stored }) => stored?.writer.topicCount ?? 0),
     unreleasedSequences: (storage) => sum(({ tables }) => tables.sequences.size, storage),
     interests: () => feed.interest.size,
     independentLogs: (storage) => table.independentCount(storage),

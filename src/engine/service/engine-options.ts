@@ -20,6 +20,8 @@ export interface EngineOptions {
   readonly memoryBytes: number
   /** Memory budget for recent records, applied separately to the rocksdb logs and the segment logs. */
   readonly tailBytes: number
+  /** Memory budget for the topics of all logs. */
+  readonly topicCacheBytes: number
   /**
    * How long applied batches accumulate before a store write. Defaults to a chunk's maximum time span, because one write costs as much
    * as several single messages.

@@ -126,7 +126,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#retention = new RetentionPlan({ maxAgeMs, maxBytes }, topics, metricsOf)
     const machines = this.#table.all.map(({ machine }) => machine)
     const rounds = this.#retention.rounds(machines, segments)
-    this.#maintenance = new Maintenance(machines, rounds, { ...ports, logger }, metricsOf, topics, options.scrubbed ?? NO_SCRUB_TARGETS)
+    const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = options
+    this.#maintenance = new Maintenance(machines, rounds, { ...ports, logger }, metricsOf, topics, scrubbed, topicCacheBytes)
     this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#feed.unpacker)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#feed.unpacker, metricsOf }
     this.archives = options.archives && createArchiving(ports, options.archives, wiring, this.#maintenance, () => this.#cluster)
@@ -247,9 +248,9 @@ export class EngineService implements EngineClient, ShareClient, Component {
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
     let isRemoved = await this.#dynamicLogs.remove(storage, topic)
     for (const stripe of this.#table.stripesOf(storage, topic)) {
-      const { log, stored } = stripe.machine
+      const { log } = stripe.machine
       isRemoved = (await this.archives?.removeTopic(stripe, topic)) || isRemoved
-      if (stored?.dictionary.byName(topic) === undefined) continue
+      if ((await stripe.machine.findTopic(topic)) === undefined) continue
       // The other replicas remove it with their next round of retention.
       if (this.#cluster?.has(log) === true) await stripe.removeTopic(topic)
       isRemoved = (await this.#maintenance.removeTopic(log, topic)) || isRemoved

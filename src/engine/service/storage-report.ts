@@ -59,7 +59,7 @@ export function reportLog(
     indexBytes: maintenance.scrubber.indexBytes(log),
     entries: { hits: machine.entries?.hits ?? 0, misses: machine.entries?.misses ?? 0 },
     tailBytes: tail.sizeBytes,
-    topics: stored?.dictionary.size ?? 0,
+    topics: stored?.writer.topicCount ?? 0,
     sequences: machine.tables.sequences.size,
     retention,
     plans: { ...machine.catchUp.planCounts },

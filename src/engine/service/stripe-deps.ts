@@ -8,6 +8,7 @@ import { EntryCache } from '../log/store/entry-cache.ts'
 import { ReferenceBuilder } from '../log/store/reference-builder.ts'
 import type { CommitListener, StripeDeps } from '../log/stripe-machine.ts'
 import { TailBudget } from '../log/tail.ts'
+import { TopicBudget } from '../log/topic/topic-budget.ts'
 import { createEvictionCounter, createStripeMetrics } from './engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
 
@@ -21,19 +22,22 @@ export type StripeDepsByType = Readonly<Record<StorageType, StripeDeps>>
 /** `node` is undefined on a standalone node. */
 export function createStripeDeps(
   ports: EnginePorts,
-  { tailBytes, memoryBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
+  { tailBytes, memoryBytes, topicCacheBytes, keepsRecords = true, reserve, lingerMs = CHUNK_SPAN_MS_MAX }: EngineOptions,
   meta: EngineMeta,
   listenerOf: (storage: StorageType) => CommitListener,
   unpacker: Unpacker,
   node: NodeId | undefined,
 ): StripeDepsByType {
   const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
+  const topicBudget = new TopicBudget(topicCacheBytes)
+  ports.metrics.gauge('robustmq_engine_topic_cache_bytes', 'Estimated memory of the cached topics.', () => topicBudget.bytes)
   const depsOf = (storage: StorageType, budgetBytes: number, chunkBuilder: ChunkWriter): StripeDeps => ({
     ports,
     meta,
     listener: listenerOf(storage),
     metrics: createStripeMetrics(ports.metrics, storage),
     budget: new TailBudget(budgetBytes, createEvictionCounter(ports.metrics, storage)),
+    topicBudget,
     chunkBuilder,
     entryCache,
     unpacker,

@@ -141,7 +141,7 @@ export class ArchiveCluster {
     const { tables, sizes } = this.configuration
     const { segmentBytes, walBytes, tailBytes, cacheBytes, retentionMs, diskBytes } = sizes
     const retention = { maxAge: retentionMs, maxBytes: 0, checkInterval: RETENTION_ROUND_MS }
-    const engine = { ...config.engine, segmentBytes, walBytes, tailBytes, archiveCacheBytes: cacheBytes, retention }
+    const engine = { ...config.engine, segmentBytes, walBytes, tailBytes, topicCacheBytes: 1024, archiveCacheBytes: cacheBytes, retention }
     const limits = diskBytes === undefined ? config.limits : { ...config.limits, diskFreeMin: Number.POSITIVE_INFINITY }
     return { ...config, engine, limits, topic: tables.map(rowOf) }
   }

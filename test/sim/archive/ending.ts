@@ -96,7 +96,9 @@ function copyIn(node: BrokerNode, { stored, start, end, entries }: StripeMachine
   let problem: string | undefined
   node.stored.walk(gte.toString('latin1'), lt.toString('latin1'), false, (key, value) => {
     const chunk = decodeChunk(Buffer.from(key, 'latin1'), value, entries !== undefined)
-    const topic = chunk.topicIds.flatMap((id) => stored.dictionary.byId(id)?.name ?? []).find((name) => isLeaving(name, chunk.base))
+    const topic = chunk.topicIds
+      .flatMap((id) => node.stored.get(stored.log.keys.topicName(id).toString('latin1'))?.toString() ?? [])
+      .find((name) => isLeaving(name, chunk.base))
     if (topic !== undefined) problem = `it has records of ${topic} between ${chunk.base} and ${chunk.end}`
     return topic === undefined
   })

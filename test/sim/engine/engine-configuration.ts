@@ -16,6 +16,7 @@ export interface EngineSettings {
   readonly stripes: number
   readonly memoryBytes: number
   readonly tailBytes: number
+  readonly topicCacheBytes: number
   readonly segmentBytes: number
   readonly walSegmentBytes: number
   readonly walBytes: number
@@ -100,6 +101,7 @@ function drawSettings(random: SimRandom): Omit<EngineSettings, 'topics'> {
     stripes: random.pick([1, 1, 2, 3]),
     memoryBytes: random.pick([16 * KIB, 256 * KIB]),
     tailBytes: random.pick([4 * KIB, 32 * KIB, 1024 * KIB]),
+    topicCacheBytes: random.stream('topic cache').pick([KIB, KIB, 8 * KIB, 1024 * KIB]),
     segmentBytes: random.pick([4 * KIB, 16 * KIB, 128 * KIB]),
     walSegmentBytes: random.pick([8 * KIB, 64 * KIB]),
     walBytes: random.pick([32 * KIB, 512 * KIB]),

@@ -41,6 +41,7 @@ function configOf({
   stripes,
   memoryBytes,
   tailBytes,
+  topicCacheBytes,
   segmentBytes,
   scrubRate,
   independentLogsMax,
@@ -58,7 +59,7 @@ function configOf({
   }
   return {
     ...config,
-    engine: { ...config.engine, stripes, memoryBytes, tailBytes, segmentBytes, scrubRate, independentLogsMax, retention },
+    engine: { ...config.engine, stripes, memoryBytes, tailBytes, topicCacheBytes, segmentBytes, scrubRate, independentLogsMax, retention },
     topic: topics.map(({ filter, maxAgeMs, maxBytes }) => ({ filter, maxAge: maxAgeMs, maxBytes }) as Config['topic'][number]),
   }
 }

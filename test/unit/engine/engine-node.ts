@@ -105,6 +105,9 @@ export const STORED_LOGS = [
   { storage: 'segment', log: 2 },
 ] as const
 
+/** Holds two topics, so that most tests also exercise eviction. */
+export const TINY_TOPIC_CACHE_BYTES = 500
+
 export interface NodeOptions extends Partial<EngineOptions> {
   readonly kv?: ModelKv
   readonly clock?: ManualClock
@@ -157,6 +160,7 @@ export class EngineNode {
         stripes: options.stripes ?? 1,
         memoryBytes: options.memoryBytes ?? 1 << 20,
         tailBytes: options.tailBytes ?? 1 << 20,
+        topicCacheBytes: options.topicCacheBytes ?? TINY_TOPIC_CACHE_BYTES,
         lingerMs: 20,
         retention: options.retention ?? { maxAgeMs: 0, maxBytes: 0, intervalMs: 60_000 },
         scrubRate: options.scrubRate ?? 0,

@@ -63,9 +63,10 @@ export class Backlog {
 
   async #count(chunk: Chunk): Promise<void> {
     const { log, dictionary } = must(this.#machine.stored, 'a log with archives is stored')
+    const names = await dictionary.namesOf(chunk.topicIds)
     const ids = chunk.topicIds.filter((id) => {
-      const topic = dictionary.byId(id)
-      return topic !== undefined && packedBefore(this.#machine, this.#series, topic.name) < chunk.end
+      const topic = names.get(id)
+      return topic !== undefined && packedBefore(this.#machine, this.#series, topic) < chunk.end
     })
     if (ids.length > 0) {
       const shares = ids.length === chunk.topicIds.length ? [chunk] : await sharesOf(log, chunk, ids)

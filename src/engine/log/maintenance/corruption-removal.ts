@@ -59,10 +59,11 @@ export class CorruptionRemoval {
     const verification = await verifyChunkEntries(log, entries, chunk)
     const parts = corruptPartsOf(chunk, verification)
     if (parts.length === 0) return 0
+    const names = await this.#store.dictionary.namesOf(chunk.topicIds)
     const operations: KvOperation[] = chunk.topicIds.map((id) => ({ key: log.keys.run(id, chunk.base), value: undefined }))
     operations.push({ key: log.keys.chunk(chunk.base), value: undefined })
-    const freedBytes = chunk.bytes - this.#split(chunk, verification, operations)
-    const count = this.#recordLoss(chunk, verification)
+    const freedBytes = chunk.bytes - this.#split(names, verification, operations)
+    const count = this.#recordLoss(chunk, names, verification)
     this.#machine.tail.evictStored(chunk.end)
     this.#metrics.retentionBytes.add(freedBytes)
     writer.add(operations, freedBytes)
@@ -71,37 +72,33 @@ export class CorruptionRemoval {
   }
 
   /** Splits a chunk at its corrupt entries. Returns the total bytes of the new chunks. */
-  #split(chunk: Chunk, { batches, corruptEntries }: ChunkVerification, operations: KvOperation[]): number {
+  #split(names: ReadonlyMap<number, string>, { batches, corruptEntries }: ChunkVerification, operations: KvOperation[]): number {
+    const listed = new Map(Array.from(names, ([id, name]) => [name, { id, name }]))
     const builder = new ReferenceBuilder()
     let bytes = 0
     let at = 0
     for (const end of [...corruptEntries, Number.POSITIVE_INFINITY]) {
-      for (let next = batches[at]; next !== undefined && next.entry < end; next = batches[++at]) this.#add(builder, chunk, next)
+      for (let next = batches[at]; next !== undefined && next.entry < end; next = batches[++at]) this.#add(builder, listed, next)
       if (!builder.isEmpty) bytes += builder.close(this.#store.log.keys, operations).bytes
     }
     return bytes
   }
 
-  #add(builder: ReferenceBuilder, chunk: Chunk, { entry, batch }: VerifiedBatch): void {
-    const topics = batch.topics.map((name) => this.#listed(chunk, name))
+  /** Leaves out the topics that were removed from the chunk before. */
+  #add(builder: ReferenceBuilder, listed: ReadonlyMap<string, Topic>, { entry, batch }: VerifiedBatch): void {
+    const topics = batch.topics.map((name) => listed.get(name))
     if (topics.some((topic) => topic !== undefined)) builder.add(batch, topics, batch.basePosition + batch.recordCount, entry)
   }
 
-  /** The topic, unless it was removed from the chunk before. */
-  #listed(chunk: Chunk, name: string): Topic | undefined {
-    const topic = this.#store.dictionary.byName(name)
-    return topic !== undefined && chunk.topicIds.includes(topic.id) ? topic : undefined
-  }
-
   /** Records each topic's loss for readers: the count in its reference minus the readable records. Returns the total. */
-  #recordLoss(chunk: Chunk, verification: ChunkVerification): number {
+  #recordLoss(chunk: Chunk, names: ReadonlyMap<number, string>, verification: ChunkVerification): number {
     const parts = corruptPartsOf(chunk, { ...verification, references: new Map() })
     const from = parts[0]?.from ?? 0
     const to = parts.at(-1)?.to ?? 0
     if (from === to) return 0
     let count = 0
     for (const [id, reference] of verification.references) {
-      const name = this.#store.dictionary.byId(id)?.name
+      const name = names.get(id)
       if (name === undefined) continue
       const records = reference === undefined ? to - from : reference.recordCount - countOf(verification.batches, name)
       if (records === 0) continue

@@ -129,7 +129,8 @@ export class LogPurger {
     holds: RetentionHolds,
     goal: PurgeGoal,
   ): Promise<{ readonly bytes: number; readonly lost: number; readonly to: Position }> {
-    const held = chunks.map((chunk) => this.#heldTopicsOf(chunk, holds))
+    const held: (readonly number[])[] = []
+    for (const chunk of chunks) held.push(await this.#heldTopicsOf(chunk, holds))
     const { dropsHeld, movedBytesMax } = goal
     const isFull = this.#movedBytes > movedBytesMax
     const isWorthMoving = !isFull && (await this.#isWorthMoving(chunks, held, goal))
@@ -160,13 +161,14 @@ export class LogPurger {
   }
 
   /** The chunk's topics that must stay. Archived records can go, because consumers read them from the archive. */
-  #heldTopicsOf({ base, end, topicIds }: Chunk, holds: RetentionHolds): readonly number[] {
+  async #heldTopicsOf({ base, end, topicIds }: Chunk, holds: RetentionHolds): Promise<readonly number[]> {
     const { log, archive } = this.#machine
     const isInFlight = holds.isInFlight(log, base, end)
     if (isInFlight && archive.series.length === 0) return topicIds
+    const names = await this.#store.dictionary.namesOf(topicIds)
     return topicIds.filter((id) => {
-      const topic = this.#store.dictionary.byId(id)
-      return topic !== undefined && (isInFlight || holds.heldFrom(log, topic.name) < end) && !archive.has(topic.name, base, end)
+      const topic = names.get(id)
+      return topic !== undefined && (isInFlight || holds.heldFrom(log, topic) < end) && !archive.has(topic, base, end)
     })
   }
 
@@ -215,10 +217,11 @@ export class LogPurger {
   async #move(chunk: Chunk, topicIds: readonly number[], operations: KvOperation[]): Promise<number> {
     const { log, records, dictionary } = this.#store
     const sets = await records.ofChunks([chunk], new Set(topicIds))
+    const names = await dictionary.namesOf(topicIds)
     const cursor = this.#cursor
     let bytes = 0
     for (const id of topicIds) {
-      const { name } = must(dictionary.byId(id), 'a held topic is in the dictionary')
+      const name = must(names.get(id), 'a held topic is in the dictionary')
       const builder = new RecordBatchBuilder()
       const topic = builder.topic(name)
       for (const batch of sets.flat()) {
@@ -240,10 +243,11 @@ export class LogPurger {
   /** Records the loss so that readers are notified. Returns the number of records lost. */
   async #recordLoss(chunk: Chunk, topicIds: readonly number[]): Promise<number> {
     const shares = await sharesOf(this.#store.log, chunk, topicIds)
+    const names = await this.#store.dictionary.namesOf(topicIds)
     let count = 0
     shares.forEach(({ records }, at) => {
-      const topic = this.#store.dictionary.byId(topicIds[at] as number)
-      if (topic !== undefined) this.#store.removed.record(chunk.base, chunk.end, topic.name, records)
+      const topic = names.get(topicIds[at] as number)
+      if (topic !== undefined) this.#store.removed.record(chunk.base, chunk.end, topic, records)
       count += records
     })
     this.#lostTo = chunk.end

@@ -9,10 +9,11 @@ import type { Position } from '#contract/client/engine-client'
 import { type Chunk, removalOf } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { StripeMetrics } from '../stripe-metrics.ts'
+import { TopicExpiry } from './topic-expiry.ts'
 
 /** Chunks scanned in one step. */
 const CHUNKS_STEP = 256
-/** Keys deleted in one write, and topics dropped in one step. */
+/** Keys deleted in one write. */
 const KEYS_STEP = 2048
 /** Maximum steps per round for sweeping the record key index. */
 const SWEEP_STEPS = 64
@@ -39,12 +40,14 @@ export class Retention {
   /** No chunk before this position has records in the Raft log. Avoids rescanning the many such chunks of a compacted log. */
   #movedTo: Position = 0
   #replacements = 0
+  #topicExpiry: TopicExpiry
 
   constructor(machine: StripeMachine, limits: RetentionLimits, metrics: StripeMetrics) {
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log has retention')
     this.#limits = limits
     this.#metrics = metrics
+    this.#topicExpiry = new TopicExpiry(this.#store)
   }
 
   /**
@@ -61,6 +64,7 @@ export class Retention {
     // A backfilling replica has gaps between its records.
     if (this.#machine.tables.holdings.own?.holding !== 'filling') {
       await this.#removeAll(nowMs, stopped, through)
+      await this.#topicExpiry.run(this.#machine.start, this.#machine.tail.storedEnd, stopped)
       await this.#sweepKeys(stopped)
     }
     await this.#release()
@@ -74,6 +78,7 @@ export class Retention {
     this.#replacements = count
     this.#cleared = this.#persisted = this.#swept = this.#movedTo = 0
     this.#sweptThrough = undefined
+    this.#topicExpiry = new TopicExpiry(this.#store)
   }
 
   async #removeAll(nowMs: number, stopped: () => boolean, through: number): Promise<void> {
@@ -83,8 +88,7 @@ export class Retention {
       const expired = await this.#expired(nowMs, through, dropsAll)
       const last = expired.at(-1)
       if (last !== undefined) await this.#remove(expired, last.end, dropsAll)
-      const droppedAll = this.#dropTopics()
-      if (expired.length < CHUNKS_STEP && droppedAll) return
+      if (expired.length < CHUNKS_STEP) return
     }
   }
 
@@ -150,8 +154,7 @@ export class Retention {
   async #remove(chunks: readonly Chunk[], end: Position, isElsewhere: boolean): Promise<void> {
     const before = this.#machine.start
     if (end > before && !isElsewhere) {
-      for (const chunk of chunks) if (chunk.end > before) this.#recordLoss(chunk, before)
-      this.#machine.raiseStart(end)
+      for (const chunk of chunks) if (chunk.end > before) await this.#startAfter(chunk)
       await this.#store.writer.persist()
       this.#metrics.retentionRecords.add(end - before)
     }
@@ -170,28 +173,17 @@ export class Retention {
     this.#cleared = end
   }
 
-  /** Records the removal for lagging readers. */
-  #recordLoss({ base, end, topicIds }: Chunk, start: Position): void {
+  /** Moves the start past a chunk, and in the same step records the loss for lagging readers. */
+  async #startAfter({ base, end, topicIds }: Chunk): Promise<void> {
     const { dictionary, removed } = this.#store
-    const topics = topicIds.flatMap((id) => dictionary.byId(id)?.name ?? [])
-    removed.recordRange(Math.max(base, start), end, topics)
+    const names = await dictionary.namesOf(topicIds)
+    removed.recordRange(Math.max(base, this.#machine.start), end, [...names.values()])
+    this.#machine.raiseStart(end)
   }
 
   async #write(operations: readonly KvOperation[], freedBytes: number): Promise<void> {
     this.#metrics.retentionBytes.add(freedBytes)
     this.#store.writer.add(operations, freedBytes)
     await this.#store.writer.backpressure()
-  }
-
-  /** Drops topics that have no records left. Returns false when more may remain. */
-  #dropTopics(): boolean {
-    const { dictionary, writer, log } = this.#store
-    const dropped = dictionary.removeBefore(this.#machine.start, KEYS_STEP)
-    if (dropped.length > 0)
-      writer.add(
-        dropped.map((topic) => ({ key: log.keys.topic(topic.name), value: undefined })),
-        0,
-      )
-    return dropped.length < KEYS_STEP
   }
 }

@@ -54,7 +54,7 @@ export class RunRemoval {
   }
 
   async #remove(chunks: readonly Chunk[], shouldRemove: RunPredicate, areCopies: boolean): Promise<number> {
-    const { log, writer } = this.#store
+    const { log, writer, dictionary } = this.#store
     const operations: KvOperation[] = []
     let freedBytes = 0
     let count = 0
@@ -65,13 +65,14 @@ export class RunRemoval {
       for (const id of chunk.topicIds) (shouldRemove(chunk, id) ? removedIds : left).push(id)
       if (removedIds.length === 0) continue
       const shares = areCopies && left.length === 0 ? [] : await sharesOf(log, chunk, removedIds)
+      const names = await dictionary.namesOf(areCopies ? [] : removedIds)
       let topicBytes = 0
       if (areCopies) count += removedIds.length
       shares.forEach(({ records, bytes }, at) => {
         topicBytes += bytes
         if (areCopies) return
         count += records
-        this.#recordLoss(chunk, must(removedIds[at], 'each topic has a share'), records)
+        this.#recordLoss(chunk, names.get(must(removedIds[at], 'each topic has a share')), records)
       })
       // Removing the last topic also frees the shared headers and names.
       const chunkBytes = left.length === 0 ? chunk.bytes : Math.min(topicBytes, chunk.bytes)
@@ -89,10 +90,9 @@ export class RunRemoval {
     return count
   }
 
-  #recordLoss({ base, end }: Chunk, topicId: number, records: number): void {
+  #recordLoss({ base, end }: Chunk, topic: string | undefined, records: number): void {
     this.#metrics.retentionRecords.add(records)
-    const topic = this.#store.dictionary.byId(topicId)
-    if (topic !== undefined) this.#store.removed.record(base, end, topic.name, records)
+    if (topic !== undefined) this.#store.removed.record(base, end, topic, records)
   }
 }
 

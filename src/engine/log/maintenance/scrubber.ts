@@ -251,9 +251,10 @@ export class Scrubber {
     const verification = entries === undefined ? findCorruptRuns(log, chunk) : corruptEntries(log, entries, chunk)
     this.#verifications.add(verification)
     const parts = await verification.finally(() => this.#verifications.delete(verification))
+    const names = await dictionary.namesOf(parts.flatMap(({ topicIds }) => topicIds))
     if (!this.#machines.includes(machine) || replacement.count !== count) return false
     const ranges = parts.map(({ from, to, topicIds }: CorruptPart) => {
-      const topics = topicIds.map((id) => dictionary.byId(id)?.name ?? `topic ${id}`)
+      const topics = topicIds.map((id) => names.get(id) ?? `topic ${id}`)
       return { log: machine.log, from, to, topics }
     })
     this.#recordFindings(machine.log, chunk, ranges)

@@ -6,8 +6,8 @@ import { FilterList } from '#base/collection/filter-list'
 import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
-import type { Topic } from '../topic/topic.ts'
 import { sharesOf } from '../topic/topic-share.ts'
+import { type LedgerCache, type RunLedger, RunLedgers } from './run-ledgers.ts'
 import type { RunRemoval } from './run-removal.ts'
 
 /** Chunks scanned in one step. */
@@ -26,18 +26,21 @@ export class TopicRetention {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
   readonly #removal: RunRemoval
+  readonly #ledgerCache: LedgerCache
   #limits = new FilterList<TopicLimits>([])
   /** For each age limit, the position before which expired records are already removed. */
   #agedTo = new Map<number, Position>()
   /** The runs of each topic with a limit on bytes, in the chunks before `countedTo`. */
-  #ledgers = new Map<number, RunLedger>()
+  #ledgers: RunLedgers
   #countedTo: Position = 0
   #replacements = 0
 
-  constructor(machine: StripeMachine, removal: RunRemoval) {
+  constructor(machine: StripeMachine, removal: RunRemoval, ledgerCache: LedgerCache) {
     this.#machine = machine
     this.#store = must(machine.stored, 'only a stored log has retention')
     this.#removal = removal
+    this.#ledgerCache = ledgerCache
+    this.#ledgers = new RunLedgers(ledgerCache)
   }
 
   /** Runs one round, from scratch if the limits have changed. Polls `stopped` between steps. */
@@ -47,7 +50,7 @@ export class TopicRetention {
 
   async #run(limits: FilterList<TopicLimits>, nowMs: number, stopped: () => boolean): Promise<void> {
     if (this.#machine.isPartial) {
-      for (const topic of this.#machine.tables.topicDeletions.pending.keys()) this.#forgetName(topic)
+      for (const topic of this.#machine.tables.topicDeletions.pending.keys()) await this.#forgetName(topic)
       return
     }
     const { count } = this.#machine.replacement
@@ -55,7 +58,7 @@ export class TopicRetention {
       this.#limits = limits
       this.#replacements = count
       this.#agedTo = new Map()
-      this.#ledgers = new Map()
+      this.#ledgers = new RunLedgers(this.#ledgerCache)
       this.#countedTo = 0
     }
     for (const topic of [...this.#machine.tables.topicDeletions.pending.keys()]) if (!stopped()) await this.#removeTopic(topic)
@@ -74,9 +77,10 @@ export class TopicRetention {
   }
 
   async #removeTopic(name: string): Promise<boolean> {
-    if (this.#machine.isPartial) return this.#forgetName(name)
-    const topic = this.#store.dictionary.byName(name)
+    if (this.#machine.isPartial) return await this.#forgetName(name)
     const deleteBefore = this.#machine.tables.topicDeletions.pending.get(name)
+    await this.#store.writer.flush()
+    const topic = await this.#store.dictionary.find(name)
     if (topic === undefined) {
       this.#completeDeletion(name, deleteBefore)
       return false
@@ -93,11 +97,8 @@ export class TopicRetention {
       cleared = straddling?.base ?? chunks.at(-1)?.end ?? bound
     }
     if (deleteBefore !== undefined && cleared >= deleteBefore) this.#completeDeletion(name, deleteBefore)
-    // The topic still has records in chunks that cannot be removed yet, or that were written meanwhile.
-    if (topic.last >= cleared) return true
-    this.#store.dictionary.remove(topic)
-    this.#store.writer.add([{ key: this.#store.log.keys.topic(name), value: undefined }], 0)
-    await this.#store.writer.persist()
+    // The topic stays if it has records in chunks that cannot be removed yet, or that were written meanwhile.
+    if ((await this.#store.writer.removeTopics([name], cleared)) > 0) await this.#store.writer.persist()
     return true
   }
 
@@ -105,12 +106,12 @@ export class TopicRetention {
    * On a partial replica, drops only the topic's name; the deletion stays pending until the replica is full. Returns false if the
    * topic is unknown or has newer records.
    */
-  #forgetName(name: string): boolean {
-    const topic = this.#store.dictionary.byName(name)
-    if (topic === undefined || topic.last >= (this.#machine.tables.topicDeletions.pending.get(name) ?? 0)) return false
-    this.#store.dictionary.remove(topic)
-    this.#store.writer.add([{ key: this.#store.log.keys.topic(name), value: undefined }], 0)
-    return true
+  async #forgetName(name: string): Promise<boolean> {
+    const { dictionary, writer } = this.#store
+    const deleteBefore = this.#machine.tables.topicDeletions.pending.get(name) ?? 0
+    await writer.flush()
+    const topic = await dictionary.find(name)
+    return topic !== undefined && topic.last < deleteBefore && (await writer.removeTopics([name], deleteBefore)) > 0
   }
 
   /** Does nothing if the topic was deleted again meanwhile. */
@@ -127,8 +128,7 @@ export class TopicRetention {
       const last = old.at(-1)
       if (last === undefined) return
       const topicIds = new Set<number>()
-      for (const chunk of old)
-        for (const topic of this.#topicsOf(chunk)) if (this.#limitOf(topic)?.maxAgeMs === maxAgeMs) topicIds.add(topic.id)
+      for (const chunk of old) for (const [id, limits] of await this.#limitsIn(chunk)) if (limits.maxAgeMs === maxAgeMs) topicIds.add(id)
       await this.#removal.remove(old, topicIds)
       this.#agedTo.set(maxAgeMs, last.end)
       if (old.length < CHUNKS_STEP) return
@@ -137,81 +137,55 @@ export class TopicRetention {
 
   /** Accounts for new chunks, and removes the oldest runs of topics that exceed their size limit. */
   async #removeExcess(stopped: () => boolean): Promise<void> {
-    for (const id of this.#ledgers.keys()) if (this.#store.dictionary.byId(id) === undefined) this.#ledgers.delete(id)
-    while (!stopped()) {
+    // Evicted ledgers are rebuilt as late as possible, so that a busy topic is read once per round.
+    const evicted = new Map<number, number>()
+    for (let isLast = false; !isLast && !stopped(); ) {
       const { bound } = this.#removal
-      const chunks = await this.#store.log.chunks(Math.max(this.#countedTo, this.#machine.start), bound, CHUNKS_STEP)
-      const counted = new Set<Topic>()
-      for (const chunk of chunks) {
-        if (chunk.end > bound) break
-        const topics = this.#topicsOf(chunk).filter((topic) => (this.#limitOf(topic)?.maxBytes ?? 0) > 0)
-        const shares = await sharesOf(
-          this.#store.log,
-          chunk,
-          topics.map(({ id }) => id),
-        )
-        topics.forEach((topic, at) => {
-          this.#ledgerOf(topic).add(chunk.base, must(shares[at], 'each topic has a share').bytes)
-          counted.add(topic)
-        })
-        this.#countedTo = chunk.end
+      const found = await this.#store.log.chunks(Math.max(this.#countedTo, this.#machine.start), bound, CHUNKS_STEP)
+      const chunks = found.filter(({ end }) => end <= bound)
+      isLast = chunks.length < CHUNKS_STEP
+      await this.#count(chunks, evicted)
+      if (!isLast && evicted.size < this.#ledgerCache.countMax) continue
+      for (const [id, maxBytes] of evicted) {
+        if (stopped()) return
+        const ledger = await this.#ledgers.rebuild(this.#store.log, id, this.#machine.start, this.#countedTo)
+        if (ledger !== undefined) await this.#trim(id, ledger, maxBytes)
       }
-      for (const topic of counted) await this.#trim(topic, this.#limitOf(topic)?.maxBytes ?? 0)
-      if (chunks.length < CHUNKS_STEP) return
+      evicted.clear()
     }
   }
 
-  async #trim(topic: Topic, maxBytes: number): Promise<void> {
+  /** Adds the chunks to the ledgers and trims their topics. `evicted` receives the size limits of the topics that have no ledger. */
+  async #count(chunks: readonly Chunk[], evicted: Map<number, number>): Promise<void> {
+    const counted = new Map<number, { readonly ledger: RunLedger; readonly maxBytes: number }>()
+    for (const chunk of chunks) {
+      const limited = (await this.#limitsIn(chunk)).filter(([, { maxBytes }]) => maxBytes > 0)
+      const ids = limited.map(([id]) => id)
+      const shares = await sharesOf(this.#store.log, chunk, ids)
+      limited.forEach(([id, { maxBytes }], at) => {
+        const ledger = this.#ledgers.add(id, chunk.base, must(shares[at], 'each topic has a share').bytes)
+        if (ledger === undefined) evicted.set(id, maxBytes)
+        else counted.set(id, { ledger, maxBytes })
+      })
+      this.#countedTo = chunk.end
+    }
+    for (const [id, { ledger, maxBytes }] of counted) await this.#trim(id, ledger, maxBytes)
+  }
+
+  async #trim(id: number, ledger: RunLedger, maxBytes: number): Promise<void> {
     const chunks: Chunk[] = []
-    for (const base of this.#ledgerOf(topic).takeExcess(this.#machine.start, maxBytes)) {
+    for (const base of ledger.takeExcess(this.#machine.start, maxBytes)) {
       const chunk = await this.#store.log.chunkAt(base)
       if (chunk?.base === base) chunks.push(chunk)
     }
-    await this.#removal.remove(chunks, new Set([topic.id]))
+    await this.#removal.remove(chunks, new Set([id]))
   }
 
-  #ledgerOf(topic: Topic): RunLedger {
-    let ledger = this.#ledgers.get(topic.id)
-    if (ledger === undefined) {
-      ledger = new RunLedger()
-      this.#ledgers.set(topic.id, ledger)
-    }
-    return ledger
-  }
-
-  #topicsOf(chunk: Chunk): readonly Topic[] {
-    return chunk.topicIds.flatMap((id) => this.#store.dictionary.byId(id) ?? [])
-  }
-
-  #limitOf(topic: Topic): TopicLimits | undefined {
-    return this.#limits.first(topic.name)
-  }
-}
-
-/** The base positions and sizes of a topic's runs, oldest first. */
-class RunLedger {
-  #bases: Position[] = []
-  #sizes: number[] = []
-  #bytes = 0
-
-  add(base: Position, sizeBytes: number): void {
-    this.#bases.push(base)
-    this.#sizes.push(sizeBytes)
-    this.#bytes += sizeBytes
-  }
-
-  /** Drops the runs before `start`, then the oldest runs beyond `bytesMax`, whose bases it returns. The newest run always stays. */
-  takeExcess(start: Position, bytesMax: number): readonly Position[] {
-    const excess: Position[] = []
-    let dropped = 0
-    for (; dropped < this.#bases.length - 1; dropped++) {
-      const base = this.#bases[dropped] as Position
-      if (base >= start && this.#bytes <= bytesMax) break
-      if (base >= start) excess.push(base)
-      this.#bytes -= this.#sizes[dropped] as number
-    }
-    this.#bases.splice(0, dropped)
-    this.#sizes.splice(0, dropped)
-    return excess
+  /** The chunk's topics that have limits. */
+  async #limitsIn({ topicIds }: Chunk): Promise<readonly (readonly [id: number, limits: TopicLimits])[]> {
+    return [...(await this.#store.dictionary.namesOf(topicIds))].flatMap(([id, name]) => {
+      const limits = this.#limits.first(name)
+      return limits === undefined ? [] : [[id, limits] as const]
+    })
   }
 }

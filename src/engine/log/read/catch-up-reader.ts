@@ -243,7 +243,7 @@ export class CatchUpReader {
   async #readStored(progress: Progress, asStored: boolean): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has nothing before its tail')
     const to = this.#log.tail.first
-    const topics = stored.dictionary.select(progress.filters, progress.at, TOPICS_MAX)
+    const topics = await stored.dictionary.search.select(progress.filters, progress.at, TOPICS_MAX)
     if (topics === undefined) return await this.#readChunks(progress, to, false)
     if (topics.length === 0) {
       this.#countPlan('nothing')
@@ -286,6 +286,7 @@ export class CatchUpReader {
     this.#countPlan('chunks')
     const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
     let from = this.#recent.at(progress.at)?.base ?? (await stored.log.chunkBaseAt(progress.at))
+    const wantedIdsOf = topicMatcher(stored.dictionary, progress.filters)
     let topicsScanned = 0
     for (let scanned = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_SCANNED_MAX - scanned)) {
       const chunks = await stored.log.chunks(from, to, limit)
@@ -297,7 +298,7 @@ export class CatchUpReader {
         while (at < chunks.length && group.length < CHUNKS_FETCHED_MAX && bytes < progress.bytesMax && records < progress.recordsMax) {
           if (topicsScanned >= CHUNK_TOPICS_SCANNED_MAX) break
           const chunk = chunks[at++] as Chunk
-          const wantedIds = chunk.topicIds.filter((id) => this.#isWanted(progress.filters, id))
+          const wantedIds = await wantedIdsOf(chunk)
           for (const id of wantedIds) topicIds.add(id)
           if (wantedIds.length > 0) wantedChunks++
           group.push(chunk)
@@ -352,17 +353,23 @@ export class CatchUpReader {
     this.#planCounts[plan]++
   }
 
-  #isWanted(filters: FilterSet, topicId: number): boolean {
-    const topic = this.#log.stored?.dictionary.byId(topicId)
-    return topic !== undefined && filters.matches(topic.name)
-  }
-
   #take(progress: Progress, batch: RecordBatch | undefined): void {
     if (batch === undefined) return
     progress.batches.push(batch)
     progress.bytes += batch.bytes.length
     progress.records += batch.recordCount
     if (progress.bytes >= progress.bytesMax || progress.records >= progress.recordsMax) progress.full = true
+  }
+}
+
+/** Returns a function that selects the matching topics of a chunk. It looks up each topic once. */
+function topicMatcher(dictionary: TopicDictionary, filters: FilterSet): (chunk: Chunk) => Promise<readonly number[]> {
+  const isWanted = new Map<number, boolean>()
+  return async ({ topicIds }) => {
+    if (filters.all) return topicIds
+    const unseen = topicIds.filter((id) => !isWanted.has(id))
+    if (unseen.length > 0) for (const [id, name] of await dictionary.namesOf(unseen)) isWanted.set(id, filters.matches(name))
+    return topicIds.filter((id) => isWanted.get(id))
   }
 }
 

@@ -55,8 +55,9 @@ export class KeyReads {
   async #readStored(progress: Progress, topic: string, bytesMax: number): Promise<boolean> {
     const { stored, tail } = this.#log
     const to = tail.first
-    const id = stored?.dictionary.byName(topic)?.id
-    if (stored === undefined || id === undefined || progress.at >= to) return true
+    if (stored === undefined || progress.at >= to) return true
+    const id = (await stored.dictionary.find(topic))?.id
+    if (id === undefined) return true
     const positions = await stored.log.positionsOfKey(id, progress.key, progress.at, to, POSITIONS_MAX)
     const ids = new Set([id])
     for (const position of positions) {

@@ -10,11 +10,10 @@ import { FilterSet } from '../read/filter-set.ts'
 import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
 import type { PartialReplica } from '../state/holding-table.ts'
 import { ChunkBuilder } from '../store/chunk-builder.ts'
-import { decodeChunk, encodeChunk, encodeTopic, isChunkKey, isRunKey, removalOf } from '../store/key-layout.ts'
+import { decodeChunk, encodeChunk, isChunkKey, isRunKey, removalOf } from '../store/key-layout.ts'
 import { addRecordKeys } from '../store/record-keys.ts'
 import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
-import type { Topic } from '../topic/topic.ts'
 
 const PAGE_BYTES = 1024 * 1024
 /** A placeholder entry index for backfilled chunks, which precede everything in the local Raft log. */
@@ -105,9 +104,19 @@ export class Backfill {
   async #storePage(own: PartialReplica, { batches, next }: ReadResult): Promise<number> {
     // The backfill was cancelled or restarted while the page was being fetched.
     if (this.#assignment !== own || this.#machine.replacement.count !== this.#replacements) return 0
-    const { log, writer } = this.#store
-    const operations: KvOperation[] = []
-    const touched = new Set<Topic>()
+    let bytes = 0
+    const apply = (operations: KvOperation[]): number => {
+      bytes = this.#encode(own, batches, operations)
+      return bytes
+    }
+    await this.#store.writer.updateTopics({ names: batches.flatMap(({ topics }) => topics), apply })
+    this.#at = Math.min(Math.max(this.#at, next), own.from)
+    return bytes
+  }
+
+  /** Returns the size of the runs. */
+  #encode(own: PartialReplica, batches: readonly RecordBatch[], operations: KvOperation[]): number {
+    const { log } = this.#store
     let bytes = 0
     for (const given of batches) {
       const wanted = { filters: this.#everything, from: this.#at, to: own.from }
@@ -119,18 +128,10 @@ export class Backfill {
       if (this.#builder.isFullFor(batch)) bytes += this.#close(operations)
       const end = endOf(batch)
       const topics = batch.topics.map((name) => this.#store.dictionary.touchOld(name, end - 1))
-      for (const topic of topics) touched.add(topic)
       addRecordKeys(log.keys, batch, topics, this.#cursor, operations)
       this.#builder.add(batch, topics, end)
     }
     if (!this.#builder.isEmpty) bytes += this.#close(operations)
-    for (const topic of touched) {
-      topic.savedLast = topic.last
-      operations.push({ key: log.keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
-    }
-    this.#at = Math.min(Math.max(this.#at, next), own.from)
-    writer.add(operations, -bytes)
-    await writer.backpressure()
     return bytes
   }
 

@@ -4,6 +4,8 @@
 // A rocksdb log sends all pairs. A segment log keeps its records in the Raft log, so its snapshot has the index just before the first entry
 // with records; the receiver gets the later entries through Raft and rebuilds the index. That snapshot also carries the relocated
 // records and the current tables, over which older entries can safely be replayed (state/replicated-table.ts).
+//
+// The topics' id index is left out, because older releases would not maintain it. The receiver builds its own.
 
 import { must } from '#base/assert'
 import { pagesOf } from '#base/collection/kv-pages'
@@ -16,6 +18,7 @@ import {
   decodeState,
   decodeTopic,
   encodeState,
+  isTopicNameKey,
   isWithin,
   keysOfLog,
   LOG_PREFIX_BYTES,
@@ -63,11 +66,12 @@ export async function takeLogSnapshot(kv: Kv, log: StoredLog, tables: TableSet, 
     const state = { ...(base === undefined ? found : asOf(found, base)), ...(!hasRecords && { storedBytes: 0 }), tablesIndex }
     const isSent = ({ key }: KvPair): boolean => {
       if (key.equals(keys.compaction)) return false
+      if (isTopicNameKey(key)) return false
       const position = positionOfKey(key)
       return base === undefined || position === undefined || (position >= state.start && position < base.end)
     }
     const read = hasRecords ? [main, ...others] : others
-    const chunks = encodePairs(unprefixedPages({ key: keys.state, value: encodeState(state) }, read, isSent))
+    const chunks = encodePairs(unprefixedPages({ key: keys.state, value: encodeState({ ...state, topicCount: undefined }) }, read, isSent))
     return { index: state.appliedIndex, formatVersion: LOG_SNAPSHOT_FORMAT, chunks, close }
   } catch (error) {
     await close()

@@ -2,7 +2,6 @@
 // Finds the last record of a log whose topic matches a filter. The topic dictionary gives an upper bound, accurate to a batch or
 // chunk; reading the records gives the exact position.
 
-import { inTurns } from '#base/async/turns'
 import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { Position, ReadResult } from '#contract/client/engine-client'
@@ -10,7 +9,6 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../read/filter-set.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import type { Tail } from '../tail.ts'
-import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 
 /** Topics matched against the filter in one step. */
 const TOPICS_STEP = 4096
@@ -45,8 +43,8 @@ export function lastMatchInTail(tail: Tail, filter: string, from: Position): { r
 export async function lastMatch(machine: StripeMachine, clock: Clock, filter: string, range: Range): Promise<Position | undefined> {
   const from = Math.max(range.from, machine.first)
   if (from >= range.to) return undefined
-  const dictionary = range.to - from > WINDOW ? machine.stored?.dictionary : undefined
-  const to = dictionary === undefined ? range.to : Math.min(range.to, (await lastPositionOf(dictionary, clock, filter, from)) + 1)
+  const last = range.to - from > WINDOW ? await machine.readTopics(({ search }) => search.lastPosition(filter, from, clock)) : undefined
+  const to = last === undefined ? range.to : Math.min(range.to, last + 1)
   const filters = new FilterSet([filter])
   return await lastOfReads((at, bytesMax, recordsMax) => machine.catchUp.readMatching(filters, at, bytesMax, recordsMax), { from, to })
 }
@@ -102,20 +100,4 @@ function endOfLast(batch: RecordBatch, to: Position, isWanted?: readonly boolean
   cursor.reset(batch)
   while (cursor.next() && cursor.position < to) if (isWanted?.[cursor.topic] ?? true) end = cursor.position + cursor.count
   return end
-}
-
-/** An upper bound on the position of the last match; below `from` when nothing matches from there on. */
-async function lastPositionOf(dictionary: TopicDictionary, clock: Clock, filter: string, from: Position): Promise<Position> {
-  let last = -1
-  const selected = dictionary.select(new FilterSet([filter]), from, TOPICS_STEP)
-  if (selected !== undefined) return selected.reduce((highest, topic) => Math.max(highest, topic.last), last)
-  let left = TOPICS_STEP
-  for (const topic of dictionary.recent(from)) {
-    if (matches(filter, topic.name)) return topic.last
-    if (--left === 0) break
-  }
-  await inTurns(clock, dictionary.all(), (topic) => {
-    if (topic.last > last && matches(filter, topic.name)) last = topic.last
-  })
-  return last
 }

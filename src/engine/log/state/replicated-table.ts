@@ -50,8 +50,6 @@ export interface TableHost {
   readonly node: NodeId | undefined
   /** False when the replica writes nothing to the store: operations are discarded and `write` is never called. */
   readonly isStored: boolean
-  /** Whether the replica stores records of the topic, or may still copy some from another replica. */
-  mayStoreTopic(topic: string): boolean
 }
 
 /** The Raft entry of a command, and the effects that applying the command has outside the table. */

@@ -52,13 +52,12 @@ export class TopicDeletionTable implements ReplicatedTable<Deletion, string> {
     return items.toString()
   }
 
-  /** Replies whether the topic was known. Replicas can differ in that, because each runs its own retention. */
-  applyCommand(topic: string, context: CommandContext): readonly [boolean] {
+  /** An unknown topic is recorded too, because telling would need a lookup in the store. */
+  applyCommand(topic: string, context: CommandContext): void {
     context.endsChunk = true
-    if (!this.#host.mayStoreTopic(topic)) return [false]
+    if (!this.#host.isStored) return
     this.#pending.set(topic, context.end)
     context.operations.push({ key: this.#key(topic), value: uint64Bytes(context.end) })
-    return [true]
   }
 
   /** Deletions are only sent along with the topic names. */

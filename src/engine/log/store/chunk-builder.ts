@@ -7,7 +7,7 @@ import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Topic } from '../topic/topic.ts'
-import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
+import { encodeChunk, type LogKeys } from './key-layout.ts'
 
 /** A chunk is closed when it has this many bytes. A larger batch is a chunk of its own. */
 const CHUNK_BYTES = 64 * 1024
@@ -23,7 +23,7 @@ export interface ChunkWriter {
   isFullFor(batch: RecordBatch, entry: number): boolean
   /** `topics` is parallel to `batch.topics`. */
   add(batch: RecordBatch, topics: readonly Topic[], end: Position, entry: number): void
-  /** Adds the operations that store the chunk, and its new topics. Returns how many runs it has, and the bytes of its records. */
+  /** Adds the operations that store the chunk. Returns how many runs it has, and the bytes of its records. */
   close(keys: LogKeys, operations: KvOperation[]): { readonly runs: number; readonly bytes: number }
 }
 
@@ -33,8 +33,8 @@ export class ChunkBuilder implements ChunkWriter {
   #bytes = 0
   #end: Position = 0
   readonly #cursor = new RecordCursor()
-  /** The index of each topic in `#slotTopics`. */
-  readonly #slots = new Map<Topic, number>()
+  /** The index of each topic in `#slotTopics`, by id. */
+  readonly #slots = new Map<number, number>()
   readonly #slotTopics: Topic[] = []
   readonly #builders: RecordBatchBuilder[] = []
   /** The slot of each topic of the current batch. */
@@ -67,10 +67,6 @@ export class ChunkBuilder implements ChunkWriter {
     const topicIds: number[] = []
     let bytes = 0
     const emit = (topic: Topic, run: RecordBatch): void => {
-      if (!topic.isSaved) {
-        topic.savedLast = topic.last
-        operations.push({ key: keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
-      }
       operations.push({ key: keys.run(topic.id, base), value: run.bytes })
       topicIds.push(topic.id)
       bytes += run.bytes.length
@@ -106,10 +102,10 @@ export class ChunkBuilder implements ChunkWriter {
   }
 
   #slot(topic: Topic): number {
-    const known = this.#slots.get(topic)
+    const known = this.#slots.get(topic.id)
     if (known !== undefined) return known
     const slot = this.#slotTopics.push(topic) - 1
-    this.#slots.set(topic, slot)
+    this.#slots.set(topic.id, slot)
     let builder = this.#builders[slot]
     if (builder === undefined) {
       builder = new RecordBatchBuilder()

@@ -53,7 +53,7 @@ export class EntryRecords implements StoredRecords {
     for (const chunk of chunks) {
       const { extent, topicIds: ids, base } = chunk
       if (extent === undefined || parts.has(base) || !ids.some((id) => topicIds.has(id))) continue
-      const isListed = extent.isTrimmed ? this.#listedIn(chunk) : everything
+      const isListed = extent.isTrimmed ? await this.#listedIn(chunk) : everything
       for (let at = 0; at < extent.count; at++) wholes.push({ index: extent.first + at, isListed })
     }
     const sets = wholes.length === 0 ? [] : [...(await this.#entries.read(wholes, Number.POSITIVE_INFINITY)).sets]
@@ -66,9 +66,10 @@ export class EntryRecords implements StoredRecords {
   async #sparseParts(chunks: readonly Chunk[], topicIds: ReadonlySet<number>): Promise<ReadonlyMap<Position, readonly TopicPart[]>> {
     const parts = new Map<Position, readonly TopicPart[]>()
     for (const { base, topicIds: ids, extent } of chunks) {
-      const wanted = ids.flatMap((id) => (topicIds.has(id) ? (this.#dictionary.byId(id) ?? []) : []))
+      const wantedIds = ids.filter((id) => topicIds.has(id))
       // A chunk without entries has its records inline in the references.
-      if (wanted.length === 0 || (wanted.length > ids.length * SPARSE_FRACTION && extent?.count !== 0)) continue
+      if (wantedIds.length === 0 || (wantedIds.length > ids.length * SPARSE_FRACTION && extent?.count !== 0)) continue
+      const wanted = Array.from(await this.#dictionary.namesOf(wantedIds), ([id, name]) => ({ id, name }))
       const references = await this.#log.referencesAt(wanted.map(({ id }) => ({ topicId: id, base })))
       const found = wanted.flatMap((topic, at) => {
         const reference = references[at]
@@ -79,8 +80,8 @@ export class EntryRecords implements StoredRecords {
     return parts
   }
 
-  #listedIn({ topicIds }: Chunk): (topic: string) => boolean {
-    const names = new Set(topicIds.map((id) => this.#dictionary.byId(id)?.name))
+  async #listedIn({ topicIds }: Chunk): Promise<(topic: string) => boolean> {
+    const names = new Set((await this.#dictionary.namesOf(topicIds)).values())
     return (topic) => names.has(topic)
   }
 }

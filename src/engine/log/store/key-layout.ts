@@ -9,8 +9,10 @@
 //             | 'p' base position u64                   a chunk: consecutive records of the log
 //             | 'r' topic id u32 base position u64      a run: the records of one topic in the chunk with that base
 //             | 't' name                                a topic
+//             | 'x' topic id u32                        the id index; the value is the topic's name
 //   state    := version u8 | applied index u64 | end u64 | start u64 | next topic id u32 | stored bytes u64
-//               | topics saved up to u64 | retained up to u64 | missed before u64 | tables index u64 (version 4 only)
+//               | topics saved up to u64 | retained up to u64 | missed before u64 | tables index u64 (versions 4 and 6)
+//               | topic count u32 (versions 5 and 6)
 //   chunk    := end u64 | append time u64 | bytes u32 | extent (segment logs only) | topic id u32 *
 //   extent   := first entry index u64 | entries u32     the highest bit of `entries` means trimmed
 //   run      := record batch                            in rocksdb logs
@@ -32,10 +34,14 @@ const STATE_CLUSTER_VERSION = 4
 const STATE_CLUSTER_BYTES = STATE_BYTES + 8
 /** Version 2 had no "missed before" field. */
 const STATE_2_BYTES = STATE_BYTES - 8
+/** Added to either version when the log has the id index, to lock out programs that would not maintain it. */
+const INDEXED = { version: 2, bytes: 4 } as const
 const STATE_LENGTHS: ReadonlyMap<number, number> = new Map([
   [2, STATE_2_BYTES],
   [STATE_VERSION, STATE_BYTES],
   [STATE_CLUSTER_VERSION, STATE_CLUSTER_BYTES],
+  [STATE_VERSION + INDEXED.version, STATE_BYTES + INDEXED.bytes],
+  [STATE_CLUSTER_VERSION + INDEXED.version, STATE_CLUSTER_BYTES + INDEXED.bytes],
 ])
 const CHUNK_HEADER_BYTES = 20
 const EXTENT_BYTES = 12
@@ -53,6 +59,7 @@ const KIND = {
   chunk: 0x70,
   run: 0x72,
   topic: 0x74,
+  topicName: 0x78,
 } as const
 
 /** The key kinds that no table may use. */
@@ -77,6 +84,8 @@ export interface StoredState {
   readonly missedBefore: Position
   /** After a snapshot, the tables can be ahead of `appliedIndex`, up to this entry. Absent in a standalone log. */
   readonly tablesIndex?: number
+  /** Present exactly when the id index is complete. Snapshots and the data of older releases have neither. */
+  readonly topicCount?: number | undefined
 }
 
 /** The range of Raft entries that holds a chunk's records. Empty when the records were relocated to the store. */
@@ -204,6 +213,14 @@ export class LogKeys {
     return Buffer.concat([this.#topic, Buffer.from(name)])
   }
 
+  topicName(topicId: number): Buffer {
+    const key = Buffer.allocUnsafe(PREFIX_BYTES + 4)
+    this.#topic.copy(key)
+    key[LOG_PREFIX_BYTES] = KIND.topicName
+    key.writeUInt32BE(topicId, PREFIX_BYTES)
+    return key
+  }
+
   /** Chunks whose base is in [from, to); all from `from` on without `to`. */
   chunks(from: Position, to?: Position): KvRange {
     return { gte: this.chunk(from), lt: to === undefined ? prefixEnd(this.#chunk) : this.chunk(to) }
@@ -237,6 +254,8 @@ export const isRunKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && k
 
 export const isChunkKey = (key: Buffer): boolean => key.length > PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.chunk
 
+export const isTopicNameKey = (key: Buffer): boolean => key[0] === 0x65 && key[5] === KIND.topicName
+
 export const isStateKey = (key: Buffer): boolean => key.length === PREFIX_BYTES && key[0] === 0x65 && key[5] === KIND.state
 
 /** Undefined unless the pair is the state of a log. */
@@ -259,9 +278,11 @@ export const runBaseOf = (key: Buffer): Position => readUint64(key, PREFIX_BYTES
 export const topicNameOf = (key: Buffer): string => key.toString('utf8', PREFIX_BYTES)
 
 export function encodeState(state: StoredState): Buffer {
-  const { tablesIndex } = state
-  const bytes = Buffer.allocUnsafe(tablesIndex === undefined ? STATE_BYTES : STATE_CLUSTER_BYTES)
-  bytes[0] = tablesIndex === undefined ? STATE_VERSION : STATE_CLUSTER_VERSION
+  const { tablesIndex, topicCount } = state
+  const version = (tablesIndex === undefined ? STATE_VERSION : STATE_CLUSTER_VERSION) + (topicCount === undefined ? 0 : INDEXED.version)
+  const bytes = Buffer.allocUnsafe(STATE_LENGTHS.get(version) as number)
+  bytes[0] = version
+  if (topicCount !== undefined) bytes.writeUInt32BE(topicCount, bytes.length - INDEXED.bytes)
   if (tablesIndex !== undefined) writeUint64(bytes, tablesIndex, STATE_BYTES)
   writeUint64(bytes, state.appliedIndex, 1)
   writeUint64(bytes, state.end, 9)
@@ -277,9 +298,13 @@ export function encodeState(state: StoredState): Buffer {
 /** Throws dataVersion or dataDamaged. */
 export function decodeState(bytes: Buffer): StoredState {
   if (bytes.length === 0) throw corruptLog('its state is empty')
-  const length = STATE_LENGTHS.get(bytes[0] as number)
+  const version = bytes[0] as number
+  const length = STATE_LENGTHS.get(version)
   if (length === undefined)
-    throw new PlatformError(ERROR_CODES.dataVersion, `engine log: state of format ${bytes[0]}; this version reads ${STATE_CLUSTER_VERSION}`)
+    throw new PlatformError(
+      ERROR_CODES.dataVersion,
+      `engine log: state of format ${version}; this version reads ${Math.max(...STATE_LENGTHS.keys())}`,
+    )
   if (bytes.length !== length) throw corruptLog(`its state has ${bytes.length} bytes`)
   return {
     appliedIndex: readUint64(bytes, 1),
@@ -289,8 +314,9 @@ export function decodeState(bytes: Buffer): StoredState {
     storedBytes: readUint64(bytes, 29),
     topicsSavedUpTo: readUint64(bytes, 37),
     retainedUpTo: readUint64(bytes, 45),
-    missedBefore: readUint64(bytes, bytes[0] === 2 ? 17 : 53),
-    ...(bytes[0] === STATE_CLUSTER_VERSION && { tablesIndex: readUint64(bytes, STATE_BYTES) }),
+    missedBefore: readUint64(bytes, version === 2 ? 17 : 53),
+    ...(length >= STATE_CLUSTER_BYTES && { tablesIndex: readUint64(bytes, STATE_BYTES) }),
+    ...(version > STATE_CLUSTER_VERSION && { topicCount: bytes.readUInt32BE(length - INDEXED.bytes) }),
   }
 }
 

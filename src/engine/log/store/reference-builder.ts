@@ -7,7 +7,7 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import { SpanCursor } from '#contract/record/span-cursor'
 import type { Topic } from '../topic/topic.ts'
 import { CHUNK_SPAN_MS_MAX, type ChunkWriter } from './chunk-builder.ts'
-import { encodeChunk, encodeTopic, type LogKeys } from './key-layout.ts'
+import { encodeChunk, type LogKeys } from './key-layout.ts'
 import { ReferenceWriter } from './reference.ts'
 
 /** A chunk is closed at this size, because a chunk scan reads all its batches. */
@@ -98,10 +98,6 @@ export class ReferenceBuilder implements ChunkWriter {
       // A batch may name a topic of which it has no record.
       if (slot.recordCount === 0) continue
       const { topic } = slot
-      if (!topic.isSaved) {
-        topic.savedLast = topic.last
-        operations.push({ key: keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
-      }
       const key = keys.run(topic.id, base)
       operations.push({ key, value: this.#encodeReference(key, slot, first) })
       topicIds.push(topic.id)

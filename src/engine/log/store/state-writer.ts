@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Write-behind from a log's applied entries to the key-value store: in order, one write at a time, each atomic with the applied index.
 // Appends do not wait for it, because entries are durable in the Raft log and readers are served from the tail.
+// Topics get their ids here and not when they are applied, because a topic that is not cached needs an asynchronous lookup.
 
 import { must } from '#base/assert'
 import type { Clock, Timer } from '#base/port/clock'
@@ -11,7 +12,7 @@ import type { WrittenEntry } from '../state/replicated-table.ts'
 import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import type { ChunkWriter } from './chunk-builder.ts'
-import { encodeState, encodeTopic, type LogKeys, type StoredState } from './key-layout.ts'
+import { encodeState, type LogKeys, type StoredState } from './key-layout.ts'
 import { addRecordKeys } from './record-keys.ts'
 
 /** A backlog of this size is written without lingering. */
@@ -20,15 +21,19 @@ const FLUSH_BYTES = 256 * 1024
 const WRITE_BYTES_MAX = 256 * 1024
 /** The most that a packed batch counts towards a write. It stays in the Raft log, so only a reference is stored. */
 const PACKED_BYTES_MAX = 2048
-/** The topics' last positions are saved after this many runs, which bounds the chunks that a restart must scan. */
-const TOPIC_SAVE_RUNS = 2048
+
+/** A change to the topic dictionary, which runs while its write is encoded. */
+export interface TopicUpdate {
+  /** All topics that `apply` uses. */
+  readonly names: readonly string[]
+  /** Returns the size of the runs that it adds. */
+  apply(operations: KvOperation[]): number
+}
 
 /** The changes that one entry makes to the store. */
 export interface AppliedEntry extends WrittenEntry {
   /** The end of the log after this entry. */
   readonly end: Position
-  /** Parallel to `batch.topics`. */
-  readonly topics: readonly Topic[]
   readonly operations: readonly KvOperation[]
   /** How many more operations the tables may add when the entry is written. */
   readonly deferredOperations?: number
@@ -36,6 +41,7 @@ export interface AppliedEntry extends WrittenEntry {
   readonly skipsRecords?: boolean
   /** Forces a chunk boundary at this entry. */
   readonly endsChunk?: boolean
+  readonly update?: TopicUpdate
 }
 
 /** The log's current state, which every write samples. */
@@ -58,8 +64,11 @@ export interface BacklogBounds {
   readonly lingerMs: number
 }
 
-interface SyncWaiter {
+interface WriteWaiter {
   readonly index: number
+  /** How many entries had been queued in all. Maintenance entries share an index. */
+  readonly queued: number
+  readonly sync: boolean
   readonly done: (index: number) => void
 }
 
@@ -77,14 +86,14 @@ export class StateWriter {
   #backlogBytes = 0
   #writing = false
   #timer: Timer | undefined
-  #syncWaiters: SyncWaiter[] = []
+  #waiters: WriteWaiter[] = []
   #backlogWaiters: (() => void)[] = []
   #appliedIndex = 0
   #appliedEnd: Position = 0
   #writtenIndex = 0
   #storedBytes = 0
-  #topicsSavedUpTo: Position = 0
-  #runsSinceTopicSave = 0
+  /** How many entries have left the queue. */
+  #dequeued = 0
 
   constructor(
     kv: Kv,
@@ -121,12 +130,20 @@ export class StateWriter {
     return this.#storedBytes
   }
 
+  /** The number of topics. New ones in the backlog are included only if they can be told without a lookup. */
+  get topicCount(): number {
+    const dictionary = this.#dictionary
+    if (!dictionary.isFullyCached || this.#queue.length === 0) return dictionary.size
+    const added = new Set<string>()
+    for (const { batch } of this.#queue) for (const name of batch?.topics ?? NO_NAMES) if (!dictionary.isCached(name)) added.add(name)
+    return dictionary.size + added.size
+  }
+
   /** Resumes from the stored state. */
   restore(state: StoredState): void {
     this.#appliedIndex = this.#writtenIndex = state.appliedIndex
     this.#appliedEnd = state.end
     this.#storedBytes = state.storedBytes
-    this.#topicsSavedUpTo = state.topicsSavedUpTo
   }
 
   enqueue(entry: AppliedEntry): void {
@@ -139,29 +156,63 @@ export class StateWriter {
 
   /** Notes an entry that changes nothing. */
   advance(index: number): void {
-    if (this.#queue.length > 0)
-      this.enqueue({ index, end: this.#appliedEnd, batch: undefined, topics: [], operations: [], writer: undefined })
+    if (this.#queue.length > 0) this.enqueue({ index, end: this.#appliedEnd, batch: undefined, operations: [], writer: undefined })
     else this.#appliedIndex = index
   }
 
   /** Queues maintenance operations behind everything applied so far. `freedBytes` is the net size of the runs that they delete. */
   add(operations: readonly KvOperation[], freedBytes: number): void {
     this.#storedBytes = Math.max(0, this.#storedBytes - freedBytes)
-    this.enqueue({ index: this.#appliedIndex, end: this.#appliedEnd, batch: undefined, topics: [], operations, writer: undefined })
+    this.enqueue({ index: this.#appliedIndex, end: this.#appliedEnd, batch: undefined, operations, writer: undefined })
+  }
+
+  /** Changes the dictionary after everything applied so far. Resolves when the store has the change. */
+  updateTopics(update: TopicUpdate): Promise<void> {
+    const deferredOperations = 2 * update.names.length
+    this.enqueue({
+      index: this.#appliedIndex,
+      end: this.#appliedEnd,
+      batch: undefined,
+      operations: [],
+      writer: undefined,
+      update,
+      deferredOperations,
+    })
+    return this.flush()
+  }
+
+  /** Removes those of the topics that have no records at or after `position`, and resolves with their number. */
+  async removeTopics(names: readonly string[], position: Position): Promise<number> {
+    let count = 0
+    const apply = (operations: KvOperation[]): number => {
+      for (const name of names) if (this.#dictionary.removeIfBefore(name, position, operations)) count++
+      return 0
+    }
+    await this.updateTopics({ names, apply })
+    return count
+  }
+
+  /** Resolves when the store and the dictionary have everything applied so far, not necessarily durably. */
+  async flush(): Promise<void> {
+    if (this.#queue.length > 0 || this.#writing) await this.#written(false)
   }
 
   /** Makes everything applied so far durable; resolves with the index covered. */
   persist(): Promise<number> {
-    return new Promise((done) => {
-      this.#syncWaiters.push({ index: this.#appliedIndex, done })
-      this.#write()
-    })
+    return this.#written(true)
   }
 
   /** Undefined while the backlog is within its limit; otherwise a promise that resolves when it is again. */
   backpressure(): Promise<void> | undefined {
     if (this.#backlogBytes <= this.#backlog.bytesMax) return undefined
     return new Promise((resolve) => this.#backlogWaiters.push(resolve))
+  }
+
+  #written(sync: boolean): Promise<number> {
+    return new Promise((done) => {
+      this.#waiters.push({ index: this.#appliedIndex, queued: this.#dequeued + this.#queue.length, sync, done })
+      this.#write()
+    })
   }
 
   #schedule(): void {
@@ -181,7 +232,7 @@ export class StateWriter {
 
   async #drain(): Promise<void> {
     do await this.#writeSome()
-    while (this.#syncWaiters.length > 0 || this.#backlogBytes >= FLUSH_BYTES)
+    while (this.#waiters.length > 0 || this.#backlogBytes >= FLUSH_BYTES)
     this.#writing = false
     if (this.#queue.length > 0) this.#schedule()
   }
@@ -189,19 +240,22 @@ export class StateWriter {
   async #writeSome(): Promise<void> {
     const count = this.#countOfNext()
     const entries = this.#queue.splice(0, count)
+    this.#dequeued += count
     const last = entries.at(-1)
     const drainsQueue = this.#queue.length === 0
     const index = drainsQueue ? this.#appliedIndex : must(last, 'a write that leaves entries behind has some').index
     const end = drainsQueue ? this.#appliedEnd : must(last, 'a write that leaves entries behind has some').end
+    if (this.#needsLookup(entries)) await this.#dictionary.prefetch(entries.flatMap(namesOf))
     const operations = this.#encode(entries)
-    this.#saveTopics(operations, end)
+    this.#dictionary.save(end, operations)
     operations.push({ key: this.#keys.state, value: this.#encodeState(index, end) })
-    const covered = this.#syncWaiters.filter((waiter) => waiter.index <= index)
-    await this.#kv.write(operations, { sync: covered.length > 0 })
+    const covered = this.#waiters.filter((waiter) => waiter.index <= index && waiter.queued <= this.#dequeued)
+    await this.#kv.write(operations, { sync: covered.some(({ sync }) => sync) })
+    this.#dictionary.onWritten()
     for (const entry of entries) this.#backlogBytes -= sizeOf(entry)
     this.#writtenIndex = Math.max(this.#writtenIndex, index)
     this.#source.onStored(end)
-    this.#syncWaiters = this.#syncWaiters.filter((waiter) => !covered.includes(waiter))
+    this.#waiters = this.#waiters.filter((waiter) => !covered.includes(waiter))
     for (const waiter of covered) waiter.done(index)
     if (this.#backlogBytes <= this.#backlog.bytesMax) for (const resolve of this.#backlogWaiters.splice(0)) resolve()
   }
@@ -217,50 +271,45 @@ export class StateWriter {
     return count
   }
 
+  #needsLookup(entries: readonly AppliedEntry[]): boolean {
+    const dictionary = this.#dictionary
+    if (dictionary.isFullyCached) return false
+    for (const entry of entries) for (const name of namesOf(entry)) if (!dictionary.isCached(name)) return true
+    return false
+  }
+
   #encode(entries: readonly AppliedEntry[]): KvOperation[] {
     const operations: KvOperation[] = []
     for (const entry of entries) {
       for (const operation of entry.operations) operations.push(operation)
       if (entry.endsChunk === true && !this.#chunk.isEmpty) this.#closeChunk(operations)
+      if (entry.update !== undefined) this.#storedBytes += entry.update.apply(operations)
       if (entry.batch === undefined) continue
+      const topics = this.#touch(entry.batch.topics, entry.end - 1)
+      // A partial replica stores no records, but must still be able to list the topics.
       if (entry.skipsRecords === true) {
-        this.#saveNames(entry.topics, operations)
+        this.#dictionary.countRuns(topics.length)
         continue
       }
-      if (entry.batch.hasKeys) addRecordKeys(this.#keys, entry.batch, entry.topics, this.#cursor, operations)
+      if (entry.batch.hasKeys) addRecordKeys(this.#keys, entry.batch, topics, this.#cursor, operations)
       if (this.#chunk.isFullFor(entry.batch, entry.index)) this.#closeChunk(operations)
-      this.#chunk.add(entry.batch, entry.topics, entry.end, entry.index)
+      this.#chunk.add(entry.batch, topics, entry.end, entry.index)
     }
     if (!this.#chunk.isEmpty) this.#closeChunk(operations)
     this.#source.writeTables(entries, operations)
     return operations
   }
 
-  /** A partial replica stores no records, but must still be able to list the topics. */
-  #saveNames(topics: readonly Topic[], operations: KvOperation[]): void {
-    this.#runsSinceTopicSave += topics.length
-    for (const topic of topics) {
-      if (topic.isSaved) continue
-      topic.savedLast = topic.last
-      operations.push({ key: this.#keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
-    }
+  #touch(names: readonly string[], last: Position): readonly Topic[] {
+    const topics = new Array<Topic>(names.length)
+    for (let at = 0; at < names.length; at++) topics[at] = this.#dictionary.touch(names[at] as string, last)
+    return topics
   }
 
   #closeChunk(operations: KvOperation[]): void {
     const { runs, bytes } = this.#chunk.close(this.#keys, operations)
     this.#storedBytes += bytes
-    this.#runsSinceTopicSave += runs
-  }
-
-  #saveTopics(operations: KvOperation[], end: Position): void {
-    if (this.#runsSinceTopicSave < TOPIC_SAVE_RUNS) return
-    for (const topic of this.#dictionary.recent(this.#topicsSavedUpTo)) {
-      if (!topic.isSaved || topic.savedLast === topic.last) continue
-      topic.savedLast = topic.last
-      operations.push({ key: this.#keys.topic(topic.name), value: encodeTopic(topic.id, topic.last) })
-    }
-    this.#topicsSavedUpTo = end
-    this.#runsSinceTopicSave = 0
+    this.#dictionary.countRuns(runs)
   }
 
   #encodeState(appliedIndex: number, end: Position): Buffer {
@@ -271,13 +320,18 @@ export class StateWriter {
       start: this.#source.start,
       nextTopicId: this.#dictionary.nextId,
       storedBytes: this.#storedBytes,
-      topicsSavedUpTo: this.#topicsSavedUpTo,
+      topicsSavedUpTo: this.#dictionary.savedUpTo,
+      topicCount: this.#dictionary.size,
       retainedUpTo: Math.min(this.#source.retainedUpTo, end),
       missedBefore: this.#source.missedBefore,
       ...(tablesIndex !== undefined && { tablesIndex }),
     })
   }
 }
+
+const NO_NAMES: readonly string[] = []
+
+const namesOf = ({ batch, update }: AppliedEntry): readonly string[] => batch?.topics ?? update?.names ?? NO_NAMES
 
 /** Each operation counts as 64 bytes, so that control records and maintenance also cause backpressure. */
 const sizeOf = (entry: AppliedEntry): number =>

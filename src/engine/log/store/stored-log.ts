@@ -7,26 +7,11 @@ import type { Kv, KvPair } from '#base/port/kv'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordBatch } from '#contract/record/record-batch'
 import type { ReplicatedTable } from '../state/replicated-table.ts'
-import {
-  type Chunk,
-  corruptLog,
-  decodeChunk,
-  decodeState,
-  decodeTopic,
-  LogKeys,
-  recordKeyPositionOf,
-  type StoredState,
-  topicNameOf,
-} from './key-layout.ts'
+import { type Chunk, decodeChunk, decodeState, LogKeys, recordKeyPositionOf, type StoredState } from './key-layout.ts'
 import { decodeReference, type Reference } from './reference.ts'
+import { TopicRows } from './topic-rows.ts'
 
 const PAGE_COUNT = 1000
-
-export interface StoredTopic {
-  readonly id: number
-  readonly name: string
-  last: Position
-}
 
 /** Identifies a run by its topic and the base position of its chunk. */
 export interface RunLocation {
@@ -34,10 +19,9 @@ export interface RunLocation {
   readonly base: Position
 }
 
-/** What a log loads at startup, besides its tables. */
+/** What a log loads at startup, besides its tables and topics. */
 export interface StoredLogState {
   readonly state: StoredState
-  readonly topics: readonly StoredTopic[]
   /** A lower bound on the last append time; 0 for an empty log. */
   readonly lastAppendTimeMs: number
 }
@@ -45,14 +29,16 @@ export interface StoredLogState {
 export class StoredLog {
   readonly log: LogId
   readonly keys: LogKeys
+  readonly topics: TopicRows
+  readonly hasExtents: boolean
   readonly #kv: Kv
-  readonly #hasExtents: boolean
 
   /** `hasExtents` is true for a segment log, whose chunks point into the Raft log. */
   constructor(log: LogId, kv: Kv, hasExtents: boolean) {
     this.log = log
-    this.#hasExtents = hasExtents
+    this.hasExtents = hasExtents
     this.keys = new LogKeys(log)
+    this.topics = new TopicRows(kv, this.keys)
     this.#kv = kv
   }
 
@@ -66,24 +52,8 @@ export class StoredLog {
   async load(): Promise<StoredLogState | undefined> {
     const state = await this.state()
     if (state === undefined) return undefined
-    const topics = new Map<number, StoredTopic>()
-    for await (const { key, value } of this.#pairs(this.keys.topics)) {
-      const { id, last } = decodeTopic(value)
-      // A saved last position can be ahead of the stored records, which are then replayed.
-      topics.set(id, { id, name: topicNameOf(key), last: Math.min(last, state.end - 1) })
-    }
-    const from = await this.chunkBaseAt(state.topicsSavedUpTo)
-    for await (const { key, value } of this.#pairs(this.keys.chunks(from))) {
-      const chunk = decodeChunk(key, value, this.#hasExtents)
-      for (const id of chunk.topicIds) {
-        const topic = topics.get(id)
-        if (topic === undefined && chunk.end > state.start)
-          throw corruptLog(`log ${this.log}: chunk ${chunk.base} has topic ${id}, which is unknown`)
-        if (topic !== undefined) topic.last = Math.max(topic.last, chunk.end - 1)
-      }
-    }
     const lastAppendTimeMs = (await this.chunkUpTo(state.end))?.appendTimeMs ?? 0
-    return { state, topics: [...topics.values()], lastAppendTimeMs }
+    return { state, lastAppendTimeMs }
   }
 
   async rowsOf<Row>(table: ReplicatedTable<Row>): Promise<readonly Row[]> {
@@ -126,7 +96,7 @@ export class StoredLog {
   /** The last chunk that begins at or before `position`. */
   async chunkUpTo(position: Position): Promise<Chunk | undefined> {
     const [pair] = await this.#kv.scan({ ...this.keys.chunks(0, position + 1), reverse: true, limit: 1 })
-    return pair === undefined ? undefined : decodeChunk(pair.key, pair.value, this.#hasExtents)
+    return pair === undefined ? undefined : decodeChunk(pair.key, pair.value, this.hasExtents)
   }
 
   /** Whether the chunk of this base has records of the topic, as of now. */
@@ -139,7 +109,15 @@ export class StoredLog {
   async chunks(from: Position, to: Position, limit: number): Promise<Chunk[]> {
     if (from >= to) return []
     const pairs = await this.#kv.scan({ ...this.keys.chunks(from, to), limit })
-    return pairs.map((pair) => decodeChunk(pair.key, pair.value, this.#hasExtents))
+    return pairs.map((pair) => decodeChunk(pair.key, pair.value, this.hasExtents))
+  }
+
+  /** All chunks that end after `position`, which must be near the end of the log. */
+  async chunksFrom(position: Position): Promise<Chunk[]> {
+    const chunks: Chunk[] = []
+    for await (const { key, value } of this.#pairs(this.keys.chunks(await this.chunkBaseAt(position))))
+      chunks.push(decodeChunk(key, value, this.hasExtents))
+    return chunks
   }
 
   /** The first Raft entry that holds a record at or after `position`, if any. Segment logs only. */

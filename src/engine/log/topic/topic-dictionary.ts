@@ -1,190 +1,202 @@
 // SPDX-License-Identifier: Apache-2.0
-// The topics of a stored log, with their ids and last positions. The last position lets a reader skip topics without new records.
-// Topics are also linked in order of last position, so recent ones are found and expired ones dropped without a full scan.
+// The topics that have reached a log's store, with their ids and last positions: a write-back cache over their rows (D-1070).
+//
+// Only the state writer changes the dictionary, one write at a time: `prefetch` if needed, then the changes and `save` in one
+// synchronous step, then `onWritten`. Readers never fill the cache, and a topic is evicted only when its row is current. A reader that
+// misses the cache can therefore trust the store.
+import type { KvOperation } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
-import type { FilterSet } from '../read/filter-set.ts'
-import { NEVER_SAVED, Topic } from './topic.ts'
-import { TopicTrie } from './topic-trie.ts'
+import type { StoredState } from '../store/key-layout.ts'
+import type { StoredLog } from '../store/stored-log.ts'
+import type { TopicRows } from '../store/topic-rows.ts'
+import type { Topic, TopicRow } from './topic.ts'
+import type { TopicBudget } from './topic-budget.ts'
+import { CachedTopic, TopicCache } from './topic-cache.ts'
+import { type LoadedTopics, loadTopics } from './topic-loader.ts'
+import { TopicSearch } from './topic-search.ts'
 
-/** The number of recently active topics that are scanned before falling back to the trie. */
-const RECENT_MAX = 1024
-/** The maximum number of trie nodes that one search visits. */
-const VISITS_MAX = 8192
+/** Last positions are saved after this many runs, which bounds the pinned topics and the chunks that a restart must scan. */
+const SAVE_RUNS = 2048
+/** The `savedLast` of a topic that has no row yet. */
+const NEVER_SAVED = -1
 
 export class TopicDictionary {
-  readonly #byName = new Map<string, Topic>()
-  readonly #byId = new Map<number, Topic>()
-  #trie = new TopicTrie()
-  #newest: Topic | undefined
-  #oldest: Topic | undefined
+  readonly search: TopicSearch
+  readonly #log: StoredLog
+  readonly #rows: TopicRows
+  readonly #budget: TopicBudget
+  readonly #cache: TopicCache
+  #size = 0
   #nextId = 0
-  /** The insertion hint for `touchOld`: the topic that it placed last, unless that has moved since. */
-  #lastOld: Topic | undefined
+  #savedUpTo: Position = 0
+  #unsavedRuns = 0
+  /** The existing topics among those that the current write uses. Includes cached ones, which may be evicted during the lookup. */
+  #prefetched: Map<string, TopicRow> | undefined
+  /** Topics whose rows must be part of the current write. */
+  #due: CachedTopic[] = []
 
+  constructor(log: StoredLog, budget: TopicBudget) {
+    this.#log = log
+    this.#rows = log.topics
+    this.#budget = budget
+    this.#cache = new TopicCache(budget)
+    this.search = new TopicSearch(this.#cache, log.topics)
+  }
+
+  /** The number of topics, cached or not. */
   get size(): number {
-    return this.#byName.size
+    return this.#size
   }
 
   get nextId(): number {
     return this.#nextId
   }
 
-  byName(name: string): Topic | undefined {
-    return this.#byName.get(name)
+  /** The value of `StoredState.topicsSavedUpTo` for the current write. */
+  get savedUpTo(): Position {
+    return this.#savedUpTo
   }
 
-  byId(id: number): Topic | undefined {
-    return this.#byId.get(id)
+  get isFullyCached(): boolean {
+    return this.#cache.size === this.#size
   }
 
-  /** Replaces everything by what was stored. */
-  restore(nextId: number, stored: Iterable<{ readonly id: number; readonly name: string; readonly last: Position }>): void {
-    this.#byName.clear()
-    this.#byId.clear()
-    this.#trie = new TopicTrie()
-    this.#newest = this.#oldest = this.#lastOld = undefined
-    this.#nextId = nextId
-    for (const { id, name, last } of stored) this.#insert(new Topic(id, name, last, last))
-    const ascending = [...this.#byName.values()].sort((a, b) => a.last - b.last || a.id - b.id)
-    for (const topic of ascending) this.#link(topic)
+  isCached(name: string): boolean {
+    return this.#cache.byName(name) !== undefined
   }
 
-  /** Sets a topic's last position, creating the topic on first use. `last` must not precede any topic's last position. */
-  touch(name: string, last: Position): Topic {
-    let topic = this.#byName.get(name)
-    if (topic === undefined) {
-      topic = new Topic(this.#nextId++, name, last, NEVER_SAVED)
-      this.#insert(topic)
-      this.#link(topic)
-      return topic
+  /** Reads what `restore` needs. The two are separate so that a log switches to a new state in one synchronous step. */
+  load(state: StoredState): Promise<LoadedTopics> {
+    this.release()
+    return loadTopics(this.#log, state, this.#budget)
+  }
+
+  restore(state: StoredState, { count, cached, unsavedRuns }: LoadedTopics): void {
+    this.#size = count
+    this.#nextId = state.nextTopicId
+    this.#savedUpTo = state.topicsSavedUpTo
+    this.#unsavedRuns = unsavedRuns
+    this.#cache.reset(cached, cached.length === count ? undefined : state.end)
+    this.search.forgetBroadFilters()
+    this.onWritten()
+  }
+
+  /** Returns the cache's memory to the budget, when the log's state is deleted or replaced. */
+  release(): void {
+    this.#cache.reset([], Number.POSITIVE_INFINITY)
+  }
+
+  async find(name: string): Promise<TopicRow | undefined> {
+    return (await this.findAll([name])).get(name)
+  }
+
+  /** Unknown names are left out. */
+  async findAll(names: Iterable<string>): Promise<Map<string, TopicRow>> {
+    const found = new Map<string, TopicRow>()
+    const missing = new Set<string>()
+    for (const name of names) {
+      const topic = this.#cache.byName(name)
+      if (topic !== undefined) found.set(name, topic)
+      else if (!this.isFullyCached) missing.add(name)
     }
-    this.raise(topic, last)
-    return topic
+    if (missing.size > 0) for (const row of await this.#rows.byNames(missing)) found.set(row.name, row)
+    return found
   }
 
-  /** Like `touch`, for a backfilled record that may precede other topics' last positions. */
+  /** Names by id. Removed topics are left out. */
+  async namesOf(ids: Iterable<number>): Promise<ReadonlyMap<number, string>> {
+    const names = new Map<number, string>()
+    const missing = new Set<number>()
+    for (const id of ids) {
+      const topic = this.#cache.byId(id)
+      if (topic !== undefined) names.set(id, topic.name)
+      else if (!this.isFullyCached) missing.add(id)
+    }
+    if (missing.size > 0) for (const { id, name } of await this.#rows.byIds(missing)) names.set(id, name)
+    return names
+  }
+
+  /** Up to `countMax` cached topics whose records all precede `position`. */
+  cachedBefore(position: Position, countMax: number): readonly TopicRow[] {
+    return this.#cache.before(position, countMax)
+  }
+
+  /** Looks up all names that the current write uses. Unnecessary when they are cached, or the dictionary is fully cached. */
+  async prefetch(names: Iterable<string>): Promise<void> {
+    this.#prefetched = await this.findAll(names)
+  }
+
+  /** Sets a topic's last position, creating the topic on first use. */
+  touch(name: string, last: Position): CachedTopic {
+    const cached = this.#cache.byName(name)
+    if (cached === undefined) return this.#admit(name, last)
+    this.#cache.raise(cached, last)
+    return cached
+  }
+
+  /** Like `touch`, for a backfilled record. The row is saved at once, because a restart scans only recent chunks. */
   touchOld(name: string, last: Position): Topic {
-    const known = this.#byName.get(name)
+    const known = this.#current(name)
     if (known !== undefined && known.last >= last) return known
-    const topic = known ?? new Topic(this.#nextId++, name, last, NEVER_SAVED)
-    if (known === undefined) this.#insert(topic)
-    else this.#unlink(topic)
-    topic.last = last
-    // Backfilled records arrive in order, so the search continues from the previous insertion.
-    let older = this.#lastOld !== undefined && this.#lastOld !== topic && this.#lastOld.last <= last ? this.#lastOld : undefined
-    for (
-      let next = older?.newer ?? (older === undefined ? this.#oldest : undefined);
-      next !== undefined && next.last <= last;
-      next = next.newer
-    )
-      older = next
-    this.#linkAfter(topic, older)
-    this.#lastOld = topic
+    const topic = this.touch(name, last)
+    this.#due.push(topic)
     return topic
   }
 
-  raise(topic: Topic, last: Position): void {
-    topic.last = last
-    if (this.#newest === topic) return
-    this.#unlink(topic)
-    this.#link(topic)
-  }
-
-  /**
-   * The matching topics that may have records at or after `from`. Undefined when there are more than `countMax` or the search is too
-   * expensive; scanning the log is then cheaper.
-   */
-  select(filters: FilterSet, from: Position, countMax: number): Topic[] | undefined {
-    const found = new Set<Topic>()
-    for (const name of filters.exact) this.#collect(found, this.#byName.get(name), from)
-    if (filters.wildcards.length === 0 && !filters.all) return bounded(found, countMax)
-    if (this.#collectRecent(found, filters, from)) return bounded(found, countMax)
-    if (filters.all) return undefined
-    let visitsLeft = VISITS_MAX
-    for (const filter of filters.wildcards) {
-      const matching = this.#trie.match(filter, visitsLeft)
-      if (matching === undefined) return undefined
-      visitsLeft -= matching.length
-      for (const topic of matching) this.#collect(found, topic, from)
-    }
-    return bounded(found, countMax)
-  }
-
-  /** The iterator stays valid while topics are added and removed. */
-  all(): Iterable<Topic> {
-    return this.#byId.values()
-  }
-
-  /** Topics with a last position at or after `from`, the most recent first. */
-  *recent(from: Position): IterableIterator<Topic> {
-    for (let topic = this.#newest; topic !== undefined && topic.last >= from; topic = topic.older) yield topic
-  }
-
-  /** Removes the topics of which every record lies before `start`, at most `countMax` of them, and returns them. */
-  removeBefore(start: Position, countMax: number): Topic[] {
-    const removed: Topic[] = []
-    for (let topic = this.#oldest; topic !== undefined && topic.last < start && removed.length < countMax; topic = this.#oldest) {
-      this.remove(topic)
-      removed.push(topic)
-    }
-    return removed
-  }
-
-  /** A topic that is created again gets a new id. */
-  remove(topic: Topic): void {
-    this.#unlink(topic)
-    this.#byName.delete(topic.name)
-    this.#byId.delete(topic.id)
-    this.#trie.remove(topic)
-  }
-
-  #collect(found: Set<Topic>, topic: Topic | undefined, from: Position): void {
-    if (topic !== undefined && topic.last >= from) found.add(topic)
-  }
-
-  /** Adds the matching topics among the recently active ones. Returns false when the scan hit its limit and may be incomplete. */
-  #collectRecent(found: Set<Topic>, filters: FilterSet, from: Position): boolean {
-    let left = RECENT_MAX
-    for (let topic = this.#newest; topic !== undefined && topic.last >= from; topic = topic.older) {
-      if (left-- === 0) return false
-      if (filters.matches(topic.name)) found.add(topic)
-    }
+  /** Removes a topic unless it has records at or after `position`. Returns whether it did. */
+  removeIfBefore(name: string, position: Position, operations: KvOperation[]): boolean {
+    const topic = this.#current(name)
+    if (topic === undefined || topic.last >= position) return false
+    const cached = this.#cache.byName(name)
+    if (cached !== undefined) this.#cache.remove(cached)
+    this.#prefetched?.delete(name)
+    this.#size--
+    this.search.forgetBroadFilters()
+    operations.push(...this.#rows.removal(topic))
     return true
   }
 
-  #insert(topic: Topic): void {
-    this.#byName.set(topic.name, topic)
-    this.#byId.set(topic.id, topic)
-    this.#trie.add(topic)
+  countRuns(runs: number): void {
+    this.#unsavedRuns += runs
   }
 
-  #link(topic: Topic): void {
-    topic.older = this.#newest
-    topic.newer = undefined
-    if (this.#newest !== undefined) this.#newest.newer = topic
-    else this.#oldest = topic
-    this.#newest = topic
+  /** Adds the rows that belong in the current write, which stores the log up to `end`. */
+  save(end: Position, operations: KvOperation[]): void {
+    for (const topic of this.#due) if (this.#cache.byId(topic.id) === topic) this.#saveRow(topic, operations)
+    this.#due.length = 0
+    this.#prefetched = undefined
+    if (this.#unsavedRuns < SAVE_RUNS && !this.#cache.isBlocked) return
+    for (const topic of this.#cache.recent(this.#savedUpTo)) this.#saveRow(topic, operations)
+    this.#savedUpTo = end
+    this.#unsavedRuns = 0
+    this.#cache.isBlocked = false
   }
 
-  /** Without `older`, the topic becomes the oldest. */
-  #linkAfter(topic: Topic, older: Topic | undefined): void {
-    const newer = older === undefined ? this.#oldest : older.newer
-    topic.older = older
-    topic.newer = newer
-    if (older === undefined) this.#oldest = topic
-    else older.newer = topic
-    if (newer === undefined) this.#newest = topic
-    else newer.older = topic
+  /** The store has the rows of the current write, so their topics may be evicted. */
+  onWritten(): void {
+    this.#cache.pinnedFrom = this.#savedUpTo
+    this.#budget.trim()
   }
 
-  #unlink(topic: Topic): void {
-    if (this.#lastOld === topic) this.#lastOld = undefined
-    if (topic.newer !== undefined) topic.newer.older = topic.older
-    else this.#newest = topic.older
-    if (topic.older !== undefined) topic.older.newer = topic.newer
-    else this.#oldest = topic.newer
-    topic.newer = topic.older = undefined
+  #current(name: string): TopicRow | undefined {
+    return this.#cache.byName(name) ?? this.#prefetched?.get(name)
+  }
+
+  #admit(name: string, last: Position): CachedTopic {
+    const row = this.#prefetched?.get(name)
+    const topic = new CachedTopic(row?.id ?? this.#nextId++, name, last, row?.last ?? NEVER_SAVED)
+    this.#cache.add(topic)
+    if (row === undefined) {
+      this.#size++
+      this.#due.push(topic)
+    }
+    return topic
+  }
+
+  #saveRow(topic: CachedTopic, operations: KvOperation[]): void {
+    if (topic.savedLast === topic.last) return
+    if (topic.savedLast === NEVER_SAVED) operations.push(this.#rows.indexEntry(topic))
+    topic.savedLast = topic.last
+    operations.push(this.#rows.row(topic))
   }
 }
-
-const bounded = (found: ReadonlySet<Topic>, countMax: number): Topic[] | undefined => (found.size > countMax ? undefined : [...found])

@@ -2,6 +2,7 @@
 // The records and bytes that a topic has in a chunk, for retention accounting.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Position } from '#contract/client/engine-client'
 import type { Chunk } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 
@@ -24,6 +25,22 @@ export async function sharesOf(log: StoredLog, chunk: Chunk, topicIds: readonly 
   const shares: TopicShare[] = []
   for (const id of topicIds) shares.push(...(await sharesOf(log, chunk, [id])))
   return shares
+}
+
+/** Up to `limit` shares of one topic, in the chunks whose base is in [from, to). Rejects with dataDamaged. */
+export async function sharesOfTopic(
+  log: StoredLog,
+  topicId: number,
+  from: Position,
+  to: Position,
+  limit: number,
+): Promise<readonly (TopicShare & { readonly base: Position })[]> {
+  if (log.hasExtents) {
+    const references = await log.references(topicId, from, to, limit)
+    return references.map(({ base, recordCount, recordBytes }) => ({ base, records: recordCount, bytes: recordBytes }))
+  }
+  const runs = await log.runs(topicId, from, to, limit)
+  return runs.map(({ basePosition, recordCount, bytes }) => ({ base: basePosition, records: recordCount, bytes: bytes.length }))
 }
 
 async function read(log: StoredLog, { base, extent }: Chunk, topicIds: readonly number[]): Promise<readonly (TopicShare | undefined)[]> {

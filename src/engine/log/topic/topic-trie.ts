@@ -1,74 +1,82 @@
 // SPDX-License-Identifier: Apache-2.0
 // A trie of topic names by level, for finding the topics that match a filter. To save memory, a leaf is the topic itself.
-import type { Topic } from './topic.ts'
+import type { TopicRow } from './topic.ts'
 
 const SEPARATOR = '/'
 
 class Branch {
-  readonly children = new Map<string, Branch | Topic>()
+  readonly children = new Map<string, Branch | TopicRow>()
   /** The topic whose name ends here. */
-  topic: Topic | undefined
+  topic: TopicRow | undefined
 }
 
 /** The state of one search. */
 interface Search {
   readonly root: Branch
   readonly levels: readonly string[]
-  readonly found: Topic[]
+  readonly found: TopicRow[]
   visitsLeft: number
 }
 
 export class TopicTrie {
   readonly #root = new Branch()
+  #branches = 0
 
-  add(topic: Topic): void {
+  /** The number of inner nodes, which take most of the memory. */
+  get branches(): number {
+    return this.#branches
+  }
+
+  add(topic: TopicRow): void {
     const levels = topic.name.split(SEPARATOR)
     const last = levels.length - 1
     let branch = this.#root
-    for (let at = 0; at < last; at++) branch = descend(branch, levels[at] as string)
+    for (let at = 0; at < last; at++) branch = this.#descend(branch, levels[at] as string)
     const name = levels[last] as string
     const child = branch.children.get(name)
     if (child instanceof Branch) child.topic = topic
     else branch.children.set(name, topic)
   }
 
-  remove(topic: Topic): void {
-    removeBelow(this.#root, topic, topic.name.split(SEPARATOR), 0)
+  remove(topic: TopicRow): void {
+    this.#removeBelow(this.#root, topic, topic.name.split(SEPARATOR), 0)
   }
 
   /** The topics that match a wildcard filter; undefined when that takes more than `visitsMax` node visits. */
-  match(filter: string, visitsMax: number): Topic[] | undefined {
+  match(filter: string, visitsMax: number): TopicRow[] | undefined {
     const search: Search = { root: this.#root, levels: filter.split(SEPARATOR), found: [], visitsLeft: visitsMax }
     visit(search, this.#root, 0)
     return search.visitsLeft < 0 ? undefined : search.found
   }
-}
 
-function descend(branch: Branch, level: string): Branch {
-  const child = branch.children.get(level)
-  if (child instanceof Branch) return child
-  const deeper = new Branch()
-  deeper.topic = child
-  branch.children.set(level, deeper)
-  return deeper
-}
+  #descend(branch: Branch, level: string): Branch {
+    const child = branch.children.get(level)
+    if (child instanceof Branch) return child
+    const deeper = new Branch()
+    this.#branches++
+    deeper.topic = child
+    branch.children.set(level, deeper)
+    return deeper
+  }
 
-function removeBelow(branch: Branch, topic: Topic, levels: readonly string[], at: number): void {
-  const level = levels[at] as string
-  const child = branch.children.get(level)
-  if (child === topic) branch.children.delete(level)
-  if (!(child instanceof Branch)) return
-  if (at === levels.length - 1) {
-    if (child.topic === topic) child.topic = undefined
-  } else removeBelow(child, topic, levels, at + 1)
-  if (child.children.size === 0) {
-    if (child.topic === undefined) branch.children.delete(level)
-    else branch.children.set(level, child.topic)
+  #removeBelow(branch: Branch, topic: TopicRow, levels: readonly string[], at: number): void {
+    const level = levels[at] as string
+    const child = branch.children.get(level)
+    if (child === topic) branch.children.delete(level)
+    if (!(child instanceof Branch)) return
+    if (at === levels.length - 1) {
+      if (child.topic === topic) child.topic = undefined
+    } else this.#removeBelow(child, topic, levels, at + 1)
+    if (child.children.size === 0) {
+      this.#branches--
+      if (child.topic === undefined) branch.children.delete(level)
+      else branch.children.set(level, child.topic)
+    }
   }
 }
 
 /** `at` is the filter level that the children of `node` are compared with. */
-function visit(search: Search, node: Branch | Topic, at: number): void {
+function visit(search: Search, node: Branch | TopicRow, at: number): void {
   if (--search.visitsLeft < 0) return
   const level = search.levels[at]
   if (level === undefined || level === '#') take(search, node)
@@ -86,7 +94,7 @@ function visit(search: Search, node: Branch | Topic, at: number): void {
   if (child !== undefined) visit(search, child, at + 1)
 }
 
-function take(search: Search, node: Branch | Topic): void {
+function take(search: Search, node: Branch | TopicRow): void {
   const topic = node instanceof Branch ? node.topic : node
   if (topic !== undefined) search.found.push(topic)
 }

@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Metrics } from '#base/port/metrics'
 import type { LogId, Position, ReadRequest, StorageType } from '#contract/client/engine-client'
 import { CorruptionRemoval } from '../../log/maintenance/corruption-removal.ts'
+import { LedgerCache } from '../../log/maintenance/run-ledgers.ts'
 import { RunRemoval } from '../../log/maintenance/run-removal.ts'
 import { Scrubber, type ScrubberPorts, type ScrubTargets } from '../../log/maintenance/scrubber.ts'
 import { type TopicLimits, TopicRetention } from '../../log/maintenance/topic-retention.ts'
@@ -52,6 +53,7 @@ export class Maintenance {
   /** Stored logs only. */
   readonly #logs = new Map<LogId, MaintainedLog>()
   readonly #blocked: BlockedReaders
+  readonly #ledgers: LedgerCache
   #limits: FilterList<TopicLimits>
   #last: Promise<unknown> = Promise.resolve()
   #stopping = false
@@ -64,7 +66,9 @@ export class Maintenance {
     metricsOf: (storage: StorageType) => StripeMetrics,
     limits: readonly TopicLimits[],
     targets: ScrubTargets,
+    topicCacheBytes: number,
   ) {
+    this.#ledgers = new LedgerCache(topicCacheBytes)
     this.#rounds = rounds
     this.#metricsOf = metricsOf
     this.#limits = new FilterList(limits)
@@ -88,7 +92,7 @@ export class Maintenance {
     if (machine.stored === undefined) return
     const metrics = this.#metricsOf(machine.storage)
     const removal = new RunRemoval(machine, metrics)
-    const topics = new TopicRetention(machine, removal)
+    const topics = new TopicRetention(machine, removal, this.#ledgers)
     this.#logs.set(machine.log, { machine, topics, corruption: new CorruptionRemoval(machine, removal, metrics), round })
     this.scrubber.add(machine)
   }

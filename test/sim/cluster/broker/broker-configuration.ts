@@ -212,6 +212,7 @@ const drawLogs = (random: SimRandom, voters: number): readonly string[] => [
 
 function drawSettings(random: SimRandom): readonly string[] {
   return [
+    `engine.topic_cache_bytes=${random.stream('topic cache').pick(['1KiB', '1MiB'])}`,
     `engine.stripes=${random.pick([1, 2, 3])}`,
     `engine.default_storage=${random.pick(['rocksdb', 'segment'])}`,
     `engine.segment_bytes=${random.pick(['1MiB', '256MiB'])}`,

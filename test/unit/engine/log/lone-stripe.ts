@@ -9,8 +9,9 @@ import { ReferenceBuilder } from '../../../../src/engine/log/store/reference-bui
 import { Stripe } from '../../../../src/engine/log/stripe.ts'
 import type { CommitListener, StripeDeps } from '../../../../src/engine/log/stripe-machine.ts'
 import { TailBudget } from '../../../../src/engine/log/tail.ts'
+import { TopicBudget } from '../../../../src/engine/log/topic/topic-budget.ts'
 import { HandClock } from '../../hand-clock.ts'
-import { FakeMeta, ManualClock } from '../engine-node.ts'
+import { FakeMeta, ManualClock, TINY_TOPIC_CACHE_BYTES } from '../engine-node.ts'
 import { ModelKv } from '../model-kv.ts'
 import { JsonFormat } from '../packed-samples.ts'
 
@@ -65,6 +66,7 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     listener: options.listener ?? { onCommitted: () => {} },
     metrics: METRICS,
     budget: new TailBudget(options.tailBytes ?? 1 << 20, () => {}),
+    topicBudget: new TopicBudget(TINY_TOPIC_CACHE_BYTES),
     chunkBuilder: storage === 'segment' ? new ReferenceBuilder() : new ChunkBuilder(),
     entryCache: new EntryCache(1 << 20),
     unpacker,

@@ -7,6 +7,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import { FileLogStore, type NodeId, type RaftGroup, RaftHost } from '#raft'
 import { Retention } from '../../../../src/engine/log/maintenance/retention.ts'
+import { LedgerCache } from '../../../../src/engine/log/maintenance/run-ledgers.ts'
 import { RunRemoval } from '../../../../src/engine/log/maintenance/run-removal.ts'
 import { TopicRetention } from '../../../../src/engine/log/maintenance/topic-retention.ts'
 import type { Stripe } from '../../../../src/engine/log/stripe.ts'
@@ -76,7 +77,7 @@ export class Replica {
 
   /** A round of the retention of topics. */
   async retainTopics(): Promise<void> {
-    await new TopicRetention(this.stripe.machine, new RunRemoval(this.stripe.machine, METRICS)).run(
+    await new TopicRetention(this.stripe.machine, new RunRemoval(this.stripe.machine, METRICS), new LedgerCache(0)).run(
       new FilterList([]),
       this.clock.nowMs,
       () => false,

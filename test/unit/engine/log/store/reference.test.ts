@@ -9,7 +9,7 @@ import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { LogKeys } from '../../../../../src/engine/log/store/key-layout.ts'
 import { decodeReference, keySum, type Reference, ReferenceWriter } from '../../../../../src/engine/log/store/reference.ts'
 import { ReferenceBuilder } from '../../../../../src/engine/log/store/reference-builder.ts'
-import { Topic } from '../../../../../src/engine/log/topic/topic.ts'
+import type { Topic } from '../../../../../src/engine/log/topic/topic.ts'
 import { batchOf } from '../../engine-node.ts'
 
 const KEYS = new LogKeys(8)
@@ -20,7 +20,7 @@ function referencesOf(batches: readonly RecordBatch[], firstEntry: number): Map<
   const topics = new Map<string, Topic>()
   batches.forEach((batch, at) => {
     const known = batch.topics.map((name) => {
-      const topic = topics.get(name) ?? new Topic(topics.size, name, 0, 0)
+      const topic = topics.get(name) ?? { id: topics.size, name }
       topics.set(name, topic)
       return topic
     })
@@ -104,7 +104,7 @@ test('L27, L29: a reference with one flipped bit, cut anywhere, or of another pl
     [1, 2, 3].map(() => Array.from({ length: 9 }, (_, at) => ({ topic: `t/${at}` }))),
   )
   const builder = new ReferenceBuilder()
-  const topics = Array.from({ length: 9 }, (_, at) => new Topic(at, `t/${at}`, 0, 0))
+  const topics = Array.from({ length: 9 }, (_, at) => ({ id: at, name: `t/${at}` }))
   batches.forEach((batch, at) => void builder.add(batch, topics, 0, 100 + at))
   const operations: KvOperation[] = []
   builder.close(KEYS, operations)

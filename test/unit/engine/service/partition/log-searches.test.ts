@@ -103,7 +103,7 @@ for (const { storage, log } of STORED_LOGS) {
 }
 
 test('among many topics an old match is found by one bounded read, and asking again reads nothing', async () => {
-  const filled = await EngineNode.start({ tailBytes: 100_000 })
+  const filled = await EngineNode.start({ tailBytes: 100_000, topicCacheBytes: 32 << 20 })
   await filled.write(0, [{ topic: 'plant/7/alarm' }, { topic: 'plant/7/temp' }])
   for (let batch = 0; batch < 1_200; batch++) {
     await filled.write(
