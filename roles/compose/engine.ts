@@ -4,6 +4,7 @@
 import type { Config } from '#base/config/schema'
 import { hasDurableLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
+import type { GroupRoutes } from '#contract/client/cluster/group-routes'
 import {
   type ArchiveOptions,
   type EngineClusterOptions,
@@ -11,10 +12,9 @@ import {
   EngineService,
   MemoryProposer,
   type SegmentStore,
-  STRIPE_REPLICAS,
   topicLimits,
 } from '#engine'
-import type { DiskReserve, EntryCopies, LogStore, RaftGroup, RaftHost } from '#raft'
+import type { DiskReserve, EntryCopies, LogStore, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 import { IndependentGroups, segmentPressure, storeOf } from '../wiring/independent-groups.ts'
 import { scrubTargets } from '../wiring/scrub-targets.ts'
@@ -33,25 +33,26 @@ const NO_FILES: SegmentStore = {
 
 /** What the engine needs to replicate its logs in a cluster. */
 export interface LogReplication {
-  /** The initial members of new groups. The list must be identical on every founder. */
-  readonly founders: readonly number[]
-  readonly options: EngineClusterOptions
-  /** `composeEngine` appends the stripes' groups to this list. */
-  readonly groups: RaftGroup[]
+  readonly routes: GroupRoutes
+  readonly options: Omit<EngineClusterOptions, 'routes'>
   /** Fetches intact copies of corrupt entries from other nodes. */
   readonly copies?: EntryCopies | undefined
   readonly reserve?: DiskReserve | undefined
 }
 
-/** Rotates the founders by the log number, so that the stripes' voters are spread over all nodes. */
-function stripeMembers(
-  founders: readonly number[],
-  log: number,
-): { readonly voters: readonly number[]; readonly learners: readonly number[] } {
-  const first = log % founders.length
-  const rotated = [...founders.slice(first), ...founders.slice(0, first)]
-  return { voters: rotated.slice(0, STRIPE_REPLICAS), learners: rotated.slice(STRIPE_REPLICAS) }
-}
+/** Translates between Raft group ids and the engine's log ids. */
+const routesByLog = (routes: GroupRoutes): GroupRoutes => ({
+  get isPlaced() {
+    return routes.isPlaced
+  },
+  hostsOf: (log, founders) => routes.hostsOf(GROUP.log + log, founders),
+  replicaOf: (log, founders) => routes.replicaOf(GROUP.log + log, founders),
+  watch: (changed) =>
+    routes.watch((group) => {
+      if (group === undefined) changed(undefined)
+      else if (group >= GROUP.log) changed(group - GROUP.log)
+    }),
+})
 
 /** `meta` only has to provide retained messages and the log catalogue, so the simulator can test the engine on its own. */
 export function composeEngine(
@@ -95,7 +96,7 @@ export function composeEngine(
   }
   const groups = new IndependentGroups(host, ports, { firstGroup: GROUP.log, segmentBytes, keepsRecords, copies: shared?.copies })
   const files = keepsRecords ? segmentStore(host, segments) : NO_FILES
-  const engine = new EngineService(ports, options, meta, files, groups, shared?.options)
+  const engine = new EngineService(ports, options, meta, files, groups, shared && { ...shared.options, routes: routesByLog(shared.routes) })
   for (const { id, storage, machine } of engine.machines()) {
     // In-memory logs are local and not replicated.
     if (storage === 'memory') {
@@ -104,14 +105,8 @@ export function composeEngine(
       proposer.lead()
       continue
     }
-    const group = host.createGroup({
-      id: GROUP.log + id,
-      machine,
-      store: storeOf(storage, keepsRecords),
-      ...(shared && { ...(isEngine ? stripeMembers(shared.founders, id) : { voters: [] }), isRequired: false, onlyAtFirstStart: true }),
-    })
-    engine.connect(id, group, host.locations.reader(group), shared && group)
-    shared?.groups.push(group)
+    const group = host.createGroup({ id: GROUP.log + id, machine, store: storeOf(storage, keepsRecords) })
+    engine.connect(id, group, host.locations.reader(group))
   }
   return engine
 }

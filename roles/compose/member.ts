@@ -113,7 +113,7 @@ export function composeMember(
   const own = { node: nodeId, boot: bootEpoch, server, client, supportsForwardingProbes: () => service.supportsForwardingProbes }
   const logHosts: Placement['logHosts'] = () => placement.logHosts()
   const options = { ...own, incarnations: incarnationsOf(service, controller), others, members: conf, logHosts, replicas, ...catalogue }
-  const shared = { founders, groups: [], options, copies: stores.copies, reserve: stores.reserve }
+  const shared = { routes: groupRoutes, options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const archiving = { ...archiveOptions(stores, config, service), fullNodes: (): readonly number[] => placement.fullNodes() }
   const engine = hasLogs(roles) ? composeEngine(ports, config, host, service, stores.segments, shared, archiving) : undefined

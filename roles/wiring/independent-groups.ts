@@ -86,7 +86,7 @@ export class IndependentGroups implements LogGroups {
       return { proposer, leading: machine.open().then(() => proposer.lead()) }
     }
     const id = this.#options.firstGroup + log
-    const members = shared && { members: shared.members }
+    const members = shared && { members: shared.members, isInitial: shared.isInitial }
     const kind = storeOf(storage, this.#options.keepsRecords)
     if (kind !== 'retained' || shared?.isStripe === true) {
       const { group, serving } = this.#host.addGroup({ id, machine, store: kind, ...members })

@@ -107,8 +107,8 @@ export interface TailSink {
   /** A committed batch of which at least one topic matches a registered filter. */
   onCommitted(log: LogId, batch: RecordBatch): void
   /**
-   * This replica installed a snapshot, so the records from `from` to the current end were not delivered. The sink reads them from the
-   * log.
+   * The records from `from` to the current end were not delivered, because the replica installed a snapshot or the feed fell behind.
+   * The sink reads them from the log.
    */
   onSkipped?(log: LogId, from: Position): void
   /** The packed records from `from` to the current end of a partition were too costly to unpack synchronously. The sink reads them from the log. */
@@ -142,7 +142,7 @@ export interface EngineClient {
   release(publisher: number, sequence: number, log: LogId | undefined, epoch?: number): Promise<boolean>
   /** Forgets all sequences of publishers whose sessions have ended. */
   forget(publishers: readonly number[]): Promise<void>
-  /** Sequences that the logs remember for a publisher, not yet released. */
+  /** Sequences that the logs remember for a publisher, not yet released. Rejects with notReady if a remote log has no leader. */
   unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]>
   /** Attaches the sink for live records, once per client. */
   attach(sink: TailSink): void

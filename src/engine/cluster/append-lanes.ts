@@ -5,7 +5,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogId } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { AppendNumber, Fence, NumberedOutcome } from '../log/append/append-number.ts'
+import { type AppendNumber, type Fence, NOT_LEADER, type NumberedOutcome } from '../log/append/append-number.ts'
 import { AppendLane, type LeaderReply } from './append-lane.ts'
 import { AppendStream } from './append-stream.ts'
 import type { Fences } from './fences.ts'
@@ -32,7 +32,9 @@ export interface AppendLanesOptions {
   readonly fences: Pick<Fences, 'boot' | 'areAcceptedBy' | 'sendTo'>
   /** The last known leader of a log. */
   readonly leaderOf: (log: LogId) => NodeId
-  readonly replicaOf: (log: LogId) => Pick<LocalReplica, 'appendNumbered'>
+  /** Called while batches wait because the known leader is missing or has refused them. */
+  readonly onLeaderNeeded?: (log: LogId) => void
+  readonly replicaOf: (log: LogId) => Pick<LocalReplica, 'appendNumbered'> | undefined
   /** Calls `done` when other nodes have committed the forwarded messages of these topics, or the wait times out. */
   readonly whenForwarded: (topics: readonly string[], done: () => void) => void
 }
@@ -159,6 +161,7 @@ export class AppendLanes {
   }
 
   #retrySoon(log: LogId, route: Route): void {
+    this.#options.onLeaderNeeded?.(log)
     if (route.retry !== undefined || route.retryMs >= POLL_MS || route.lane.isEmpty || this.#isStopped) return
     route.retry = this.#clock.after(route.retryMs, () => {
       route.retry = undefined
@@ -177,7 +180,9 @@ export class AppendLanes {
         if (given.kind === 'appended') route.retryMs = FIRST_RETRY_MS
         if (lane.isHeld) this.#retrySoon(log, route)
       }
-      if (leader === node) replicaOf(log).appendNumbered({ node, ...number }, batch, reply)
+      const replica = leader === node ? replicaOf(log) : undefined
+      if (replica !== undefined) replica.appendNumbered({ node, ...number }, batch, reply)
+      else if (leader === node) queueMicrotask(() => reply(NOT_LEADER))
       else this.#streamTo(leader).append(log, number, batch, reply)
     })
     const route: Route = {

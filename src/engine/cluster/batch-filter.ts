@@ -19,7 +19,18 @@ export class BatchFilter {
   /** Returns a batch with at least the matching records, in order and with dense positions. Undefined if none match. */
   of(batch: RecordBatch, interest: TopicInterest): RecordBatch | undefined {
     if (!interest.wantsAny(batch.topics)) return undefined
-    if (batch.bytes.length < FILTER_BYTES_MIN) return batch
+    return batch.bytes.length < FILTER_BYTES_MIN ? batch : this.#select(batch, interest, false)
+  }
+
+  /** Returns the matching records of a committed batch at their positions. Undefined if none match. */
+  atPositions(batch: RecordBatch, interest: TopicInterest): RecordBatch | undefined {
+    if (!interest.wantsAny(batch.topics)) return undefined
+    const selected = this.#select(batch, interest, true)
+    if (selected !== batch) selected?.stamp(batch.basePosition, batch.appendTimeMs, batch.term)
+    return selected
+  }
+
+  #select(batch: RecordBatch, interest: TopicInterest, keepsPositions: boolean): RecordBatch | undefined {
     const wanted = batch.topics.map((topic) => interest.wants(topic))
     if (!wanted.includes(false)) return batch
     const builder = this.#builder
@@ -32,10 +43,11 @@ export class BatchFilter {
       for (; hasMore && cursor.topic === topic; hasMore = cursor.next()) end = cursor.end
       if (wanted[topic] !== true) continue
       const index = builder.topic(must(batch.topics[topic], 'a record has a topic of its batch'))
-      builder.copySpan(batch.bytes, start, end, index, builder.recordCount - (position - batch.basePosition))
+      builder.copySpan(batch.bytes, start, end, index, keepsPositions ? 0 : builder.recordCount - (position - batch.basePosition))
     }
     if (builder.recordCount === 0) return undefined
     if (batch.qosMax > 0) builder.keep()
+    builder.followsForwarded = batch.followsForwarded
     return builder.build()
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connects an engine to its cluster. Every node has a replica of each stored log. The local replica serves readers and subscribers;
-// appends go to the leader.
+// Connects an engine to its cluster. A host of a log serves its readers and subscribers from its replica. Any other node is a client,
+// served by the feed and by remote reads. Appends go to the leader either way.
 import { must } from '#base/assert'
 import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -9,18 +9,28 @@ import { isBrokerNode } from '#base/node-kind'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import type { Founders, GroupRoutes, ReplicaStart } from '#contract/client/cluster/group-routes'
 import type { LogDirectory, LogReplication } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
-import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
+import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/client/engine-client'
 import type { LogReplicaSet } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { GroupMembers } from '#raft'
+import type { Stripe } from '../log/stripe.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
 import { AppendLanes, NO_LEADER } from './append-lanes.ts'
 import { LOG_SERVICE } from './append-stream.ts'
+import { FeedClient } from './feed/feed-client.ts'
+import { FeedServer } from './feed/feed-server.ts'
+import { FEED_STREAM } from './feed/feed-wire.ts'
+import { type FeedListener, RemoteLog } from './feed/remote-log.ts'
 import { type BrokerIncarnations, encodeFences, FENCE_CALL, Fences } from './fences.ts'
 import { Forwarding, type MemoryLogs } from './forwarding.ts'
+import { FORWARDING_STREAM } from './forwarding-source.ts'
+import { LogCalls } from './log-calls.ts'
 import { createLogService, encodeLogPosition, fenceLocally, type LedLogs, RETAINED_CALL } from './log-service.ts'
 import { type LogReads, type LogSearches, RemoteReads } from './remote-reads.ts'
+import { RemoteSequences, serveSequences } from './remote-sequences.ts'
 import { type ReplicaGroup, Replicas } from './replicas.ts'
 
 export interface EngineClusterOptions {
@@ -36,6 +46,8 @@ export interface EngineClusterOptions {
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
   /** The engines that may vote in a new log, and the other nodes that follow it. */
   readonly logHosts: () => GroupMembers
+  /** The routes by log id, instead of Raft group id. */
+  readonly routes: GroupRoutes
   /** The catalogue of logs other than the initial stripes. */
   readonly directory: LogDirectory
   /** The replication factor of each topic. */
@@ -48,7 +60,16 @@ export interface EngineClusterOptions {
 
 /** The local logs, as exposed to other nodes. */
 export interface LocalLogs extends LedLogs {
+  replicaOf(log: LogId): Stripe | undefined
   readonly inMemory: MemoryLogs
+  readonly table: {
+    readonly descriptions: readonly LogDescription[]
+    readonly remoteSequenceLogs: readonly LogId[]
+    remote(log: LogId): RemoteLog | undefined
+    foundersOf(log: LogId): Founders | undefined
+  }
+  /** Receives the records of remote logs. */
+  readonly listener: FeedListener
 }
 
 /** How long startup waits for replicas to catch up before it continues without the leaderless logs. */
@@ -82,9 +103,14 @@ export class EngineCluster {
   readonly #lanes: AppendLanes
   readonly #logs: LocalLogs
   readonly forwarding: Forwarding
+  readonly feed: FeedClient
+  readonly feedServer: FeedServer
+  readonly calls: LogCalls
+  readonly sequences: RemoteSequences
   /** Remote reads of records that the local replicas lack. */
   readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
+  #isStopped = false
   /** Round-robin counter for placing new logs. */
   #placed = 0
   /** The barrier that calls of `subscribed` can still join. */
@@ -108,17 +134,37 @@ export class EngineCluster {
       },
       onChange: () => this.#lanes.fenced(),
     })
+    const leaderOf = (log: LogId): NodeId => this.#leaderOf(log)
+    const hostsOf = (log: LogId): readonly NodeId[] => this.hostsOf(log)
     this.#lanes = new AppendLanes(client, clock, {
       node,
       fences: this.#fences,
-      leaderOf: (log) => this.#replicas.leaderOf(log),
-      replicaOf: (log) => must(logs.replicaOf(log), 'only logs with a replica here are appended to'),
+      leaderOf,
+      onLeaderNeeded: (log) => this.feed.refresh(log),
+      replicaOf: logs.replicaOf,
       whenForwarded: (topics, done) => this.forwarding.whenForwarded(topics, done),
     })
     this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory, options.supportsForwardingProbes)
-    const storageNodes = (): readonly NodeId[] => options.others().filter((other) => !isBrokerNode(other))
-    this.reads = new RemoteReads(client, clock, { leaderOf: (log) => this.#replicas.leaderOf(log), storageNodes })
-    server.register(LOG_SERVICE, createLogService(logs, this.forwarding.serve))
+    this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf })
+    this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, isWanted: (log) => !this.#isStopped && this.has(log) })
+    this.reads = new RemoteReads(this.calls, clock)
+    this.sequences = new RemoteSequences(client, clock, {
+      calls: this.calls,
+      logs: () => logs.table.remoteSequenceLogs,
+      sourceOf: (log) => this.feed.sourceOf(log),
+    })
+    const catchUp = (hosted: readonly LogId[]): Promise<readonly LogId[]> => this.#replicas.catchUp(hosted)
+    this.feedServer = new FeedServer(clock, catchUp)
+    const duplex = Object.entries({ [FORWARDING_STREAM]: this.forwarding.serve, [FEED_STREAM]: this.feedServer.serve })
+    server.register(LOG_SERVICE, createLogService(logs, { unary: serveSequences(logs.replicaOf, catchUp), duplex }))
+  }
+
+  get node(): NodeId {
+    return this.#options.node
+  }
+
+  get routes(): Pick<GroupRoutes, 'isPlaced' | 'watch'> {
+    return this.#options.routes
   }
 
   get directory(): LogDirectory {
@@ -129,14 +175,61 @@ export class EngineCluster {
     return this.#options.replicas.ofTopic(topic)
   }
 
-  add(log: LogId, group: ReplicaGroup): void {
+  /** The other nodes that may have a full replica of a log. */
+  hostsOf(log: LogId): readonly NodeId[] {
+    const { node, routes, others } = this.#options
+    const hosts = routes.isPlaced ? routes.hostsOf(log, this.#logs.table.foundersOf(log)) : others()
+    return hosts.filter((host) => host !== node && !isBrokerNode(host))
+  }
+
+  /** Defined while this node must run a replica of the log. */
+  replicaStartOf(log: LogId): ReplicaStart | undefined {
+    const { node, routes, members } = this.#options
+    const founders = this.#logs.table.foundersOf(log)
+    const start = routes.replicaOf(log, founders)
+    if (start === undefined || start.votesFrom !== undefined || founders?.voters.length !== 0) return start
+    // The log was created on a standalone node. That node is its only voter; the others learn the membership from it.
+    const { voters } = members()
+    return voters.length === 1 && voters[0] === node ? { voters, learners: [] } : start
+  }
+
+  addReplica(log: LogId, group: ReplicaGroup): void {
     this.#replicas.add(log, group)
     this.#groups.set(log, group)
   }
 
-  remove(log: LogId): void {
+  /** Lets other nodes take their feed from a replica whose stored state is loaded. */
+  offerReplica(machine: StripeMachine): void {
+    this.feedServer.add({ machine, group: this.#groupOf(machine.log) })
+  }
+
+  removeReplica(log: LogId): void {
+    this.feedServer.remove(log)
     this.#replicas.remove(log)
     this.#groups.delete(log)
+  }
+
+  /** Resolves with whether the local replica has everything committed before the call. */
+  async catchUpReplica(log: LogId): Promise<boolean> {
+    return this.#groups.get(log)?.hearsLeader === true && (await this.#replicas.catchUp([log])).length === 0
+  }
+
+  /** Starts the feed of a log, at the end of the local replica that it replaces. */
+  follow(log: LogId, replaced?: StripeMachine): RemoteLog {
+    const state = replaced && { first: replaced.oldest, leader: this.#leaderOf(log), voters: this.placeOf(log).replicas }
+    const remote = new RemoteLog(log, this.#logs.listener, replaced?.end, state)
+    this.feed.follow(remote)
+    return remote
+  }
+
+  /** Makes a remote log report its next growth without delay. */
+  expectGrowth(log: LogId): void {
+    this.feed.expectGrowth(log)
+  }
+
+  /** Forgets a removed log. */
+  remove(log: LogId): void {
+    this.feed.unfollow(log)
     this.#lanes.remove(log)
     this.#fences.remove(log)
   }
@@ -156,20 +249,27 @@ export class EngineCluster {
     return { replicas, voters: ordered.slice(0, replicas), learners: [...ordered.slice(replicas), ...learners] }
   }
 
-  /** Initial members of a log created on a standalone node. That node is the only voter; the others learn the membership from it. */
-  inherited(): GroupMembers {
-    const { node, members } = this.#options
-    const { voters } = members()
-    return { voters: voters.length === 1 && voters[0] === node ? voters : [], learners: [] }
-  }
-
+  /** Whether the log is replicated, here or elsewhere. */
   has(log: LogId): boolean {
-    return this.#replicas.has(log)
+    return this.#replicas.has(log) || this.#isRemote(log)
   }
 
   placeOf(log: LogId): LogReplicaSet {
-    const group = must(this.#groups.get(log), 'only logs with replicas have a place in the cluster')
-    return { leader: group.leader === NO_LEADER ? undefined : group.leader, replicas: group.status().conf.voters }
+    const leader = this.#leaderOf(log)
+    const replicas = this.#logs.table.remote(log)?.voters ?? this.#groupOf(log).status().conf.voters
+    return { leader: leader === NO_LEADER ? undefined : leader, replicas }
+  }
+
+  #isRemote(log: LogId): boolean {
+    return this.#logs.table.remote(log) !== undefined
+  }
+
+  #groupOf(log: LogId): ReplicaGroup {
+    return must(this.#groups.get(log), 'the log has a replica on this node')
+  }
+
+  #leaderOf(log: LogId): NodeId {
+    return this.#logs.table.remote(log)?.leader ?? this.#replicas.leaderOf(log)
   }
 
   /** Throws notReady while a member runs a version that would crash on a packed record. */
@@ -183,7 +283,7 @@ export class EngineCluster {
 
   /** Warns about leaderless logs. */
   warnings(): readonly string[] {
-    const logs = this.#replicas.leaderless()
+    const logs = this.#logs.table.descriptions.map(({ id }) => id).filter((log) => this.has(log) && this.#leaderOf(log) === NO_LEADER)
     const named = logs.slice(0, LEADERLESS_SHOWN).map((log) => `log ${log} has no leader: what is published there waits`)
     return logs.length > named.length ? [...named, `${logs.length - named.length} more logs have no leader`] : named
   }
@@ -192,25 +292,28 @@ export class EngineCluster {
     this.#pollMembers()
   }
 
-  /** Resolves when the local replicas have caught up, or on timeout. */
+  /** Resolves when the logs have caught up, or on timeout. */
   async caughtUp(logs: readonly LogId[]): Promise<void> {
     const deadlineMs = this.#clock.monotonic() + START_MS_MAX
-    for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < deadlineMs; ) behind = await this.#replicas.catchUp(behind)
+    for (let behind = logs; behind.length > 0 && this.#clock.monotonic() < deadlineMs; ) behind = await this.catchUp(behind)
   }
 
   stop(): void {
     this.#timer?.cancel()
+    this.#isStopped = true
     this.forwarding.stop()
+    this.feedServer.stop()
+    this.feed.stop()
     this.#lanes.stop()
   }
 
-  /** Asks all nodes to forward messages that match the filter. Reference counted. */
+  /** Asks all nodes to forward or feed the messages that match the filter. Reference counted. */
   addInterest(filter: string): void {
-    this.forwarding.add(filter)
+    this.forwarding.filters.add(filter)
   }
 
   removeInterest(filter: string): void {
-    this.forwarding.drop(filter)
+    this.forwarding.filters.drop(filter)
   }
 
   abandonAppends(): void {
@@ -221,9 +324,25 @@ export class EngineCluster {
     this.#lanes.append(log, batch, done)
   }
 
-  /** Resolves when the local replicas have everything committed before the call. Leaderless logs are skipped. */
-  async catchUp(logs: readonly LogId[]): Promise<void> {
-    await this.#replicas.catchUp(logs)
+  /** Completes once the feed has passed the batch, so that the publisher finds its records in `extent` and `read`. */
+  appendRemotely(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
+    this.#lanes.append(log, batch, (outcome) => {
+      if (outcome.kind === 'appended') return this.feed.whenReached(log, outcome.basePosition + 1, () => done(outcome))
+      // A failure must be reported before the publisher appends more, and after the earlier outcomes.
+      this.feed.releaseWaiters(log)
+      done(outcome)
+    })
+  }
+
+  /** Waits until this node has everything committed to the logs before the call. Resolves with the logs that timed out. */
+  async catchUp(logs: readonly LogId[]): Promise<readonly LogId[]> {
+    const remote = logs.filter((log) => this.#isRemote(log))
+    if (remote.length === 0) return await this.#replicas.catchUp(logs)
+    const hosted = logs.filter((log) => !this.#isRemote(log))
+    const [hostedBehind, remoteBehind] = await Promise.all([this.#replicas.catchUp(hosted), this.feed.catchUp(remote)])
+    // A replica may have taken over from the feed meanwhile.
+    const takenOverBehind = this.#replicas.catchUp(remoteBehind.filter((log) => !this.#isRemote(log)))
+    return [...remoteBehind.filter((log) => this.#isRemote(log)), ...hostedBehind, ...(await takenOverBehind)]
   }
 
   /**
@@ -232,14 +351,18 @@ export class EngineCluster {
    */
   async requireCaughtUp(logs: readonly LogId[]): Promise<void> {
     const deadlineMs = this.#clock.monotonic() + CAUGHT_UP_MS_MAX
-    const catchUpOrThrow = async (replicas: Replicas, requested: readonly LogId[], nameOf: (log: LogId) => string): Promise<void> => {
+    const catchUpOrThrow = async (
+      replicas: Pick<Replicas, 'catchUp'>,
+      requested: readonly LogId[],
+      nameOf: (log: LogId) => string,
+    ): Promise<void> => {
       for (let behind = await replicas.catchUp(requested); behind[0] !== undefined; behind = await replicas.catchUp(behind))
         if (this.#clock.monotonic() >= deadlineMs)
           throw new PlatformError(ERROR_CODES.notReady, `this node does not reach a leader of ${nameOf(behind[0])}; try again`)
     }
     await Promise.all([
       catchUpOrThrow(this.#catalogue, [CATALOGUE], () => 'the metadata'),
-      catchUpOrThrow(this.#replicas, logs, (log) => `log ${log}`),
+      catchUpOrThrow(this, logs, (log) => `log ${log}`),
     ])
   }
 
@@ -275,7 +398,7 @@ export class EngineCluster {
   async #settleSubscribing(logs: ReadonlySet<LogId>): Promise<void> {
     await undefined
     this.#subscribing = undefined
-    await Promise.all([this.#replicas.catchUp([...logs]), this.forwarding.confirmed(), this.#catalogue.catchUp([CATALOGUE])])
+    await Promise.all([this.catchUp([...logs]), this.forwarding.confirmed(), this.#catalogue.catchUp([CATALOGUE])])
   }
 
   /**
@@ -284,8 +407,8 @@ export class EngineCluster {
    */
   async retainedUpTo(log: LogId, position: Position): Promise<boolean> {
     const deadlineMs = this.#clock.monotonic() + RETAINED_MS_MAX
-    while (this.#replicas.has(log)) {
-      const leader = this.#replicas.leaderOf(log)
+    while (this.has(log)) {
+      const leader = this.#leaderOf(log)
       try {
         if (leader === this.#options.node) await this.#logs.retainedUpTo(log, position)
         else if (leader !== NO_LEADER)
@@ -302,7 +425,9 @@ export class EngineCluster {
   }
 
   readonly #pollMembers = (): void => {
-    this.forwarding.setNodes(this.#options.others())
+    const others = this.#options.others()
+    this.forwarding.setNodes(others)
+    this.feed.setNodes(others)
     this.#timer = this.#clock.after(POLL_MS, this.#pollMembers)
   }
 }

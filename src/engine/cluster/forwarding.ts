@@ -15,6 +15,7 @@ import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { type ForwardingSink, ForwardingSource } from './forwarding-source.ts'
 import { ForwardingTarget } from './forwarding-target.ts'
+import { LocalFilters } from './local-filters.ts'
 
 /** The logs that this node has in memory. */
 export interface MemoryLogs {
@@ -34,10 +35,7 @@ export class Forwarding {
   readonly #uncommitted = new Map<RecordBatch, ForwardingSource>()
   readonly #sources = new Map<NodeId, ForwardingSource>()
   readonly #targets = new Set<ForwardingTarget>()
-  /** Reference counts of local filters. */
-  readonly #wanted = new Map<string, number>()
-  /** Filters that were added or dropped in this turn. */
-  #changed = new Set<string>()
+  readonly filters = new LocalFilters()
   readonly serve: DuplexHandler
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs, supportsProbes: () => boolean) {
@@ -49,6 +47,9 @@ export class Forwarding {
       'robustmq_engine_passing_dropped_total',
       'Unstored messages dropped between nodes because the receiver was too slow or they arrived out of order.',
     )
+    this.filters.watch((kind, filters) => {
+      for (const source of this.#sources.values()) source.sendFilters(kind, filters)
+    })
     this.serve = (stream) => {
       const target = new ForwardingTarget(stream, clock, this.#dropped, (ended) => this.#targets.delete(ended))
       this.#targets.add(target)
@@ -64,7 +65,7 @@ export class Forwarding {
       this.#sources.delete(node)
     }
     const sink: ForwardingSink = {
-      wanted: () => this.#wanted.keys(),
+      wanted: () => this.filters.all(),
       take: (source, log, batch) => {
         this.#uncommitted.set(batch, source)
         this.#logs.appendForwarded(log, batch, () => this.#uncommitted.delete(batch))
@@ -108,46 +109,16 @@ export class Forwarding {
     return rest
   }
 
-  /** Filters are reference counted. */
-  add(filter: string): void {
-    const count = this.#wanted.get(filter) ?? 0
-    this.#wanted.set(filter, count + 1)
-    if (count === 0) this.#change(filter)
-  }
-
-  drop(filter: string): void {
-    const left = (this.#wanted.get(filter) ?? 0) - 1
-    if (left > 0) this.#wanted.set(filter, left)
-    else if (this.#wanted.delete(filter)) this.#change(filter)
-  }
-
   /** Resolves when all responsive peers have confirmed the current filters. */
   async confirmed(): Promise<void> {
     // Batches the filter changes of one tick.
     await null
-    this.#flushChanges()
+    this.filters.flush()
     await Promise.all([...this.#sources.values()].map((source) => source.confirmed()))
   }
 
   stop(): void {
     this.setNodes([])
-  }
-
-  #change(filter: string): void {
-    if (this.#changed.size === 0) queueMicrotask(() => this.#flushChanges())
-    this.#changed.add(filter)
-  }
-
-  #flushChanges(): void {
-    if (this.#changed.size === 0) return
-    const changed = [...this.#changed]
-    this.#changed = new Set()
-    const adds = changed.filter((filter) => this.#wanted.has(filter))
-    const drops = changed.filter((filter) => !this.#wanted.has(filter))
-    for (const source of this.#sources.values()) {
-      source.sendFilters('adds', adds)
-      source.sendFilters('drops', drops)
-    }
   }
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The RPC service for peers: appends, fences, remote reads, forwarding and the retained message barrier.
+// The RPC service for peers: appends, fences, remote reads, sequences, the feed, forwarding and the retained message barrier.
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -10,7 +10,6 @@ import type { LocalReplica } from './append-lanes.ts'
 import { WRITE_STREAM } from './append-stream.ts'
 import { type AppendReply, decodeRequest, encodeReplies } from './append-wire.ts'
 import { decodeFences, FENCE_CALL } from './fences.ts'
-import { FORWARDING_STREAM } from './forwarding-source.ts'
 import { type LogReads, type LogSearches, serveReads, serveSearches } from './remote-reads.ts'
 
 export const RETAINED_CALL = 'retainedUpTo'
@@ -26,9 +25,15 @@ export interface LedLogs {
   readonly searches?: LogSearches
 }
 
-/** `forward` handles the streams that forward unstored messages. */
-export const createLogService = (logs: LedLogs, forward: DuplexHandler): RpcService => ({
+/** The handlers that other components contribute. */
+export interface OtherHandlers {
+  readonly unary: readonly (readonly [string, UnaryHandler])[]
+  readonly duplex: readonly (readonly [string, DuplexHandler])[]
+}
+
+export const createLogService = (logs: LedLogs, others: OtherHandlers): RpcService => ({
   unary: new Map<string, UnaryHandler>([
+    ...others.unary,
     ...(logs.reads === undefined ? [] : serveReads(logs.reads)),
     ...(logs.searches === undefined ? [] : serveSearches(logs.searches)),
     [
@@ -49,10 +54,7 @@ export const createLogService = (logs: LedLogs, forward: DuplexHandler): RpcServ
     ],
   ]),
   serverStream: new Map(),
-  duplex: new Map<string, DuplexHandler>([
-    [WRITE_STREAM, (stream, peer) => new PeerWriter(stream, peer, logs)],
-    [FORWARDING_STREAM, forward],
-  ]),
+  duplex: new Map<string, DuplexHandler>([[WRITE_STREAM, (stream, peer) => new PeerWriter(stream, peer, logs)], ...others.duplex]),
 })
 
 const NOTHING = Buffer.alloc(0)

@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads records that this node lacks from full replicas. The leader is tried first, because it has everything committed.
+// Reads records that this node lacks from full replicas.
 
 import { sleep } from '#base/async/sleep'
-import { isPlatformError, PlatformError } from '#base/error'
-import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { NodeId } from '#base/port/peer-transport'
-import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
+import type { UnaryHandler } from '#contract/client/cluster/rpc'
 import type { EngineClient, KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { FullReplica } from '../log/replica/backfill.ts'
 import type { Range } from '../log/search/last-match.ts'
 import { LOG_SERVICE } from './append-stream.ts'
+import type { LogCalls } from './log-calls.ts'
 import {
   decodeAllRequest,
   decodeBatches,
@@ -38,39 +36,18 @@ export interface LogSearches extends Pick<PartitionClient, 'packedAt'> {
   lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined>
 }
 
-/** Timeout per node, after which the next one is tried. */
-const CALL_TIMEOUT_MS = 5_000
 const RETRY_MS = 100
-const READ_TIMEOUT_MS = 10_000
-/** Errors after which another node may succeed. */
-const RETRIABLE_CODES: ReadonlySet<ErrorCode> = new Set([
-  ERROR_CODES.unreachable,
-  ERROR_CODES.outcomeUnknown,
-  ERROR_CODES.notReady,
-  ERROR_CODES.notLeader,
-  ERROR_CODES.stopping,
-  ERROR_CODES.dataDamaged,
-])
-
-export interface RemoteReadsOptions {
-  /** Returns 0 if no leader is known. */
-  readonly leaderOf: (log: LogId) => NodeId
-  /** Nodes that may have the records. */
-  readonly storageNodes: () => readonly NodeId[]
-}
 
 export class RemoteReads implements LogReads, LogSearches {
-  readonly #client: Pick<RpcClient, 'unary'>
+  readonly #calls: Pick<LogCalls, 'toHost'>
   readonly #clock: Clock
-  readonly #options: RemoteReadsOptions
 
-  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, options: RemoteReadsOptions) {
-    this.#client = client
+  constructor(calls: Pick<LogCalls, 'toHost'>, clock: Clock) {
+    this.#calls = calls
     this.#clock = clock
-    this.#options = options
   }
 
-  /** Never reports `atEnd`: only the local replica decides where the log ends. */
+  /** Never reports `atEnd`: the local replica or the feed decides where the log ends. */
   async read(request: ReadRequest): Promise<ReadResult> {
     const page = decodePage(await this.#request(request.log, READ_CALL.page, encodeReadRequest(request)))
     // The other replica was behind.
@@ -104,26 +81,8 @@ export class RemoteReads implements LogReads, LogSearches {
     return decodeBatches(await this.#request(log, READ_CALL.match, encodeReadRequest({ log, filter, range }))).value as Position | undefined
   }
 
-  /** Rejects with notReady when no node has answered in time. */
-  async #request(log: LogId, call: string, request: Buffer): Promise<Buffer> {
-    const deadlineMs = this.#clock.monotonic() + READ_TIMEOUT_MS
-    for (;;) {
-      const leader = this.#options.leaderOf(log)
-      const storageNodes = this.#options.storageNodes()
-      let reason = 'the cluster has no other node'
-      for (const node of leader === 0 ? storageNodes : [leader, ...storageNodes.filter((other) => other !== leader)]) {
-        try {
-          return await this.#client.unary(node, `${LOG_SERVICE}/${call}`, request, CALL_TIMEOUT_MS)
-        } catch (error) {
-          if (!isPlatformError(error) || !RETRIABLE_CODES.has(error.code)) throw error
-          reason = error.message
-        }
-        if (this.#clock.monotonic() >= deadlineMs) break
-      }
-      if (this.#clock.monotonic() >= deadlineMs)
-        throw new PlatformError(ERROR_CODES.notReady, `no other node could serve the records of log ${log}: ${reason}`)
-      await sleep(this.#clock, RETRY_MS)
-    }
+  #request(log: LogId, call: string, request: Buffer): Promise<Buffer> {
+    return this.#calls.toHost(log, `${LOG_SERVICE}/${call}`, request)
   }
 }
 

@@ -12,13 +12,16 @@ import type { Proposer } from '../log/append/append.ts'
 export interface ReplicaGroup extends Proposer {
   /** 0 if no leader is known. */
   readonly leader: NodeId
+  /** Whether this replica leads, or has heard from its leader within the election timeout. */
+  readonly hearsLeader: boolean
+  readonly applied: number
   /** Resolves when this replica has applied all that was committed at the time of the call. */
   readIndex(): Promise<void>
   status(): ReturnType<Proposer['status']> & { readonly conf: { readonly voters: readonly NodeId[] } }
 }
 
 /** A leaderless log stops blocking subscribers after this long. They still get everything published later. */
-const CATCH_UP_TIMEOUT_MS = 1_000
+export const CATCH_UP_TIMEOUT_MS = 1_000
 const RETRY_MS = 20
 
 interface Replica {
@@ -57,10 +60,6 @@ export class Replicas {
     const replicated = logs.filter((log) => this.#replicas.has(log))
     const reached = await Promise.all(replicated.map((log) => must(this.#replicas.get(log), 'the replica is registered').catchingUp.join()))
     return replicated.filter((_, at) => !reached[at])
-  }
-
-  leaderless(): readonly LogId[] {
-    return [...this.#replicas].filter(([, { group }]) => group.leader === 0).map(([log]) => log)
   }
 
   #read(group: Replica['group']): Promise<boolean> {

@@ -19,6 +19,11 @@ export class RetainedConfirmations {
     this.#retainedEnd = Math.max(this.#retainedEnd, end)
   }
 
+  /** Whether a record from `position` on may be a retained message that is not in the metadata yet. */
+  isUnconfirmedFrom(position: Position): boolean {
+    return this.#retainedEnd > Math.max(position, this.#confirmed)
+  }
+
   confirm(position: Position): void {
     this.#confirmed = Math.max(this.#confirmed, position)
   }

@@ -409,7 +409,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     const number = entryNumberOf(data, batch.bytes.length)
     const operations = this.#tableSet.applyBatch(batch, number)
     if (this.stored !== undefined) {
-      this.tail.append(batch, base, end)
+      this.tail.append(batch, base, end, number?.node)
       this.stored.writer.enqueue({ index, end, batch, operations, writer: number?.node, skipsRecords: this.#skipsRecords() })
     } else if (this.isPartial || batch.qosMax > 0) this.tail.append(batch, base, end)
     else this.tail.skip(end)

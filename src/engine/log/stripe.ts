@@ -164,7 +164,7 @@ export class Stripe implements Proposals, AppendOwner {
     return this.#inFlight.all.at(-1)
   }
 
-  /** Call when the log is deleted. */
+  /** Call when the log or this replica is deleted. */
   abandon(): void {
     this.close('removed')
     this.machine.abandon()
@@ -291,6 +291,14 @@ export class Stripe implements Proposals, AppendOwner {
   async execute<Reply>(command: Buffer): Promise<Reply> {
     this.#requireOpen()
     return await new Promise((resolve, reject) => this.#control.propose(command, (reply) => resolve(reply as Reply), reject))
+  }
+
+  /** Like `execute`, but the command is committed in this leader's term or not at all. Rejects with notLeader on a follower. */
+  async executeAsLeader(command: Buffer): Promise<unknown> {
+    this.#requireOpen(true)
+    return await new Promise((resolve, failed) =>
+      this.#submit(command, { committed: (_index, reply) => resolve(reply), failed, term: this.#term }),
+    )
   }
 
   /** Deletes the records before `position` on all replicas. Works on any replica, and resolves when applied locally. */

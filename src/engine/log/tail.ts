@@ -4,6 +4,7 @@
 import { assert } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
 import { Ring } from '#base/collection/ring'
+import type { NodeId } from '#base/port/peer-transport'
 import type { Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 
@@ -16,6 +17,8 @@ export interface TailEntry {
   readonly base: Position
   /** Position after its last record. */
   readonly end: Position
+  /** The node that received the messages; undefined in a standalone log. */
+  readonly writer: NodeId | undefined
   readonly sizeBytes: number
   /** The insertion order among all entries of the budget. */
   readonly order: number
@@ -127,12 +130,12 @@ export class Tail {
     this.#first = this.#end = this.#storedEnd = position
   }
 
-  append(batch: RecordBatch, base: Position, end: Position): void {
+  append(batch: RecordBatch, base: Position, end: Position, writer?: NodeId): void {
     assert(base === this.#end, 'batches enter the tail without a gap')
     const sizeBytes = batch.bytes.length + BATCH_OVERHEAD_BYTES + TOPIC_OVERHEAD_BYTES * batch.topics.length
     const order = this.#budget.add(sizeBytes)
     if (this.count === 0) this.#budget.join(this)
-    this.#entries.push({ batch, base, end, sizeBytes, order })
+    this.#entries.push({ batch, base, end, writer, sizeBytes, order })
     this.#sizeBytes += sizeBytes
     this.#end = end
     this.#budget.trim()

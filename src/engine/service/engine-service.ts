@@ -30,7 +30,7 @@ import type { ShareClient, ShareConsumer, ShareProgress, ShareSink } from '#cont
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { Archiving } from '../archive/archiving.ts'
 import { EngineCluster, type EngineClusterOptions } from '../cluster/engine-cluster.ts'
-import type { ReplicaGroup } from '../cluster/replicas.ts'
+import type { FeedListener } from '../cluster/feed/remote-log.ts'
 import type { ShareLog } from '../interest/share-consumer.ts'
 import { TailFeed } from '../interest/tail-feed.ts'
 import type { Proposer } from '../log/append/append.ts'
@@ -40,8 +40,10 @@ import type { TopicLimits } from '../log/maintenance/topic-retention.ts'
 import type { Holding } from '../log/state/holding-table.ts'
 import type { EntryReader } from '../log/store/entry-batches.ts'
 import { Stripe } from '../log/stripe.ts'
-import type { CommitListener, StripeMachine } from '../log/stripe-machine.ts'
+import type { CommitListener } from '../log/stripe-machine.ts'
 import type { StripeMetrics } from '../log/stripe-metrics.ts'
+import { type ClientReads, ClusterLogReader, readsForPeers } from './cluster-log-reader.ts'
+import { createCommitListeners } from './commit-listeners.ts'
 import { createArchiving } from './create-archiving.ts'
 import { createDynamicLogs } from './dynamic/create-dynamic-logs.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic/dynamic-logs.ts'
@@ -55,7 +57,7 @@ import { Maintenance } from './maintenance/maintenance.ts'
 import { ReplicaReconciler } from './maintenance/replica-reconciler.ts'
 import { RetentionPlan } from './maintenance/retention-plan.ts'
 import type { DiskSpaceOptions, SpaceReclaimer } from './maintenance/space-reclaimer.ts'
-import { memoryLogsOf, withForwarding } from './memory-logs.ts'
+import { memoryLogsOf } from './memory-logs.ts'
 import { Compactor } from './partition/compactor.ts'
 import { LogGrowth } from './partition/log-growth.ts'
 import { LocalSearches } from './partition/log-searches.ts'
@@ -89,7 +91,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   /** Undefined on a standalone node. */
   readonly #cluster: EngineCluster | undefined
   readonly #sequences: PublisherSequences
-  readonly #reader: LogReader
+  readonly #reader: ClientReads
   /** Undefined on standalone and broker-only nodes, where replica modes never change. */
   readonly #replicas: ReplicaReconciler | undefined
   #holdSource: RetentionHoldSource = async () => {}
@@ -111,15 +113,19 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#feed = new TailFeed(ports.clock)
     const logger = ports.logger.scope('engine')
     this.#partitionRegistry = new PartitionRegistry(ports.kv)
-    const stored = this.#growth.after(this.#feed, this.#partitionRegistry)
-    const standalone = { stored, inMemory: this.#feed }
-    const listeners = cluster === undefined ? standalone : withForwarding(standalone, () => this.#cluster?.forwarding)
+    const listeners = createCommitListeners({
+      subscribers: this.#feed,
+      partitions: this.#partitionRegistry,
+      growth: this.#growth,
+      table: () => this.#table,
+      cluster: cluster && (() => must(this.#cluster, 'nothing is committed during construction')),
+    })
     const listenerOf = (storage: StorageType): CommitListener => (storage === 'memory' ? listeners.inMemory : listeners.stored)
     const shares = createStripeDeps({ ...ports, logger }, options, meta, listenerOf, this.#feed.unpacker, cluster?.node)
     const metricsOf = (storage: StorageType): StripeMetrics => shares[storage].metrics
     this.#metricsOf = metricsOf
     const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
-    this.#table = new LogTable(options.stripes, create)
+    this.#table = new LogTable(options.stripes, (log, storage) => (cluster && storage !== 'memory' ? undefined : create(log, storage)))
     this.topics = new TopicList(this.#table, (storage, topic) => this.removeTopic(storage, topic))
     const { maxAgeMs, maxBytes, topics = [], intervalMs } = options.retention
     this.#retentionIntervalMs = intervalMs
@@ -133,8 +139,9 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.archives = options.archives && createArchiving(ports, options.archives, wiring, this.#maintenance, () => this.#cluster)
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)
     const searches = new LocalSearches(ports.clock, this.#table, this.#partitionRegistry, this.archives?.searches)
-    this.#cluster = cluster && this.#joinCluster(cluster, searches)
-    this.#reader = new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, true)
+    this.#cluster = cluster && this.#joinCluster(cluster, searches, listeners.remote)
+    const reader = new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, true)
+    this.#reader = this.#cluster === undefined ? reader : new ClusterLogReader(this.#table, this.#cluster, reader)
     if (this.#cluster !== undefined && options.keepsRecords !== false)
       this.#replicas = new ReplicaReconciler({ ...ports, logger }, this.#table, this.#cluster.reads, options.relocateLog)
     this.#dynamicLogs = this.#createDynamicLogs(meta, groups, segments, create)
@@ -146,28 +153,19 @@ export class EngineService implements EngineClient, ShareClient, Component {
       registry: this.#partitionRegistry,
     }
     this.partitions = new Partitions({ ...deps, clock: ports.clock, node: options.node, searches })
-    this.#sequences = new PublisherSequences({
-      get: (log) => this.#table.get(log),
-      caughtUp: () => this.#sequenceLogs(),
-      catchUp: async (log) => {
-        const own = this.#table.get(log)?.machine.log ?? log
-        await this.#cluster?.catchUp([own])
-        return this.#cluster?.has(own) === true
-      },
-    })
+    this.#sequences = new PublisherSequences(this.#table, this.#cluster, () => this.#sequenceLogs())
     const tailBytes = (storage: StorageType): number => shares[storage].budget.bytes
     registerGauges(ports.metrics, gaugesOf(this.#table, this.#feed, tailBytes))
   }
 
-  /** The state machines of the stripes, for which groups are created before anything starts. */
+  /** The local replicas. Before `start` these are the unreplicated stripes, whose groups the caller creates. */
   machines(): readonly EngineMachine[] {
     return this.#table.all.map(({ machine }) => ({ id: machine.log, storage: machine.storage, model: 'shared', machine }))
   }
 
-  /** Attaches a stripe to its Raft group. Pass `entries` for a segment log, and `replica` if the group spans several nodes. */
-  connect(log: LogId, proposer: Proposer, entries?: EntryReader, replica?: ReplicaGroup): void {
-    must(this.#table.get(log), 'stripes are never removed').connect(proposer, entries, replica !== undefined)
-    if (replica !== undefined) must(this.#cluster, 'only a clustered engine replicates its logs').add(log, replica)
+  /** Attaches a stripe to its Raft group. Pass `entries` for a segment log. */
+  connect(log: LogId, proposer: Proposer, entries?: EntryReader): void {
+    must(this.#table.get(log), 'unreplicated stripes are never removed').connect(proposer, entries)
   }
 
   /** Sets the decoder of packed records, without which readers skip them. Call on every node before the groups start. */
@@ -301,9 +299,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   append(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void {
-    const stripe = this.#table.get(log)
+    const stripe = this.#table.serving(log)
     if (stripe === undefined) {
-      if (!this.#dynamicLogs.wait(log, batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason: 'removed' }))
+      const remote = this.#table.remote(log)
+      if (remote !== undefined) this.#cluster?.appendRemotely(remote.log, batch, done)
+      else if (!this.#dynamicLogs.wait(log, batch, done)) queueMicrotask(() => done({ kind: 'rejected', reason: 'removed' }))
     } else if (stripe.machine.storage === 'memory') stripe.append(batch, done)
     else if (this.#gate.isPaused) this.#gate.enqueue(log, batch, done)
     else {
@@ -339,7 +339,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#feed.interest.add(filter)
     try {
       const matching = await this.#registerInterest(filter)
-      return matching.map(({ machine }) => ({ log: machine.log, position: machine.end }))
+      return matching.map((log) => ({ log, position: this.extent(log).end }))
     } catch (error) {
       this.#feed.interest.remove(filter)
       throw error
@@ -353,7 +353,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   async openShare(filter: string, sink: ShareSink, progress: readonly ShareProgress[]): Promise<ShareConsumer> {
     const matching = await this.#registerInterest(filter)
-    const logs = matching.map(({ machine }) => this.#shareLog(machine))
+    const logs = matching.map((log) => this.#shareLog(log))
     return this.#feed.shares.open(filter, sink, logs, progress, () => this.#cluster?.removeInterest(filter))
   }
 
@@ -380,23 +380,27 @@ export class EngineService implements EngineClient, ShareClient, Component {
   retainedUpTo(log: LogId, position: Position): Promise<void> {
     const stripe = this.#table.get(log)
     const cluster = this.#cluster
+    const remote = this.#table.remote(log)
+    if (cluster !== undefined && remote !== undefined)
+      return remote.confirmations.until(position, remote.end, (wanted) => cluster.retainedUpTo(remote.log, wanted))
     if (stripe === undefined || cluster?.has(stripe.machine.log) !== true) return awaitRetained(stripe, position)
     const { log: own, end, retained } = stripe.machine
     return retained.confirmations.until(position, end, (wanted) => cluster.retainedUpTo(own, wanted))
   }
 
-  #shareLog(machine: StripeMachine): ShareLog {
+  #shareLog(log: LogId): ShareLog {
+    const table = this.#table
     return {
-      log: machine.log,
-      isDedicated: machine.log >= this.#table.firstDynamicId && machine.storage !== 'memory',
+      log,
+      isDedicated: log >= table.firstDynamicId && table.describe(log)?.storage !== 'memory',
       get end() {
-        return machine.end
+        return table.extent(log).end
       },
-      catchUp: { read: (request) => this.#reader.readFrom(machine, request), fetch: (positions) => this.fetch(machine.log, positions) },
+      catchUp: { read: (request) => this.read({ ...request, log }), fetch: (positions) => this.fetch(log, positions) },
     }
   }
 
-  /** All logs except those still being created. */
+  /** The local replicas, except those of logs still being created. */
   #serving(): readonly Stripe[] {
     return this.#table.all.filter(({ isHeld }) => !isHeld)
   }
@@ -406,29 +410,27 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return cluster === undefined ? stripes : stripes.filter(({ machine }) => !cluster.has(machine.log))
   }
 
-  /** The logs that can hold publisher sequences (all but partitions), once they have caught up. Rejects with notReady or stopping. */
-  async #sequenceLogs(): Promise<readonly Stripe[]> {
+  /** The serving replicas that can hold publisher sequences: all but partitions. Throws notReady or stopping. */
+  #sequenceLogs(): readonly Stripe[] {
     if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, 'the engine of this node is stopping')
-    const stripes = this.#serving().filter(({ machine }) => this.describe(machine.log)?.partition === undefined)
+    const stripes = this.#serving().filter(
+      ({ machine }) => this.describe(machine.log)?.partition === undefined && this.#table.remote(machine.log) === undefined,
+    )
     requireLeader(this.#unreplicated(stripes))
-    await this.#catchUp(stripes)
     return stripes
   }
 
-  /** Resolves when the logs have everything committed before the call. */
-  async #catchUp(stripes: readonly Stripe[]): Promise<void> {
-    if (this.#cluster !== undefined) await this.#cluster.catchUp(stripes.map(({ machine }) => machine.log))
-  }
-
-  #joinCluster(options: EngineClusterOptions, searches: LocalSearches): EngineCluster {
+  #joinCluster(options: EngineClusterOptions, searches: LocalSearches, listener: FeedListener): EngineCluster {
     return new EngineCluster(this.#ports, options, {
       searches,
+      listener,
+      table: this.#table,
       replicaOf: (log) => this.#table.get(log),
       retainedUpTo: (log, position) => awaitRetainedForPeer(this.#table.get(log), position),
       reads:
         this.#options.keepsRecords === false
           ? undefined
-          : new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false),
+          : readsForPeers(this.#table, new LogReader(this.#table, this.#maintenance, this.archives, () => this.#cluster, false)),
       inMemory: memoryLogsOf(this.#table),
     })
   }
@@ -447,7 +449,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
         growth: this.#growth,
         archiving: this.archives,
         shares: this.#feed.shares,
-        shareLog: (machine) => this.#shareLog(machine),
+        shareLog: (log) => this.#shareLog(log),
         diskSpace: this.#diskSpace,
         segments,
         metricsOf: this.#metricsOf,
@@ -476,14 +478,17 @@ export class EngineService implements EngineClient, ShareClient, Component {
   }
 
   /** The logs that may hold a matching topic. Throws notReady if an unreplicated one has no leader yet. */
-  #matchingLogs(filter: string): readonly Stripe[] {
-    const matching = this.#table.matching(filter)
-    requireLeader(this.#unreplicated(matching).filter(({ isHeld }) => !isHeld))
+  #matchingLogs(filter: string): readonly LogId[] {
+    const matching = this.#table.matchingIds(filter)
+    for (const log of matching) {
+      const stripe = this.#table.get(log)
+      if (stripe?.isHeld === false && this.#cluster?.has(log) !== true) requireLeader([stripe])
+    }
     return matching
   }
 
   /** Resolves with the logs that may match, once they have caught up. */
-  async #registerInterest(filter: string): Promise<readonly Stripe[]> {
+  async #registerInterest(filter: string): Promise<readonly LogId[]> {
     const cluster = this.#cluster
     return cluster === undefined
       ? this.#matchingLogs(filter)
@@ -510,12 +515,12 @@ type Cluster = Pick<EngineCluster, 'addInterest' | 'removeInterest' | 'subscribe
  * Registers a filter until `cluster.removeInterest`, or not at all on failure. Resolves with the logs that may match, including any
  * discovered while catching up. `matching` returns the currently known ones.
  */
-async function registerClusterInterest(cluster: Cluster, filter: string, matching: () => readonly Stripe[]): Promise<readonly Stripe[]> {
-  const known = new Set(logsOf(matching()))
+async function registerClusterInterest(cluster: Cluster, filter: string, matching: () => readonly LogId[]): Promise<readonly LogId[]> {
+  const known = new Set(matching())
   cluster.addInterest(filter)
   try {
     await cluster.subscribed([...known])
-    const later = logsOf(matching()).filter((log) => !known.has(log))
+    const later = matching().filter((log) => !known.has(log))
     if (later.length > 0) await cluster.catchUp(later)
     return matching()
   } catch (error) {
@@ -523,5 +528,3 @@ async function registerClusterInterest(cluster: Cluster, filter: string, matchin
     throw error
   }
 }
-
-const logsOf = (stripes: readonly Stripe[]): readonly number[] => stripes.map(({ machine }) => machine.log)

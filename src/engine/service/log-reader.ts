@@ -44,10 +44,10 @@ export class LogReader implements LogReads {
   // Returns the promise directly, because an extra `await` could make `atEnd` stale.
   read(request: ReadRequest): Promise<ReadResult> {
     const stripe = this.#stripeOf(request.log)
-    return stripe === undefined ? Promise.resolve(this.#emptyResult(request)) : this.readFrom(stripe.machine, request)
+    return stripe === undefined ? Promise.resolve(this.#emptyResult(request)) : this.#readFrom(stripe.machine, request)
   }
 
-  readFrom(machine: StripeMachine, requested: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
+  #readFrom(machine: StripeMachine, requested: Omit<ReadRequest, 'log'>): Promise<ReadResult> {
     const request = requested.from < machine.tables.trim.position ? { ...requested, from: machine.tables.trim.position } : requested
     const { log } = machine
     const remote = this.#remote(machine, request.from)
@@ -167,7 +167,8 @@ export async function awaitRetained(stripe: Stripe | undefined, position: Positi
 
 /** Serves `awaitRetained` for a peer. Rejects with notReady while the peer has applied more of the log than this leader. */
 export async function awaitRetainedForPeer(stripe: Stripe | undefined, position: Position): Promise<void> {
-  if (stripe !== undefined && position > stripe.machine.end)
+  if (stripe === undefined) throw new PlatformError(ERROR_CODES.notLeader, 'this node has no replica of the log')
+  if (position > stripe.machine.end)
     throw new PlatformError(ERROR_CODES.notReady, `the leader of log ${stripe.machine.log} has not applied all of it yet; try again`)
   await awaitRetained(stripe, position)
 }

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The registry of a node's logs: the fixed initial stripes, and the dynamic stripes, dedicated topic logs and partitions.
+// The registry of all logs: the fixed initial stripes, and the dynamic stripes, dedicated topic logs and partitions. A log has a local
+// replica, or is remote, or both while a new replica catches up.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import { hasWildcard, matches } from '#base/topic-filter'
+import type { Founders } from '#contract/client/cluster/group-routes'
+import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import {
   type LogDescription,
   type LogId,
@@ -11,6 +14,7 @@ import {
   PROVISIONAL_LOGS,
   type StorageType,
 } from '#contract/client/engine-client'
+import type { RemoteLog } from '../cluster/feed/remote-log.ts'
 import type { Stripe } from '../log/stripe.ts'
 import { nameOfStripe, stripeNamed } from './dynamic/dynamic-stripe.ts'
 import { nameOfPartition, partitionNamed } from './partition/partition-name.ts'
@@ -23,12 +27,16 @@ const TENANT_PREFIX = 'default/'
 const TOPIC_BYTES_MAX = 0xffff
 /** Number of removed logs whose end is remembered. After eviction or a restart, their readers get no loss report. */
 const REMOVED_MAX = 65_536
+/** A log that was created on a standalone node has no founders. */
+const NO_FOUNDERS: Founders = { voters: [], learners: [] }
 
 interface TableEntry {
-  readonly stripe: Stripe
+  stripe: Stripe | undefined
+  remote: RemoteLog | undefined
   readonly description: LogDescription
   /** Catalogue name of a dynamic log: its topic, or a stripe or partition name. */
   readonly name?: string
+  readonly founders?: Founders
 }
 
 export class LogTable {
@@ -42,7 +50,7 @@ export class LogTable {
   /** Dynamic logs by catalogue name. */
   readonly #byName: Readonly<Record<StorageType, Map<string, TableEntry>>> = { rocksdb: new Map(), memory: new Map(), segment: new Map() }
   /** Partitions by topic. A recreated topic may briefly include its old partitions. */
-  readonly #partitions = new Map<string, Set<Stripe>>()
+  readonly #partitions = new Map<string, Set<LogId>>()
   #partitionCount = 0
   /** Replication factors that have dynamic stripes. */
   readonly #replicationFactors = new Set<number>()
@@ -51,16 +59,18 @@ export class LogTable {
   /** Rebuilt lazily, because many logs may be added at once. */
   #all: readonly Stripe[] | undefined
   #descriptions: readonly LogDescription[] | undefined
+  #remoteSequenceLogs: readonly LogId[] | undefined
+  #switches = 0
 
-  /** `create` is called for each stripe, by id. */
-  constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe) {
+  /** `create` is called for each initial stripe, by id. It returns nothing for a stripe that is opened later. */
+  constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe | undefined) {
     assert(Number.isInteger(stripeCount) && stripeCount > 0, 'an engine has at least one stripe')
     this.#stripeCount = stripeCount
     this.#hashed.write(TENANT_PREFIX, 'latin1')
     for (const [kind, storage] of STORAGE_TYPES.entries())
       for (let index = 0; index < stripeCount; index++) {
         const id = kind * stripeCount + index
-        this.#entries.set(id, { stripe: create(id, storage), description: { id, storage, model: 'shared' } })
+        this.#entries.set(id, { stripe: create(id, storage), remote: undefined, description: { id, storage, model: 'shared' } })
       }
   }
 
@@ -87,9 +97,9 @@ export class LogTable {
     return this.#partitions.has(topic)
   }
 
-  /** All logs, by id. */
+  /** The local replicas, by id. */
   get all(): readonly Stripe[] {
-    this.#all ??= this.#inOrder().map(({ stripe }) => stripe)
+    this.#all ??= this.#inOrder().flatMap(({ stripe }) => stripe ?? [])
     return this.#all
   }
 
@@ -98,7 +108,47 @@ export class LogTable {
     return this.#descriptions
   }
 
-  /** Undefined for a removed log. */
+  /** The remote logs that can hold publisher sequences: all but partitions. */
+  get remoteSequenceLogs(): readonly LogId[] {
+    this.#remoteSequenceLogs ??= this.descriptions.flatMap(({ id, partition }) => (partition === undefined && this.remote(id) ? [id] : []))
+    return this.#remoteSequenceLogs
+  }
+
+  /** Rises whenever a log other than a partition switches between its local replica and the feed. */
+  get switches(): number {
+    return this.#switches
+  }
+
+  /** Defined while this node is a client of the log. */
+  remote(log: LogId): RemoteLog | undefined {
+    return this.#entryOf(log)?.remote
+  }
+
+  /** The local replica, unless it is still catching up with the feed. */
+  serving(log: LogId): Stripe | undefined {
+    const entry = this.#entryOf(log)
+    return entry?.remote === undefined ? entry?.stripe : undefined
+  }
+
+  /** Runs an idempotent operation on a log, and repeats it if the node switched between host and client meanwhile. */
+  async acrossSwitches<Result>(log: LogId, operation: (remote: RemoteLog | undefined) => Promise<Result>): Promise<Result> {
+    for (;;) {
+      const remote = this.remote(log)
+      try {
+        const result = await operation(remote)
+        if (remote !== undefined || this.remote(log) === undefined) return result
+      } catch (error) {
+        if (this.remote(log) === remote) throw error
+      }
+    }
+  }
+
+  /** Undefined for an initial stripe. */
+  foundersOf(log: LogId): Founders | undefined {
+    return this.#entryOf(log)?.founders
+  }
+
+  /** The local replica, if any. */
   get(log: LogId): Stripe | undefined {
     return this.#entryOf(log)?.stripe
   }
@@ -109,15 +159,17 @@ export class LogTable {
 
   /** The readable range of a log. For a removed log, the empty range at its end. */
   extent(log: LogId): { readonly first: Position; readonly end: Position } {
-    const machine = this.get(log)?.machine
+    const entry = this.#entryOf(log)
+    if (entry?.remote !== undefined) return { first: entry.remote.first, end: entry.remote.end }
+    const machine = entry?.stripe?.machine
     if (machine !== undefined) return { first: machine.oldest, end: machine.end }
     const end = this.#removedEnds.get(this.#aliases.get(log) ?? log) ?? 0
     return { first: end, end }
   }
 
   /** The initial stripe that a topic hashes to. */
-  sharedOf(storage: StorageType, topic: string): Stripe {
-    return must(this.get(STORAGE_TYPES.indexOf(storage) * this.#stripeCount + this.#indexOf(topic)), 'stripes are never removed')
+  sharedOf(storage: StorageType, topic: string): LogId {
+    return STORAGE_TYPES.indexOf(storage) * this.#stripeCount + this.#indexOf(topic)
   }
 
   /** Catalogue name of the topic's stripe for a replication factor. */
@@ -126,43 +178,71 @@ export class LogTable {
   }
 
   /** All stripes that may hold a topic, whose replication factor may have changed. */
-  stripesOf(storage: StorageType, topic: string): readonly Stripe[] {
-    const dynamic = [...this.#replicationFactors].flatMap((replicas) => this.named(storage, this.dynamicStripeOf(topic, replicas)) ?? [])
+  stripeIdsOf(storage: StorageType, topic: string): readonly LogId[] {
+    const dynamic = [...this.#replicationFactors].flatMap((replicas) => this.idOf(storage, this.dynamicStripeOf(topic, replicas)) ?? [])
     return [this.sharedOf(storage, topic), ...dynamic]
   }
 
+  /** The local replicas among `stripeIdsOf`. */
+  stripesOf(storage: StorageType, topic: string): readonly Stripe[] {
+    return this.stripeIdsOf(storage, topic).flatMap((log) => this.get(log) ?? [])
+  }
+
   /** Finds a log by catalogue name. A dedicated log is named after its topic. */
+  idOf(storage: StorageType, name: string): LogId | undefined {
+    return this.#byName[storage].get(name)?.description.id
+  }
+
+  /** Finds a local replica by catalogue name. */
   named(storage: StorageType, name: string): Stripe | undefined {
     return this.#byName[storage].get(name)?.stripe
   }
 
   /** The logs that may hold a matching topic. */
-  matching(filter: string): readonly Stripe[] {
-    if (hasWildcard(filter)) return this.all.filter(({ machine }) => this.#mayHold(machine.log, filter))
+  matchingIds(filter: string): readonly LogId[] {
+    if (hasWildcard(filter))
+      return this.descriptions.filter(({ topic }) => topic === undefined || matches(filter, topic)).map(({ id }) => id)
     const logs = STORAGE_TYPES.flatMap((storage) => {
-      const dedicated = this.named(storage, filter)
-      const shared = this.stripesOf(storage, filter)
+      const dedicated = this.idOf(storage, filter)
+      const shared = this.stripeIdsOf(storage, filter)
       return dedicated === undefined ? shared : [...shared, dedicated]
     })
     const partitions = this.#partitions.get(filter)
     return partitions === undefined ? logs : [...logs, ...partitions]
   }
 
-  /** `name` is the catalogue name. */
-  add(stripe: Stripe, name: string): void {
-    const { log: id, storage } = stripe.machine
+  /** The local replicas among `matchingIds`. */
+  matching(filter: string): readonly Stripe[] {
+    return this.matchingIds(filter).flatMap((log) => this.get(log) ?? [])
+  }
+
+  setReplica(log: LogId, stripe: Stripe | undefined): void {
+    must(this.#entries.get(log), 'a replica belongs to a log of the table').stripe = stripe
+    this.#all = undefined
+  }
+
+  setRemote(log: LogId, remote: RemoteLog | undefined): void {
+    const entry = must(this.#entries.get(log), 'a remote log is in the table')
+    entry.remote = remote
+    this.#remoteSequenceLogs = undefined
+    if (entry.stripe !== undefined && entry.description.partition === undefined) this.#switches++
+  }
+
+  /** The caller then sets the log's replica, or makes it remote. */
+  add({ id, storage, topic: name, replication }: CataloguedLog): LogDescription {
     assert(!this.#entries.has(id) && !this.#byName[storage].has(name), 'a log is new, and the only one of its name and type')
     const description = describeNamed(id, storage, name)
     const { replicas, partition } = description
     if (partition !== undefined) {
-      this.#partitions.set(partition.topic, (this.#partitions.get(partition.topic) ?? new Set()).add(stripe))
+      this.#partitions.set(partition.topic, (this.#partitions.get(partition.topic) ?? new Set<LogId>()).add(id))
       this.#partitionCount++
     }
     if (replicas !== undefined) this.#replicationFactors.add(replicas)
-    const entry: TableEntry = { stripe, description, name }
+    const entry: TableEntry = { stripe: undefined, remote: undefined, description, name, founders: replication ?? NO_FOUNDERS }
     this.#entries.set(id, entry)
     this.#byName[storage].set(name, entry)
     this.#changed()
+    return description
   }
 
   /** Maps a provisional id to a log. The alias outlives the log. */
@@ -171,17 +251,17 @@ export class LogTable {
   }
 
   remove(log: LogId): void {
-    const { stripe, description, name } = must(this.#entryOf(log), 'only a log that is there is removed')
-    if (description.partition !== undefined) this.#removePartition(description.partition.topic, stripe)
+    const { description, name } = must(this.#entryOf(log), 'only a log that is there is removed')
+    if (description.partition !== undefined) this.#removePartition(description.partition.topic, log)
     this.#byName[description.storage].delete(must(name, 'the initial stripes are never removed'))
     this.#remember(log)
     this.#entries.delete(log)
     this.#changed()
   }
 
-  #removePartition(topic: string, stripe: Stripe): void {
+  #removePartition(topic: string, log: LogId): void {
     const partitions = must(this.#partitions.get(topic), 'a partition is known by its topic')
-    partitions.delete(stripe)
+    partitions.delete(log)
     if (partitions.size === 0) this.#partitions.delete(topic)
     this.#partitionCount--
   }
@@ -193,11 +273,6 @@ export class LogTable {
       if (this.#removedEnds.size <= REMOVED_MAX) return
       this.#removedEnds.delete(oldest)
     }
-  }
-
-  #mayHold(log: LogId, filter: string): boolean {
-    const topic = this.describe(log)?.topic
-    return topic === undefined || matches(filter, topic)
   }
 
   #indexOf(topic: string): number {
@@ -216,6 +291,7 @@ export class LogTable {
   #changed(): void {
     this.#all = undefined
     this.#descriptions = undefined
+    this.#remoteSequenceLogs = undefined
   }
 }
 

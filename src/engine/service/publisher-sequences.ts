@@ -1,54 +1,103 @@
 // SPDX-License-Identifier: Apache-2.0
-// Queries and releases, across all logs, the sequences that deduplicate a publisher's retransmissions.
+// Queries and releases, across all local and remote logs, the sequences that deduplicate a publisher's retransmissions.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
+import type { EngineCluster } from '../cluster/engine-cluster.ts'
+import { findSequences, type RemoteSequences, type SequenceLookup } from '../cluster/remote-sequences.ts'
+import type { Release } from '../log/state/sequence-table.ts'
 import type { Stripe } from '../log/stripe.ts'
+import type { LogTable } from './log-table.ts'
 
-export interface SequenceLogs {
-  readonly get: (log: LogId) => Stripe | undefined
-  /** Resolves with the logs once they have caught up. Rejects with notReady or stopping. */
-  readonly caughtUp: () => Promise<readonly Stripe[]>
-  /** Resolves with true if the log may have applied more entries. */
-  readonly catchUp: (log: LogId) => Promise<boolean>
-}
+/** Lookups before a release gives up. Each waits about a second for missing leaders, so this outlasts an election. */
+const RELEASE_LOOKUPS_MAX = 5
 
 export class PublisherSequences {
-  readonly #logs: SequenceLogs
+  readonly #table: LogTable
+  readonly #cluster: EngineCluster | undefined
+  readonly #localLogs: () => readonly Stripe[]
 
-  constructor(logs: SequenceLogs) {
-    this.#logs = logs
+  /** `localLogs` returns the serving replicas that can hold sequences, or throws notReady or stopping. */
+  constructor(table: LogTable, cluster: EngineCluster | undefined, localLogs: () => readonly Stripe[]) {
+    this.#table = table
+    this.#cluster = cluster
+    this.#localLogs = localLogs
   }
 
   release(publisher: number, sequence: number, log: LogId | undefined, epoch = 0): Promise<boolean> {
-    return log === undefined ? this.#releaseAnywhere(publisher, sequence, epoch) : this.#releaseIn(log, publisher, sequence, epoch)
+    const release = { publisher, sequence, epoch }
+    return log === undefined ? this.#releaseAnywhere(release) : this.#releaseIn(log, release)
   }
 
   async forget(publishers: readonly number[]): Promise<void> {
-    const holders = (await this.#logs.caughtUp()).filter(({ machine }) =>
-      publishers.some((publisher) => machine.tables.sequences.knows(publisher)),
-    )
-    await Promise.all(holders.map((stripe) => stripe.forget(publishers)))
+    const { found, behind } = await this.#lookUp(publishers)
+    const forgetIn = (log: LogId): Promise<void> =>
+      this.#atLog(
+        log,
+        async (stripe) => stripe?.forget(publishers),
+        (remote) => remote.forget(log, publishers),
+      )
+    await Promise.all([...new Set(found.map(({ log }) => log))].map(forgetIn))
+    requireNone(behind)
   }
 
   async unreleased(publisher: number): Promise<readonly { readonly sequence: number; readonly log: LogId }[]> {
-    const holders = (await this.#logs.caughtUp()).filter(({ machine }) => machine.tables.sequences.knows(publisher))
-    return holders.flatMap(({ machine }) =>
-      machine.tables.sequences.committed(publisher, machine.end).map((sequence) => ({ sequence, log: machine.log })),
+    const { found, behind } = await this.#lookUp([publisher])
+    requireNone(behind)
+    return found.flatMap(({ log, sequences }) => sequences.map((sequence) => ({ sequence, log })))
+  }
+
+  async #lookUp(publishers: readonly number[]): Promise<SequenceLookup> {
+    const stripes = this.#localLogs()
+    const cluster = this.#cluster
+    if (cluster === undefined) return { found: findSequences(stripes, publishers), behind: [] }
+    const { switches } = this.#table
+    const [remote] = await Promise.all([cluster.sequences.lookUp(publishers), cluster.catchUp(stripes.map(({ machine }) => machine.log))])
+    // A log that switched between host and client meanwhile may have been searched in neither way.
+    if (this.#table.switches !== switches) return await this.#lookUp(publishers)
+    return { found: [...findSequences(stripes, publishers), ...remote.found], behind: remote.behind }
+  }
+
+  #releaseIn(log: LogId, release: Release): Promise<boolean> {
+    return this.#atLog(
+      log,
+      (stripe) => this.#releaseLocally(stripe, release),
+      (remote, id) => remote.release(id, release),
     )
   }
 
-  async #releaseIn(log: LogId, publisher: number, sequence: number, epoch: number): Promise<boolean> {
-    const stripe = this.#logs.get(log)
+  async #releaseLocally(stripe: Stripe | undefined, { publisher, sequence, epoch }: Release): Promise<boolean> {
     if (stripe === undefined) return false
     if (await stripe.release(publisher, sequence, epoch)) return true
+    if (this.#cluster?.has(stripe.machine.log) !== true) return false
     // Another node may lead the log, and have stored the message a moment ago.
-    return (await this.#logs.catchUp(log)) && (await stripe.release(publisher, sequence, epoch))
+    await this.#cluster.catchUp([stripe.machine.log])
+    return await stripe.release(publisher, sequence, epoch)
   }
 
-  async #releaseAnywhere(publisher: number, sequence: number, epoch: number): Promise<boolean> {
-    const holders = (await this.#logs.caughtUp()).filter(
-      ({ machine }) => machine.tables.sequences.position(publisher, sequence) !== undefined,
-    )
-    const known = await Promise.all(holders.map((stripe) => stripe.release(publisher, sequence, epoch)))
-    return known.includes(true)
+  async #releaseAnywhere(release: Release, lookupsLeft = RELEASE_LOOKUPS_MAX): Promise<boolean> {
+    const { found, behind } = await this.#lookUp([release.publisher])
+    const holders = found.filter(({ sequences }) => sequences.includes(release.sequence))
+    if (holders.length > 0) return (await Promise.all(holders.map(({ log }) => this.#releaseIn(log, release)))).includes(true)
+    if (behind.length > 0 && lookupsLeft > 1) return await this.#releaseAnywhere(release, lookupsLeft - 1)
+    requireNone(behind)
+    return false
   }
+
+  /** Runs an operation on the local replica or remotely, and again if it failed because the node switched between the two. */
+  #atLog<Result>(
+    log: LogId,
+    locally: (stripe: Stripe | undefined) => Promise<Result>,
+    remotely: (remote: RemoteSequences, log: LogId) => Promise<Result>,
+  ): Promise<Result> {
+    const cluster = this.#cluster
+    if (cluster === undefined) return locally(this.#table.get(log))
+    return this.#table.acrossSwitches(log, (remote) =>
+      remote === undefined ? locally(this.#table.get(log)) : remotely(cluster.sequences, remote.log),
+    )
+  }
+}
+
+function requireNone([log]: readonly LogId[]): void {
+  if (log !== undefined) throw new PlatformError(ERROR_CODES.notReady, `this node does not reach a leader of log ${log}; try again`)
 }

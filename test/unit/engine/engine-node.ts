@@ -175,10 +175,7 @@ export class EngineNode {
       options.cluster,
     )
     for (const { id, machine } of this.engine.machines()) this.groups.set(id, new ManualGroup(machine, options.logs?.get(id) ?? []))
-    for (const [log, group] of this.groups) {
-      const isShared = options.cluster !== undefined && this.engine.describe(log)?.storage !== 'memory'
-      this.engine.connect(log, group, group, isShared ? group : undefined)
-    }
+    for (const [log, group] of this.groups) this.engine.connect(log, group, group)
   }
 
   static async start(options: NodeOptions = {}): Promise<EngineNode> {

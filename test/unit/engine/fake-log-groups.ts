@@ -27,6 +27,7 @@ export class FakeLogGroups implements LogGroups {
     const leading = this.#begin(log, group)
     const opened = { proposer: group, leading, ...(shared && { replica: group }) }
     if (storage !== 'segment') return opened
+    if (shared?.isStripe === true) return { ...opened, entries: group }
     const segments = {
       pressure: () => ({
         bytes: group.entries.slice(group.compactedTo).reduce((sum, { data }) => sum + data.length, 0),

@@ -36,6 +36,11 @@ export class ManualGroup implements Proposer {
 
   /** Node 1 leads, and has everything. */
   readonly leader = 1
+  readonly hearsLeader = true
+
+  get applied(): number {
+    return this.entries.length
+  }
 
   async readIndex(): Promise<void> {}
 

@@ -2,6 +2,7 @@
 // The keys and values of a log in the key-value store. Each replicated table defines a further key kind (state/table-set.ts).
 //
 //   key      := 'e' log u32 kind
+//             | 'e' 0xffffffff log u32                  this node's replica of the log is being deleted; the value is empty
 //   kind     := 'c'                                     this replica's compaction progress (compaction/compaction-state.ts)
 //             | 'i' base position u64                   a span of packed records and its newest timestamp (search/timestamp-index.ts)
 //             | 'k' topic id u32 hash u32 position u64  a keyed record, by the crc32c of its key; the value is empty
@@ -116,8 +117,10 @@ export function keysOfLog(log: LogId): KvRange {
   return { gte, lt: prefixEnd(gte) }
 }
 
+export const DROP_MARKERS = keysOfLog(0xffff_ffff)
+
 /** The keys of this log and of all logs with a higher id. */
-export const keysFromLog = (log: LogId): KvRange => ({ gte: keysOfLog(log).gte, lt: Buffer.from('f', 'latin1') })
+export const keysFromLog = (log: LogId): KvRange => ({ gte: keysOfLog(log).gte, lt: DROP_MARKERS.gte })
 
 export const logOfKey = (key: Buffer): LogId => key.readUInt32BE(1)
 

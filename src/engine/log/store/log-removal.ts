@@ -2,7 +2,7 @@
 // Finds and deletes the stored keys of deleted logs. Safe to interrupt and repeat.
 import type { Kv } from '#base/port/kv'
 import type { LogId } from '#contract/client/engine-client'
-import { keysFromLog, keysOfLog, logOfKey } from './key-layout.ts'
+import { DROP_MARKERS, keysFromLog, keysOfLog, LOG_PREFIX_BYTES, logOfKey } from './key-layout.ts'
 
 /** Keys removed in one write. */
 const KEYS_STEP = 1000
@@ -29,4 +29,17 @@ export async function removeStoredLog(kv: Kv, log: LogId): Promise<void> {
       { sync: isLast },
     )
   }
+}
+
+/** Durably marks a replica as being deleted, or clears the mark. */
+export async function setDropMarker(kv: Kv, log: LogId, isSet: boolean): Promise<void> {
+  const key = Buffer.concat([DROP_MARKERS.gte], LOG_PREFIX_BYTES + 4)
+  key.writeUInt32BE(log, LOG_PREFIX_BYTES)
+  await kv.write([{ key, value: isSet ? Buffer.alloc(0) : undefined }], { sync: true })
+}
+
+/** The lowest log whose replica is marked as being deleted. */
+export async function firstDropMarker(kv: Kv): Promise<LogId | undefined> {
+  const [pair] = await kv.scan({ ...DROP_MARKERS, limit: 1 })
+  return pair?.key.readUInt32BE(LOG_PREFIX_BYTES)
 }

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates the manager of dynamic logs, with hooks that register each log for maintenance and shared subscriptions.
 import { must } from '#base/assert'
-import type { EngineClient, StorageType } from '#contract/client/engine-client'
+import type { EngineClient, LogId, StorageType } from '#contract/client/engine-client'
 import type { Archiving } from '../../archive/archiving.ts'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { ShareLog } from '../../interest/share-consumer.ts'
 import type { ShareTable } from '../../interest/share-table.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
-import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { EngineMeta } from '../engine-options.ts'
 import type { LogTable } from '../log-table.ts'
@@ -18,6 +17,7 @@ import type { SpaceReclaimer } from '../maintenance/space-reclaimer.ts'
 import type { LogGrowth } from '../partition/log-growth.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
+import { LogHosting } from './log-hosting.ts'
 import { ReplicatedLogs } from './replicated-logs.ts'
 import { type DynamicLogsPorts, StandaloneLogs } from './standalone-logs.ts'
 
@@ -29,7 +29,7 @@ export interface LifecycleDeps {
   readonly growth: LogGrowth
   readonly archiving: Archiving | undefined
   readonly shares: ShareTable
-  readonly shareLog: (machine: StripeMachine) => ShareLog
+  readonly shareLog: (log: LogId) => ShareLog
   /** Undefined if disk space is not monitored. */
   readonly diskSpace: SpaceReclaimer | undefined
   /** The files that the stripes of type segment share. */
@@ -51,7 +51,8 @@ export function createDynamicLogs(ports: DynamicLogsPorts, deps: DynamicLogsDeps
   const { meta, groups, table, cluster, countMax, append } = deps
   const lifecycle = createLifecycle(table, lifecycleDeps)
   if (cluster === undefined) return new StandaloneLogs(ports, meta, groups, table, lifecycle, countMax)
-  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, groups, table, lifecycle)
+  const hosting = new LogHosting(ports, cluster, groups, table, lifecycle)
+  return new ReplicatedLogs(ports, { directory: cluster.directory, cluster, countMax, append }, table, hosting)
 }
 
 function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLifecycle {
@@ -69,7 +70,7 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
   } = lifecycleDeps
   return {
     create,
-    starting: ({ machine }) => shares.include(shareLog(machine), table.describe(machine.log)?.topic),
+    starting: (log) => shares.include(shareLog(log), table.describe(log)?.topic),
     opened: (stripe, segments) => {
       const { machine } = stripe
       const { topic, partition } = must(table.describe(machine.log), 'a log that is opened is in the table')
@@ -89,15 +90,18 @@ function createLifecycle(table: LogTable, lifecycleDeps: LifecycleDeps): LogLife
         retention.addStripe(machine)
         maintenance.add(machine)
       }
-      if (machine.stored !== undefined) diskSpace?.add({ purgers: purgersOf([machine], metricsOf), ...(files && { segments: files }) })
+      if (machine.stored !== undefined)
+        diskSpace?.add({ purgers: purgersOf([machine], metricsOf), ...(files && { segments: files }) }, topic === undefined)
+    },
+    removed: (log) => {
+      shares.exclude(log)
+      growth.notify(log)
     },
     closed: async ({ machine }) => {
-      shares.exclude(machine.log)
       retention.remove(machine.log)
       partitions.remove(machine.log)
       diskSpace?.remove(machine.log)
       lifecycleDeps.archiving?.onLogRemoved(machine)
-      if (machine.storage !== 'memory') growth.notify(machine.log)
       await maintenance.remove(machine)
     },
   }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Logs created and removed at run time: dedicated topic logs, partitions and additional stripes. Implemented by `StandaloneLogs` and,
 // in a cluster, `ReplicatedLogs`.
+
+import type { ReplicaStart } from '#contract/client/cluster/group-routes'
 import type { AppendOutcome, LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { GroupMembers, StateMachine } from '#raft'
+import type { StateMachine } from '#raft'
 import type { ReplicaGroup } from '../../cluster/replicas.ts'
 import type { Proposer } from '../../log/append/append.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
@@ -47,9 +49,11 @@ export interface LogGroups {
 
 export interface ReplicatedGroup {
   /** Initial members of a new group. */
-  readonly members: GroupMembers
+  readonly members: ReplicaStart
   /** Stripes share their files. */
   readonly isStripe: boolean
+  /** One of the stripes that are created with the cluster. */
+  readonly isInitial: boolean
 }
 
 export interface OpenedGroup {
@@ -68,9 +72,11 @@ export interface OpenedGroup {
 export interface LogLifecycle {
   create(log: LogId, storage: StorageType): Stripe
   /** Called before new batches are committed, so that shared subscriptions miss none. */
-  starting(stripe: Stripe): void
+  starting(log: LogId): void
   /** Called when the log's state is recovered. `segments` are its own files, if any. */
   opened(stripe: Stripe, segments: SegmentStore | undefined): void
-  /** Called on removal. Resolves when no work on the log is in flight. */
+  /** Called when the log no longer exists. */
+  removed(log: LogId): void
+  /** Called before a replica is deleted. Resolves when no work on it is in flight. */
   closed(stripe: Stripe): Promise<void>
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The local data of dynamic logs. It is deleted only after the log has been removed from the catalogue.
+// The local data of logs. It is deleted only after the log has been removed from the catalogue, or has moved to other nodes.
 import type { Kv } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import type { LogId } from '#contract/client/engine-client'
-import { removeStoredLog, storedLogs } from '../../log/store/log-removal.ts'
+import { firstDropMarker, removeStoredLog, setDropMarker, storedLogs } from '../../log/store/log-removal.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogGroups } from './dynamic-logs.ts'
 
@@ -29,6 +29,18 @@ export class LogsOnDisk {
     await this.#groups.remove(log)
     await stripe?.ended()
     await removeStoredLog(this.#kv, log)
+  }
+
+  /** Deletes the replica of a log that still exists. The marker keeps a half-deleted replica from being opened if the log moves back. */
+  async drop(log: LogId, stripe?: Stripe): Promise<void> {
+    await setDropMarker(this.#kv, log, true)
+    await this.discard(log, stripe)
+    await setDropMarker(this.#kv, log, false)
+  }
+
+  /** At the start: completes the drops that a crash interrupted. */
+  async finishDrops(): Promise<void> {
+    for (let log = await firstDropMarker(this.#kv); log !== undefined; log = await firstDropMarker(this.#kv)) await this.drop(log)
   }
 
   /**

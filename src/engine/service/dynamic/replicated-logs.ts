@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dynamic logs in a cluster. The first publisher to a topic adds its log to the metadata catalogue. Every node, including the
-// requester, opens a replica when it applies that change. Data is deleted only after the log is removed from the catalogue.
+// requester, becomes a host or a client of the log when it applies that change.
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { CataloguedLog, CatalogueListener, LogDirectory } from '#contract/client/cluster/log-catalogue'
@@ -8,30 +8,21 @@ import { type AppendOutcome, type LogId, type PartitionName, PROVISIONAL_LOGS, t
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import { WaitingAppends } from '../../log/append/waiting-appends.ts'
-import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
 import { nameOfPartition } from '../partition/partition-name.ts'
 import { STRIPE_REPLICAS } from '../replica-counts.ts'
 import { DedicatedLogLimit } from './dedicated-log-limit.ts'
-import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
+import type { DynamicLogs } from './dynamic-logs.ts'
 import { stripeNamed } from './dynamic-stripe.ts'
-import { LogsOnDisk } from './logs-on-disk.ts'
+import type { LogHosting } from './log-hosting.ts'
 import type { DynamicLogsPorts } from './standalone-logs.ts'
 
 export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
-  readonly cluster: Pick<EngineCluster, 'add' | 'remove' | 'replicate' | 'inherited' | 'replicasOf' | 'requirePartitions'>
+  readonly cluster: Pick<EngineCluster, 'replicate' | 'replicasOf' | 'requirePartitions'>
   readonly countMax: number
   /** Submits the batches that were queued during creation. */
   readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
-}
-
-interface ReplicatedLog {
-  readonly stripe: Stripe
-  readonly entry: CataloguedLog
-  /** The opening or removal in flight. Rejects if the log cannot be opened. */
-  work: Promise<void>
-  isRemoved: boolean
 }
 
 /** A log that this node has requested and that is not open yet. */
@@ -48,28 +39,24 @@ interface PendingLog {
 export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   readonly #ports: DynamicLogsPorts
   readonly #options: ReplicatedLogsOptions
-  readonly #groups: LogGroups
   readonly #table: LogTable
-  readonly #lifecycle: LogLifecycle
+  readonly #hosting: LogHosting
   readonly #limit: DedicatedLogLimit
-  readonly #onDisk: LogsOnDisk
-  readonly #logs = new Map<LogId, ReplicatedLog>()
+  readonly #logs = new Map<LogId, CataloguedLog>()
   /** By storage type and name. */
   readonly #pending = new Map<string, PendingLog>()
   readonly #pendingById = new Map<LogId, PendingLog>()
   #nextProvisional = PROVISIONAL_LOGS
-  /** Work in flight. The promises never reject. */
+  /** Catalogue requests in flight. The promises never reject. */
   readonly #work = new Set<Promise<void>>()
   #isStopping = false
 
-  constructor(ports: DynamicLogsPorts, options: ReplicatedLogsOptions, groups: LogGroups, table: LogTable, lifecycle: LogLifecycle) {
+  constructor(ports: DynamicLogsPorts, options: ReplicatedLogsOptions, table: LogTable, hosting: LogHosting) {
     this.#ports = ports
     this.#options = options
-    this.#groups = groups
     this.#table = table
-    this.#lifecycle = lifecycle
+    this.#hosting = hosting
     this.#limit = new DedicatedLogLimit(ports, options.countMax)
-    this.#onDisk = new LogsOnDisk(ports, groups)
   }
 
   setCountMax(countMax: number): void {
@@ -77,19 +64,17 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   async start(): Promise<void> {
+    await this.#hosting.start()
     const { logs, nextId } = await this.#options.directory.watch(this)
-    const onDisk = await this.#onDisk.list(this.#table.firstDynamicId)
     this.added(logs)
-    await Promise.all([...this.#logs.values()].map(({ work }) => work))
-    const known = new Set(logs.map(({ id }) => id))
-    for (const log of onDisk) if (!known.has(log) && !this.#logs.has(log)) await this.#onDisk.finishRemoval({ log, nextId })
+    await this.#hosting.finishStart(nextId)
     if (logs.length > 0) this.#ports.logger.log('info', 'opened dedicated logs', { logs: logs.length })
   }
 
   async stop(): Promise<void> {
     this.#isStopping = true
     for (const { appends } of this.#pending.values()) reject(appends, 'stopping')
-    await Promise.all(this.#work)
+    await Promise.all([...this.#work, this.#hosting.stop()])
   }
 
   get waiting(): readonly LogId[] {
@@ -106,7 +91,7 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   share(storage: StorageType, topic: string): LogId {
-    const initial = this.#table.sharedOf(storage, topic).machine.log
+    const initial = this.#table.sharedOf(storage, topic)
     const replicas = this.#options.cluster.replicasOf(topic)
     if (storage === 'memory' || replicas === STRIPE_REPLICAS) return initial
     const name = this.#table.dynamicStripeOf(topic, replicas)
@@ -127,15 +112,15 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
         replication: cluster.replicate(replicas ?? cluster.replicasOf(topic), true),
       })
     }
-    const log = this.#logs.get(this.#table.partitionOf(partition) ?? -1)
-    await log?.work
-    if (log === undefined || log.isRemoved)
+    const log = this.#table.partitionOf(partition)
+    if (log !== undefined) await this.#hosting.settled(log)
+    if (log === undefined || !this.#logs.has(log))
       throw new PlatformError(ERROR_CODES.notReady, `partition ${index} of ${topic} has no log yet; try again`)
-    return log.entry.id
+    return log
   }
 
   replicasOf(log: LogId): number | undefined {
-    return this.#logs.get(log)?.entry.replication?.replicas
+    return this.#logs.get(log)?.replication?.replicas
   }
 
   wait(log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): boolean {
@@ -152,10 +137,10 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   async remove(storage: StorageType, name: string): Promise<boolean> {
-    const log = this.#logs.get(this.#table.named(storage, name)?.machine.log ?? -1)
+    const log = this.#logs.get(this.#table.idOf(storage, name) ?? -1)
     if (log === undefined) return false
-    await this.#options.directory.removeLog(log.entry)
-    await log.work
+    await this.#options.directory.removeLog(log)
+    await this.#hosting.settled(log.id)
     return true
   }
 
@@ -167,23 +152,13 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   removed(id: LogId): void {
     const log = this.#logs.get(id)
     if (log === undefined || this.#isStopping) return
-    const { stripe, entry } = log
-    log.isRemoved = true
     this.#logs.delete(id)
-    this.#table.remove(id)
-    stripe.abandon()
-    this.#options.cluster.remove(id)
-    const closed = this.#lifecycle.closed(stripe)
-    log.work = this.#track(
-      Promise.all([log.work, closed]).then(async () => {
-        await this.#onDisk.discard(id, stripe)
-        this.#ports.logger.log('info', 'removed a log', { log: id, storage: entry.storage, topic: entry.topic })
-      }),
-    )
+    this.#hosting.remove(id)
+    this.#ports.logger.log('info', 'removed a log', { log: id, storage: log.storage, topic: log.topic })
   }
 
   #knownAs(storage: StorageType, name: string): LogId | undefined {
-    return this.#table.named(storage, name)?.machine.log ?? this.#pending.get(keyOf(storage, name))?.id
+    return this.#table.idOf(storage, name) ?? this.#pending.get(keyOf(storage, name))?.id
   }
 
   #request(storage: StorageType, name: string): LogId {
@@ -195,18 +170,8 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   #open(entry: CataloguedLog): void {
-    const { id, storage, topic: name, replication } = entry
-    const isStripe = stripeNamed(name) !== undefined
-    const stripe = this.#lifecycle.create(id, storage)
-    const members = replication ?? this.#options.cluster.inherited()
-    const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, { members, isStripe })
-    stripe.connect(proposer, entries, true)
-    if (replica !== undefined) this.#options.cluster.add(id, replica)
-    this.#table.add(stripe, name)
-    this.#lifecycle.starting(stripe)
-    const log: ReplicatedLog = { stripe, entry, work: Promise.resolve(), isRemoved: false }
-    this.#logs.set(id, log)
-    log.work = this.#track(leading.then(() => void (log.isRemoved || this.#lifecycle.opened(stripe, segments))))
+    this.#logs.set(entry.id, entry)
+    this.#hosting.add(this.#table.add(entry))
     this.#flushPending(entry)
   }
 
@@ -235,7 +200,7 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
       this.#ports.logger.log('warn', 'a log could not be created yet', { storage, name, reason })
       reject(appends, 'busy')
     }
-    void this.#track(
+    this.#track(
       enter().then(
         () => settle('it was removed at once'),
         (error: unknown) => {
@@ -247,13 +212,12 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   }
 
   /** Tracks work for `stop`. Any failure other than shutdown crashes the process. */
-  #track(work: Promise<void>): Promise<void> {
+  #track(work: Promise<void>): void {
     const tracked = work.catch((error: Error) => {
       if (!isPlatformError(error, ERROR_CODES.stopping)) this.#ports.crash(error)
     })
     this.#work.add(tracked)
     void tracked.then(() => this.#work.delete(tracked))
-    return work
   }
 }
 

@@ -93,7 +93,7 @@ export class StandaloneLogs implements DynamicLogs {
   }
 
   share(storage: StorageType, topic: string): LogId {
-    return this.#table.sharedOf(storage, topic).machine.log
+    return this.#table.sharedOf(storage, topic)
   }
 
   async createPartition(partition: PartitionName): Promise<LogId> {
@@ -139,7 +139,8 @@ export class StandaloneLogs implements DynamicLogs {
     const log: StandaloneLog = { stripe, entry, isCatalogued: false, isRemoving: false, work: undefined }
     stripe.hold(() => this.#create(log))
     this.#logs.set(entry.id, log)
-    this.#table.add(stripe, entry.topic)
+    this.#table.add(entry)
+    this.#table.setReplica(entry.id, stripe)
     return log
   }
 
@@ -184,7 +185,7 @@ export class StandaloneLogs implements DynamicLogs {
     stripe.connect(proposer, entries)
     await leading
     this.#lifecycle.opened(stripe, segments)
-    this.#lifecycle.starting(stripe)
+    this.#lifecycle.starting(stripe.machine.log)
     stripe.serve()
   }
 
@@ -211,6 +212,7 @@ export class StandaloneLogs implements DynamicLogs {
     this.#logs.delete(entry.id)
     this.#table.remove(entry.id)
     stripe.abandon()
+    this.#lifecycle.removed(entry.id)
     await this.#lifecycle.closed(stripe)
   }
 

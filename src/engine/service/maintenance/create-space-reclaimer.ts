@@ -39,7 +39,7 @@ export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options
   const machines = table.all.map(({ machine }) => machine)
   const ofType = (type: StorageType): readonly StripeMachine[] => machines.filter(({ storage }) => storage === type)
   reclaimer.add({ purgers: purgersOf(ofType('segment'), metricsOf), segments })
-  reclaimer.add({ purgers: purgersOf(ofType('rocksdb'), metricsOf) })
+  reclaimer.add({ purgers: purgersOf(ofType('rocksdb'), metricsOf) }, true)
   return reclaimer
 }
 

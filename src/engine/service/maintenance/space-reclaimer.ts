@@ -93,6 +93,7 @@ export class SpaceReclaimer {
   readonly #deps: DiskSpaceDeps
   readonly #holds: RetentionHoldCache
   readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
+  readonly #rocksdbStripes = { purgers: new Map<LogId, Purger>() }
   readonly #partitions = new Map<LogId, Required<PurgeGroup> & { readonly partition: PurgeablePartition }>()
   #freeMinBytes: number
   #bytesUntilCheck = CHECK_BYTES_MIN
@@ -112,10 +113,11 @@ export class SpaceReclaimer {
   }
 
   /** Logs that share segment files are merged into one group. */
-  add({ purgers, segments }: PurgeGroup): void {
+  add({ purgers, segments }: PurgeGroup, areStripes = false): void {
     const shared = segments && [...this.#groups].find((group) => group.segments === segments)
-    if (shared === undefined) this.#groups.add({ purgers: new Map(purgers), ...(segments && { segments }) })
-    else for (const [log, purger] of purgers) shared.purgers.set(log, purger)
+    const group = shared ?? (areStripes && !segments ? this.#rocksdbStripes : { purgers: new Map(), ...(segments && { segments }) })
+    for (const [log, purger] of purgers) group.purgers.set(log, purger)
+    if (group.purgers.size > 0) this.#groups.add(group)
   }
 
   addPartition(log: LogId, partition: PurgeablePartition, segments: SegmentStore): void {

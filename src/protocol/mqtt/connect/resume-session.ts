@@ -3,6 +3,8 @@
 //
 // A session may have 100,000 subscriptions, so they are restored over many event-loop turns while it receives no messages. It then
 // goes live in one step, and reads what it missed from the logs (D-577).
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Access } from '#broker'
 import type { OpenedSession } from '#contract/client/meta-client'
 import type { Subscription } from '#contract/record/session'
@@ -89,7 +91,13 @@ async function restoreSubscriptions(
 
 /** Restores the QoS 2 packet ids that still await PUBREL. */
 async function restoreReleases({ context, uid, releases }: SessionCore): Promise<void> {
-  for (const { sequence, log } of await context.store.unreleased(uid)) if (sequence <= PACKET_ID_MAX) releases.restore(sequence, log)
+  try {
+    for (const { sequence, log } of await context.store.unreleased(uid)) if (sequence <= PACKET_ID_MAX) releases.restore(sequence, log)
+  } catch (error) {
+    // One unavailable log must not keep every persistent session from resuming.
+    if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
+    releases.isIncomplete = true
+  }
   for (const packetId of await context.delayed.unreleased(uid)) releases.restore(packetId, DELAYED_LOG)
 }
 

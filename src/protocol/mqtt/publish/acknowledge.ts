@@ -40,7 +40,9 @@ function finish(session: SessionCore, packetId: number): void {
 
 /** PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a duplicate. */
 function handlePubrel(session: SessionCore, packetId: number): void {
-  const release = session.releases.get(packetId)
+  const { releases } = session
+  if (releases.isIncomplete && releases.get(packetId) === undefined) releases.restore(packetId, undefined)
+  const release = releases.get(packetId)
   if (release === undefined) {
     session.link.sendAck(PACKET.pubcomp, packetId, REASON.packetIdentifierNotFound)
     return

@@ -58,7 +58,7 @@ export function drainInbound(session: PublishingSession): void {
  * Completes a PUBREL. PUBCOMP is sent only after the log has released the packet id, or the next message with that id would count as a
  * duplicate.
  */
-export async function settleRelease(session: PublishingSession, packetId: number, log: LogId): Promise<void> {
+export async function settleRelease(session: PublishingSession, packetId: number, log: LogId | undefined): Promise<void> {
   const { context, uid } = session
   try {
     if (log === DELAYED_LOG) await context.delayed.release(uid, packetId)

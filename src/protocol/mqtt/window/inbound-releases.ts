@@ -4,7 +4,8 @@ import { LazyMap } from '#base/collection/lazy-map'
 import type { LogId } from '#contract/client/engine-client'
 
 export interface InboundRelease {
-  readonly log: LogId
+  /** Undefined if any log may have the message. */
+  readonly log: LogId | undefined
   /** Published on this connection: counts against the Receive Maximum until PUBCOMP (section 4.9). */
   readonly counted: boolean
   /** The DUP flag was set, so an earlier connection's copy may still be stored. */
@@ -17,6 +18,8 @@ export interface InboundRelease {
 }
 
 export class InboundReleases {
+  /** The logs may remember packet ids that are missing here, because one was unavailable when the session resumed. */
+  isIncomplete = false
   readonly #releases = new LazyMap<number, InboundRelease>()
   #counted = 0
 
@@ -44,7 +47,7 @@ export class InboundReleases {
   }
 
   /** A message of an earlier connection, which its log remembers. */
-  restore(packetId: number, log: LogId): void {
+  restore(packetId: number, log: LogId | undefined): void {
     this.#releases.set(packetId, { log, counted: false, isDuplicate: false, stored: true, releasing: false, duplicateTags: [] })
   }
 

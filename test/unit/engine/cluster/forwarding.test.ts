@@ -90,7 +90,7 @@ async function setUp({ knowsProbes = true } = {}) {
     })
     return stored
   }
-  receiver.add('t/#')
+  receiver.filters.add('t/#')
   receiver.setNodes([1])
   await settle()
   await carry()
@@ -159,7 +159,7 @@ test('a subscription waits for the other node only when its filter is news there
   const { receiver, carry, settle } = await setUp()
   const subscribe = (filter: string): { isKnown: boolean } => {
     const subscription = { isKnown: false }
-    receiver.add(filter)
+    receiver.filters.add(filter)
     void receiver.confirmed().then(() => Object.assign(subscription, { isKnown: true }))
     return subscription
   }

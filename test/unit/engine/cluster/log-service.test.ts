@@ -11,9 +11,10 @@ import { createLogService } from '../../../../src/engine/cluster/log-service.ts'
 
 test('a node that does not know a log yet sends the writer to another one, and does not call the log removed', async () => {
   const answers: Buffer[] = []
-  const service = createLogService({ replicaOf: () => undefined, retainedUpTo: async () => {}, reads: undefined }, () => {
-    throw new Error('nobody wants what is in memory')
-  })
+  const service = createLogService(
+    { replicaOf: () => undefined, retainedUpTo: async () => {}, reads: undefined },
+    { unary: [], duplex: [] },
+  )
   const open = must(service.duplex?.get(WRITE_STREAM), 'other nodes write here')
   const stream = { write: (frame: Buffer) => answers.push(frame) }
   const writer = open(stream as never, { nodeId: 2, bootEpoch: 1 })

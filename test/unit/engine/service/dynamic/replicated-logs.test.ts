@@ -60,6 +60,7 @@ const startNode = (
       others: () => [],
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
       logHosts: () => ({ voters: [1, 2, 3], learners: [4] }),
+      routes: { isPlaced: false, hostsOf: () => [], replicaOf: () => ({ voters: [1], learners: [] }), watch: () => undefined },
       directory,
       replicas,
       supportsPartitions: () => directory.knowsPartitions,
@@ -138,7 +139,10 @@ test('R50: a log that is struck out anywhere goes here with its data, and its to
   await directory.removeLog(directory.logs[0] as CataloguedLog)
   const refused = node.append(log, batchOf([sample('1')]))
   await come(node)
-  assert.deepEqual([refused.outcome, node.logGroups.events], [{ kind: 'rejected', reason: 'removed' }, ['opened 3', 'removed 3']])
+  assert.deepEqual(
+    [refused.outcome, node.logGroups.events],
+    [{ kind: 'rejected', reason: 'removed' }, ['opened 0', 'opened 2', 'opened 3', 'removed 3']],
+  )
   assert.equal(node.engine.logOf('rocksdb', 'a', 'independent'), PROVISIONAL_LOGS + 1)
   await come(node)
   assert.equal(await node.engine.removeTopic('rocksdb', 'a'), true)

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Calls other nodes that host a log, and retries through failovers. A request may be executed more than once.
+import { sleep } from '#base/async/sleep'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES, type ErrorCode } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { NodeId } from '#base/port/peer-transport'
+import type { RpcClient } from '#contract/client/cluster/rpc'
+import type { LogId } from '#contract/client/engine-client'
+import { NO_LEADER } from './append-lanes.ts'
+
+/** Timeout per node, after which the next one is tried. */
+const CALL_TIMEOUT_MS = 5_000
+const RETRY_MS = 100
+const TOTAL_TIMEOUT_MS = 10_000
+/** Errors after which another node may succeed. */
+const RETRIABLE_CODES: ReadonlySet<ErrorCode> = new Set([
+  ERROR_CODES.unreachable,
+  ERROR_CODES.outcomeUnknown,
+  ERROR_CODES.notReady,
+  ERROR_CODES.notLeader,
+  ERROR_CODES.proposalDropped,
+  ERROR_CODES.stopping,
+  ERROR_CODES.dataDamaged,
+])
+
+export interface LogCallsOptions {
+  readonly node: NodeId
+  readonly leaderOf: (log: LogId) => NodeId
+  /** The other nodes that may have a full replica. */
+  readonly hostsOf: (log: LogId) => readonly NodeId[]
+  /** False once retrying is pointless: the log was removed, or this node is stopping. */
+  readonly isWanted: (log: LogId) => boolean
+}
+
+/** `call` is 'Service/method'. Both methods reject with notReady when no node has answered in time. */
+export class LogCalls {
+  readonly #client: Pick<RpcClient, 'unary'>
+  readonly #clock: Clock
+  readonly #options: LogCallsOptions
+
+  constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, options: LogCallsOptions) {
+    this.#client = client
+    this.#clock = clock
+    this.#options = options
+  }
+
+  toLeader(log: LogId, call: string, request: Buffer): Promise<Buffer> {
+    return this.#call(log, call, request, () => [])
+  }
+
+  /** The leader is tried first, because it has everything committed. */
+  toHost(log: LogId, call: string, request: Buffer): Promise<Buffer> {
+    return this.#call(log, call, request, this.#options.hostsOf)
+  }
+
+  async #call(log: LogId, call: string, request: Buffer, fallbacks: LogCallsOptions['hostsOf']): Promise<Buffer> {
+    const { node: self, leaderOf, isWanted } = this.#options
+    const deadlineMs = this.#clock.monotonic() + TOTAL_TIMEOUT_MS
+    const mayRetry = (): boolean => this.#clock.monotonic() < deadlineMs && isWanted(log) && leaderOf(log) !== self
+    let reason = 'it has no leader'
+    do {
+      for (const node of new Set([leaderOf(log), ...fallbacks(log)])) {
+        if (node === NO_LEADER || node === self) continue
+        try {
+          return await this.#client.unary(node, call, request, CALL_TIMEOUT_MS)
+        } catch (error) {
+          if (!isPlatformError(error) || !RETRIABLE_CODES.has(error.code)) throw error
+          reason = error.message
+        }
+        if (!mayRetry()) break
+      }
+      await sleep(this.#clock, RETRY_MS)
+    } while (mayRetry())
+    throw new PlatformError(ERROR_CODES.notReady, `no other node could serve the records of log ${log}: ${reason}`)
+  }
+}
