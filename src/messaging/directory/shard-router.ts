@@ -53,6 +53,8 @@ export class ShardRouter {
   readonly #store: Pick<ShardStore, 'logOf'>
   readonly #cluster: StoragePolicy
   readonly #guardOf: GuardOf | undefined
+  /** Shared by the cached shards of all topics without settings of their own. */
+  readonly #defaultRules: TopicRules
   #shards = new Map<string, Shard>()
   #olderShards = new Map<string, Shard>()
   #topics = new FilterList<TopicPolicy>([])
@@ -69,6 +71,7 @@ export class ShardRouter {
     this.#store = store
     this.#cluster = cluster
     this.#guardOf = guardOf
+    this.#defaultRules = this.#rulesOf(undefined, false, undefined)
     this.setTopics(topics)
   }
 
@@ -135,6 +138,10 @@ export class ShardRouter {
   policyOf(topic: string): TopicRules {
     const own = this.#topics.first(topic)
     const isForced = this.#forcedFilters.some((filter) => matches(filter, topic))
+    return own === undefined && !isForced ? this.#defaultRules : this.#rulesOf(own, isForced, own && this.#guardFor(topic, own))
+  }
+
+  #rulesOf(own: TopicPolicy | undefined, isForced: boolean, guard: PayloadGuard | undefined): TopicRules {
     const storage = own?.storage ?? this.#cluster.storage
     return {
       storage: isForced && storage === 'memory' ? 'segment' : storage,
@@ -142,7 +149,7 @@ export class ShardRouter {
       offline: isForced || (own?.offline ?? this.#cluster.offline),
       storeQos0: isForced || (own?.storeQos0 ?? this.#cluster.storeQos0),
       messageExpiryMs: own?.messageExpiry,
-      guard: own && this.#guardFor(topic, own),
+      guard,
     }
   }
 
