@@ -16,8 +16,8 @@ import type { TopicTrie } from './topic-trie.ts'
 const RECENT_MAX = 1024
 /** The maximum number of trie nodes or rows that one search visits. */
 const VISITS_MAX = 8192
-/** A scan starts with small pages, which grow while seeking would gain nothing. A seek costs about as much as the smallest. */
-const PAGE_ROWS = { min: 16, max: 512 } as const
+/** A scan starts with small pages, which grow while seeking would gain nothing. A seek counts as at least the smallest page. */
+const PAGE_ROWS = { min: 4, max: 512 } as const
 /** Bounds the filters remembered as too broad, in characters. */
 const BROAD_LENGTH_MAX = 16_384
 /** The matching topics that are compared to find the last position of a filter. */
