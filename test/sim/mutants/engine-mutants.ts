@@ -177,7 +177,7 @@ const PLANTED: readonly EngineMutant[] = [
     file: 'src/engine/log/topic/topic-search.js',
     from: 'Math.max(found.from, this.#cache.pinnedFrom)',
     to: 'Infinity',
-    seedFirst: 31,
+    seedFirst: 48,
   },
   {
     name: 'restart-trusts-stale-topic-rows',

@@ -96,7 +96,7 @@ test('data without an id index opens whole, whichever write of the migration a p
 
 test('a snapshot has the released format, without the id index, and the receiver builds its own', async () => {
   const node = await filled(0, 300)
-  const snapshot = await node.engine.machines()[0]?.machine.snapshot(2)
+  const snapshot = await node.engine.machines()[0]?.machine.snapshot?.(2)
   assert.ok(snapshot !== undefined)
   const kv = new ModelKv()
   const stored = new StoredLog(0, kv, false)
