@@ -39,7 +39,7 @@ import { type ArchiveDeps, archiveOptions } from './archives.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
-import { composeMeta, dropLog, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
+import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
 import { composePlacement, composeRoutes, type PlacedGroups, type Placement } from './placement.ts'
 
 /** Deadline of a status or membership query to another node. */
@@ -97,7 +97,8 @@ export function composeMember(
   const { metaAddrs, nodeId, join, roles } = config
   const founders = metaAddrs.map(({ node }) => node).filter((node) => !join || node !== nodeId)
   const groupRoutes = composeRoutes(config, host, founders)
-  const { service, metadata } = composeMeta(ports, config, host, founders, (group): boolean => roster.hasDutiesOf(group))
+  const metaOptions: MemberMetaOptions = { founders, routes: groupRoutes, hasDutiesOf: (group) => roster.hasDutiesOf(group) }
+  const { service, metadata, metaGroups } = composeMemberMeta(ports, config, host, cluster, metaOptions)
   const members = (): readonly number[] => membersOf(metadata.group)
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
@@ -137,7 +138,7 @@ export function composeMember(
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
   const metaUsers = [...trust.late, ...admin.access, directory, time, controller, ...placement.late]
-  const starting = [placement.routes, service, ...metaUsers, ...messaging.components, roster]
+  const starting = [placement.routes, metaGroups, service, ...metaUsers, ...messaging.components, roster]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal]
   return [
     ...beforeQuorum,

@@ -6,43 +6,84 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
-import { type AdministeredGroup, type AdministeredLogGroup, AppliedSignal, createMetaMachine, type MetaGroupKind, MetaService } from '#meta'
-import type { RaftGroup, RaftHost } from '#raft'
+import {
+  type AdministeredGroup,
+  type AdministeredLogGroup,
+  AppliedSignal,
+  ClusterGroups,
+  type ClusterGroupsOptions,
+  createMetaMachine,
+  type GroupIdentity,
+  LocalGroup,
+  type MetaGroupKind,
+  MetaService,
+} from '#meta'
+import type { CreateGroupOptions, RaftGroup, RaftHost } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 
-/** `voters` are the initial voters of new groups; the default is this node alone. */
-export function composeMeta(
+const ROOT: GroupIdentity = { kind: 'metadata', ordinal: 0, groupCount: 1 }
+
+type CreateGroup<Group> = (id: number, identity: GroupIdentity) => Group
+
+/** The meta service of a standalone node, which runs every group. */
+export function composeMeta(ports: Ports, config: Config, host: RaftHost): MetaService {
+  const create: CreateGroup<LocalGroup> = (id, identity) => createReplica(ports, host, identity, { id, store: 'durable' })
+  return new MetaService(ports, { metadata: create(GROUP.metadata, ROOT), ...createShards(config, create) })
+}
+
+export interface MemberMetaOptions extends Pick<ClusterGroupsOptions, 'routes'> {
+  /** The initial voters of the root group. */
+  readonly founders: readonly number[]
+  readonly hasDutiesOf: (group: Pick<RaftGroup, 'id' | 'isLeader' | 'leader'>) => boolean
+}
+
+/** The meta service of a cluster member, which runs the root group and the groups that the routes assign to it. */
+export function composeMemberMeta(
   ports: Ports,
   config: Config,
   host: RaftHost,
-  voters?: readonly number[],
-  hasDutiesOf = (group: RaftGroup): boolean => group.isLeader,
-): { service: MetaService; metadata: SignalledGroup; groups: RaftGroup[] } {
-  const keepsLog = !isBrokerOnly(config.roles)
-  const createGroups = (kind: MetaGroupKind, count: number): readonly SignalledGroup[] =>
-    Array.from({ length: count }, (_, ordinal) => {
-      const id = GROUP[kind] + ordinal
-      const signal = new AppliedSignal()
-      const machine = createMetaMachine(kind, id, ordinal, count, ports.kv, signal)
-      return { group: host.createGroup({ id, machine, store: keepsLog ? 'durable' : 'ephemeral', ...(voters && { voters }) }), signal }
-    })
-  const [metadata] = createGroups('metadata', 1) as readonly [SignalledGroup]
-  const offset = createGroups('offset', config.meta.offsetGroups)
-  const data = createGroups('data', config.meta.dataGroups)
-  const service = new MetaService(ports, {
-    metadata: metadata.group,
-    offset: offset.map(({ group }) => group),
-    data: data.map(({ group }) => group),
-    signals: { metadata: metadata.signal, offset: offset.map(({ signal }) => signal), data: data.map(({ signal }) => signal) },
-    hasDuties: (ordinal) => hasDutiesOf(must(data[ordinal], 'the data group exists').group),
-    ...(voters && { members: () => membersOf(metadata.group) }),
+  { server, client }: Pick<ClusterGroupsOptions, 'server' | 'client'>,
+  { founders, routes, hasDutiesOf }: MemberMetaOptions,
+): { service: MetaService; metadata: { group: RaftGroup; signal: AppliedSignal }; metaGroups: ClusterGroups } {
+  const store = isBrokerOnly(config.roles) ? 'ephemeral' : 'durable'
+  const root = createReplica(ports, host, ROOT, { id: GROUP.metadata, store, voters: founders })
+  const metaGroups = new ClusterGroups(ports, {
+    server,
+    client,
+    routes,
+    self: config.nodeId,
+    host,
+    store,
+    electionTimeoutMs: config.meta.electionTimeout,
   })
-  return { service, metadata, groups: [metadata, ...offset, ...data].map(({ group }) => group) }
+  const { offset, data } = createShards(config, (id, { kind, ordinal, groupCount }) =>
+    metaGroups.add(id, (signal) => createMetaMachine(kind, id, ordinal, groupCount, ports.kv, signal)),
+  )
+  const service = new MetaService(ports, {
+    metadata: root,
+    offset: offset.map(({ access }) => access),
+    data: data.map(({ access }) => access),
+    hasDuties: (ordinal) => hasDutiesOf(must(data[ordinal], 'the data group exists')),
+    members: () => membersOf(root.raft),
+  })
+  return { service, metadata: { group: root.raft, signal: root.signal }, metaGroups }
 }
 
-interface SignalledGroup {
-  readonly group: RaftGroup
-  readonly signal: AppliedSignal
+function createShards<Group>({ meta }: Config, create: CreateGroup<Group>): { offset: Group[]; data: Group[] } {
+  const ofKind = (kind: MetaGroupKind, groupCount: number): Group[] =>
+    Array.from({ length: groupCount }, (_, ordinal) => create(GROUP[kind] + ordinal, { kind, ordinal, groupCount }))
+  return { offset: ofKind('offset', meta.offsetGroups), data: ofKind('data', meta.dataGroups) }
+}
+
+function createReplica(
+  ports: Ports,
+  host: RaftHost,
+  { kind, ordinal, groupCount }: GroupIdentity,
+  options: Omit<CreateGroupOptions, 'machine'>,
+): LocalGroup<RaftGroup> {
+  const signal = new AppliedSignal()
+  const machine = createMetaMachine(kind, options.id, ordinal, groupCount, ports.kv, signal)
+  return new LocalGroup(ports, host.createGroup({ ...options, machine }), signal)
 }
 
 /** Includes learners and the outgoing voters of a joint configuration. */

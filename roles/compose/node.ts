@@ -76,7 +76,7 @@ export function composeNode(
   const stores = { segments, copies, reserve, archives, cacheDisk: basePorts.disk, random: basePorts.random }
   if (cluster !== undefined)
     return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
-  const meta = composeMeta(ports, config, host).service
+  const meta = composeMeta(ports, config, host)
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Public interface of the meta layer.
 export { AppliedSignal } from './applied-signal.ts'
-export type { MetaGroupKind } from './codec/applied-codec.ts'
+export type { GroupIdentity, MetaGroupKind } from './codec/applied-codec.ts'
 export { isClusterSpecificKey, META_RANGE } from './codec/key.ts'
 export { BrokerNodes } from './controller/broker-nodes.ts'
 export { ClockSync } from './controller/clock-sync.ts'
@@ -23,6 +23,9 @@ export { RpcAdminClient } from './remote/rpc-admin-client.ts'
 export { RpcKvClient } from './remote/rpc-kv-client.ts'
 export { RpcRejoinClient } from './remote/rpc-rejoin-client.ts'
 export { rewindMeta } from './rewind.ts'
+export { ClusterGroups, type ClusterGroupsOptions } from './service/group/cluster-groups.ts'
+export { deletionMarker } from './service/group/group-slot.ts'
+export { LocalGroup } from './service/group/local-group.ts'
 export { kvRpcService } from './service/kv/kv-rpc.ts'
 export { type AdministeredGroup, type AdministeredLogGroup, AdminService } from './service/member/admin-service.ts'
 export { LineageService } from './service/member/lineage-service.ts'

@@ -33,7 +33,7 @@ export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-b
 export { type GroupPlacement, MembershipReconciler } from './member/membership-reconciler.ts'
 export type { ReplicaModes } from './member/replica-modes.ts'
 export { createEmptyLogs, makeSoleMember } from './member/sole-member.ts'
-export { encodePairs, installPairs, type StoredPairs, validatePairs } from './pair-stream.ts'
+export { clearPairs, encodePairs, installPairs, type StoredPairs, validatePairs } from './pair-stream.ts'
 export { PeerCopies } from './peer/peer-copies.ts'
 export type { ProposalWaiter } from './pending-proposals.ts'
 export type { GroupStatus, RaftGroup } from './raft-group.ts'

@@ -67,7 +67,7 @@ export async function installPairs(
   { range, prefixBytes, record, what }: StoredPairs,
   chunks: AsyncIterable<Buffer>,
 ): Promise<Buffer> {
-  await clear(kv, range, record)
+  await clearPairs(kv, { range, record })
   const prefix = record.subarray(0, prefixBytes)
   let found: Buffer | undefined
   let batch: KvOperation[] = []
@@ -91,8 +91,9 @@ export async function installPairs(
   return found
 }
 
-/** Deletes the record first, which invalidates the rest. */
-async function clear(kv: Kv, { gte: from, lt }: KvRange, record: Buffer): Promise<void> {
+/** Deletes the record first, which invalidates the rest. Does not sync. */
+export async function clearPairs(kv: Kv, { range, record }: Pick<StoredPairs, 'range' | 'record'>): Promise<void> {
+  const { gte: from, lt } = range
   await kv.write([{ key: record, value: undefined }], { sync: false })
   for (let gte = from; ; ) {
     const page = await kv.scan({ gte, lt, limit: BATCH_PAIRS })

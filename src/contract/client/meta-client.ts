@@ -157,6 +157,8 @@ export interface MetaClient {
   retainedReader(filter: string): Promise<RetainedReader>
   retainedCount(): number
   retainedBytes(): number
+  /** Updates both totals on a node that receives them periodically; undefined on other nodes. Never rejects. */
+  refreshRetainedTotals?(): Promise<unknown> | undefined
   /** Adds an independent log to the catalogue. Idempotent. */
   createLog(log: CataloguedLog): Promise<LogCreation>
   /** Removes a log permanently: its id is never reused and its data may be deleted. Idempotent. */

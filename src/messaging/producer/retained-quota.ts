@@ -20,11 +20,13 @@ export interface RetainedQuotaCounters {
   readonly bytes: Counter
 }
 
+type QuotaMeta = Pick<MetaClient, 'retained' | 'retainedCount' | 'retainedBytes' | 'refreshRetainedTotals'>
+
 /** Maximum concurrent lookups, so that a flood of refusals causes no flood of reads. */
 const LOOKUPS_MAX = 64
 
 export class RetainedQuota {
-  readonly #meta: Pick<MetaClient, 'retained' | 'retainedCount' | 'retainedBytes'>
+  readonly #meta: QuotaMeta
   readonly #limits: () => RetainedLimits
   readonly #counters: () => RetainedQuotaCounters
   readonly #nowMs: () => number
@@ -35,12 +37,7 @@ export class RetainedQuota {
   #inFlight = 0
   #inFlightBytes = 0
 
-  constructor(
-    meta: Pick<MetaClient, 'retained' | 'retainedCount' | 'retainedBytes'>,
-    limits: () => RetainedLimits,
-    counters: () => RetainedQuotaCounters,
-    nowMs: () => number,
-  ) {
+  constructor(meta: QuotaMeta, limits: () => RetainedLimits, counters: () => RetainedQuotaCounters, nowMs: () => number) {
     this.#meta = meta
     this.#limits = limits
     this.#counters = counters
@@ -69,10 +66,15 @@ export class RetainedQuota {
     this.#inFlightBytes += payloadBytes
   }
 
-  /** Call when in-flight messages have any outcome. */
+  /** Call when in-flight messages have any outcome. They keep counting until the stored totals include them. */
   settled(count: number, payloadBytes: number): void {
-    this.#inFlight -= count
-    this.#inFlightBytes -= payloadBytes
+    const release = (): void => {
+      this.#inFlight -= count
+      this.#inFlightBytes -= payloadBytes
+    }
+    const refreshed = this.#meta.refreshRetainedTotals?.()
+    if (refreshed === undefined) release()
+    else void refreshed.then(release)
   }
 
   #refuse(counter: Counter, shard?: Shard): false {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Serializes a state machine reply so that a retried command gets the same result. Replies must be plain data.
+// Serializes a state machine reply, for a remote client or so that a retried command gets the same result. Replies must be plain data.
 //
 //   reply := version-u8 value
 //   value := 'undefined'-u8 | 'false'-u8 | 'true'-u8 | 'integer'-u8 u64 | 'text'-u8 text | 'bytes'-u8 blob
@@ -11,6 +11,8 @@ import { FieldReader } from './field-reader.ts'
 import { FieldWriter } from './field-writer.ts'
 
 const VERSION = 1
+/** Far above the nesting of any reply. Protects the stack from malformed input. */
+const DEPTH_MAX = 32
 /** Numbers are part of the format: append only. */
 const TAG = { undefined: 0, false: 1, true: 2, integer: 3, text: 4, bytes: 5, list: 6, object: 7 } as const
 
@@ -23,7 +25,7 @@ export function encodeReply(reply: unknown): Buffer {
 /** Buffers in the result are views into `bytes`. */
 export function decodeReply(bytes: Buffer): unknown {
   const reader = new FieldReader(bytes, VERSION, 'a stored reply')
-  const reply = readValue(reader)
+  const reply = readValue(reader, 0)
   reader.end()
   return reply
 }
@@ -46,7 +48,8 @@ function writeValue(writer: FieldWriter, value: unknown): void {
   }
 }
 
-function readValue(reader: FieldReader): unknown {
+function readValue(reader: FieldReader, depth: number): unknown {
+  if (depth > DEPTH_MAX) throw new PlatformError(ERROR_CODES.dataDamaged, 'a reply is nested too deeply')
   const tag = reader.uint8()
   switch (tag) {
     case TAG.undefined:
@@ -61,9 +64,9 @@ function readValue(reader: FieldReader): unknown {
     case TAG.bytes:
       return reader.blob()
     case TAG.list:
-      return Array.from({ length: reader.uint32() }, () => readValue(reader))
+      return reader.list(reader.uint32(), () => readValue(reader, depth + 1))
     case TAG.object:
-      return Object.fromEntries(Array.from({ length: reader.uint32() }, () => [reader.text(), readValue(reader)] as const))
+      return Object.fromEntries(reader.list(reader.uint32(), () => [reader.text(), readValue(reader, depth + 1)] as const))
     default:
       throw new PlatformError(ERROR_CODES.dataVersion, `a stored reply has a value of kind ${tag}; run a newer program`)
   }

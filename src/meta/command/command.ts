@@ -62,6 +62,8 @@ export function encodeEntry(commands: readonly RawCommand[]): Buffer {
   return writer.take()
 }
 
+export const commandCountOf = (entry: Buffer): number => entry.readUInt16BE(1)
+
 /** The bodies are views into `data`. */
 export function decodeEntry(data: Buffer): RawCommand[] {
   const reader = new FieldReader(data, ENTRY_VERSION, 'an entry of a meta group')

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Client of one meta group. Batches the commands of an event-loop turn into Raft entries and provides a linearizable read barrier.
-// While the group has no leader, both are retried for a limited time, but only if the attempt certainly had no effect.
+// While the group has no leader, requests are retried for a limited time, but only if the attempt certainly had no effect.
 import { assert, must } from '#base/assert'
 import type { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
-import type { Kv } from '#base/port/kv'
 import type { Counter } from '#base/port/metrics'
 import type { AppliedSignal } from '../applied-signal.ts'
 import { GroupKeys } from '../codec/key.ts'
 import { type Command, encodeEntry, type RawCommand } from '../command/command.ts'
+import type { GroupAccess, Page, RetainedSearch, StateCounters } from './group/group-access.ts'
 import type { VersionGate } from './member/version-gate.ts'
 import type { ProposalWaiter, Proposer } from './proposer.ts'
-import { ReplicaReads } from './replica-reads.ts'
+import { readsThrough } from './replica-reads.ts'
 
 /** Limits per entry. An entry is applied without yielding and must not block the event loop for long. */
 const ENTRY_BYTES = 1 << 18
@@ -44,7 +44,6 @@ export class LeaderTimeout {
 /** Dependencies shared by all group clients of a node. */
 export interface GroupClientPorts {
   readonly leaderTimeout: LeaderTimeout
-  readonly kv: Kv
   readonly clock: Clock
   readonly gate: VersionGate
   /** Spreads the delivery of replies over event-loop turns. */
@@ -65,10 +64,11 @@ interface Submitted extends RawCommand {
 
 export class GroupClient {
   readonly keys: GroupKeys
-  readonly kv: ReplicaReads
-  /** Raised by the group's state machine. */
+  /** On a node without a replica, reads reject like `barrier`. */
+  readonly kv = readsThrough((read) => this.#withLeader(() => read(this.#access.kv)))
+  /** Raised by the local replica, if there is one. */
   readonly signal: AppliedSignal
-  readonly #proposer: Proposer
+  readonly #access: GroupAccess
   readonly #clock: Clock
   readonly #gate: VersionGate
   readonly #share: LoopShare
@@ -84,17 +84,11 @@ export class GroupClient {
   /** Scheduled retries. They run immediately when the service stops. */
   readonly #retries = new Map<() => void, Timer>()
 
-  constructor(
-    proposer: Proposer,
-    signal: AppliedSignal,
-    { kv, clock, gate, share, leaderTimeout }: GroupClientPorts,
-    counters: GroupCounters,
-  ) {
+  constructor(access: GroupAccess, { clock, gate, share, leaderTimeout }: GroupClientPorts, counters: GroupCounters) {
     this.#leaderTimeout = leaderTimeout
-    this.keys = new GroupKeys(proposer.id)
-    this.kv = new ReplicaReads(kv, signal)
-    this.signal = signal
-    this.#proposer = proposer
+    this.keys = new GroupKeys(access.id)
+    this.signal = access.signal
+    this.#access = access
     this.#clock = clock
     this.#gate = gate
     this.#share = share
@@ -103,7 +97,15 @@ export class GroupClient {
 
   /** Whether this node leads the group and therefore runs its singleton tasks. */
   get leads(): boolean {
-    return this.#proposer.isLeader
+    return this.#access.isLeader
+  }
+
+  get isRemote(): boolean {
+    return this.#access.isRemote
+  }
+
+  get stateCounters(): StateCounters {
+    return this.#access.counters
   }
 
   /** True during start-up, when reads wait for a leader without a timeout. */
@@ -133,12 +135,24 @@ export class GroupClient {
   }
 
   /** Resolves when a read of the store sees all that was committed before the call. */
-  async barrier(): Promise<void> {
+  barrier(): Promise<void> {
+    return this.#withLeader(() => (this.#stopping ? Promise.reject(stopping()) : this.#access.readIndex()))
+  }
+
+  loadCounters(): Promise<void> {
+    return this.#withLeader(() => this.#access.loadCounters())
+  }
+
+  /** Runs where the state is, so that only the matches cross the network. */
+  searchRetained(search: RetainedSearch): Promise<Page> {
+    return this.#withLeader(() => this.#access.searchRetained(search))
+  }
+
+  async #withLeader<T>(read: () => Promise<T>): Promise<T> {
     const sinceMs = this.#clock.monotonic()
     for (;;) {
-      if (this.#stopping) throw stopping()
       try {
-        return await this.#proposer.readIndex()
+        return await read()
       } catch (error) {
         if (!isPlatformError(error) || !this.mayRetry(error, sinceMs + this.#leaderTimeout.ms)) throw error
       }
@@ -218,7 +232,7 @@ export class GroupClient {
 
   #propose(commands: readonly Submitted[]): void {
     this.#counters.entries.add(1)
-    new EntryWaiter(this, this.#proposer, commands, this.#clock.monotonic() + RETRY_MS).propose()
+    new EntryWaiter(this, this.#access, commands, this.#clock.monotonic() + RETRY_MS).propose()
   }
 }
 

@@ -8,11 +8,14 @@ import { decodeCatalogueLog } from '../codec/log-codec.ts'
 import { createLog, removeLog } from '../command/log-command.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
+import type { ReplicaReads } from './replica-reads.ts'
 
 export class LogCatalogueService {
   readonly #group: GroupClient
+  readonly #replica: ReplicaReads
 
-  constructor(group: GroupClient) {
+  constructor(group: GroupClient, replica: ReplicaReads) {
+    this.#replica = replica
     this.#group = group
   }
 
@@ -32,7 +35,7 @@ export class LogCatalogueService {
 
   /** Reads the local replica, which may be stale. */
   async listLocal(): Promise<LogCatalogue> {
-    return await this.#group.kv.stableRead((kv) => this.#read(kv))
+    return await this.#replica.stableRead((kv) => this.#read(kv))
   }
 
   async #read(kv: Kv): Promise<LogCatalogue> {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Implements MetaClient on top of the meta groups that run in this process.
+// Implements MetaClient on top of the meta groups, which may run on other nodes.
 import { assert } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
@@ -28,7 +28,6 @@ import type {
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#contract/record/session'
 import { topicSettingsRoutes } from '../admin/topic-settings-admin.ts'
-import { AppliedSignal } from '../applied-signal.ts'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import type { CursorSave } from '../command/cursor-command.ts'
 import {
@@ -42,6 +41,8 @@ import {
 } from '../program-version.ts'
 import { DelayedService, delayedTable } from './delayed-service.ts'
 import { ExclusiveService } from './exclusive-service.ts'
+import type { GroupAccess } from './group/group-access.ts'
+import type { LocalGroup } from './group/local-group.ts'
 import { GroupClient, type GroupClientPorts, LeaderTimeout } from './group-client.ts'
 import { KvService } from './kv/kv-service.ts'
 import { createKvShards } from './kv/kv-shards.ts'
@@ -51,7 +52,6 @@ import { LogDirectoryService } from './log-directory-service.ts'
 import { MemberService } from './member/member-service.ts'
 import { NodeService } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
-import type { Proposer } from './proposer.ts'
 import { RetainedService } from './retained/retained-service.ts'
 import { SessionService, sessionTable } from './session-service.ts'
 import { StateWatchService } from './state-watch-service.ts'
@@ -70,23 +70,17 @@ const LEADERSHIP_LOST: readonly unknown[] = [
 ]
 
 export interface MetaGroups {
-  readonly metadata: Proposer
+  readonly metadata: LocalGroup
   /** Indexed by ordinal. */
-  readonly offset: readonly Proposer[]
-  readonly data: readonly Proposer[]
-  /** The groups' state machine signals, in the same order. Required for watching changes made by other nodes. */
-  readonly signals?: {
-    readonly metadata: AppliedSignal
-    readonly offset: readonly AppliedSignal[]
-    readonly data: readonly AppliedSignal[]
-  }
+  readonly offset: readonly GroupAccess[]
+  readonly data: readonly GroupAccess[]
   /** All cluster members, including learners. Defaults to every node that has ever registered. */
   readonly members?: () => readonly number[]
   /** Whether this node has the duties of the data group with this ordinal. By default the group's leader has them. */
   readonly hasDuties?: (ordinal: number) => boolean
 }
 
-type MetaPorts = Pick<Ports, 'kv' | 'clock' | 'logger' | 'metrics' | 'crash'>
+type MetaPorts = Pick<Ports, 'clock' | 'logger' | 'metrics' | 'crash'>
 
 export class MetaService implements MetaClient, Component {
   readonly name = 'meta'
@@ -99,7 +93,7 @@ export class MetaService implements MetaClient, Component {
   /** Used by brokers in a cluster. Requires the data groups' signals. */
   readonly sessionWatch: SessionWatch
   readonly delayedWatch: DelayedWatch
-  /** Used by engines in a cluster. Requires the metadata group's signal. */
+  /** Used by engines in a cluster. */
   readonly logDirectory: LogDirectory
   readonly #ports: MetaPorts
   readonly #logger: Logger
@@ -125,25 +119,23 @@ export class MetaService implements MetaClient, Component {
     const gate = new VersionGate(program)
     this.#gate = gate
     const share = new LoopShare(ports.clock)
-    const { signals } = groups
-    const signal = signals?.metadata ?? new AppliedSignal()
-    const clientsOf = (kind: MetaGroupKind, of: readonly Proposer[], signalsOf: readonly AppliedSignal[] = []): readonly GroupClient[] =>
-      createClients(kind, of, signalsOf, ports, { ...ports, gate, share, leaderTimeout: this.#leaderTimeout })
-    const offset = clientsOf('offset', groups.offset, signals?.offset)
-    const data = clientsOf('data', groups.data, signals?.data)
-    const [metadata] = clientsOf('metadata', [groups.metadata], [signal]) as [GroupClient]
+    const clientsOf = (kind: MetaGroupKind, of: readonly GroupAccess[]): readonly GroupClient[] =>
+      createClients(kind, of, ports, { ...ports, gate, share, leaderTimeout: this.#leaderTimeout })
+    const offset = clientsOf('offset', groups.offset)
+    const data = clientsOf('data', groups.data)
+    const [metadata] = clientsOf('metadata', [groups.metadata]) as [GroupClient]
     this.#groups = [metadata, ...offset, ...data]
-    this.#kv = new KvService(metadata, ports.clock, signal)
+    this.#kv = new KvService(metadata, groups.metadata.kv, ports.clock)
     this.topicSettings = new TopicSettingsService(this.#kv, ports.clock, this.#logger)
     this.kvShards = createKvShards(offset, gate, ports.clock)
     this.tables = new KvTables(this.#kv, ports.clock, this.#logger)
-    this.#nodes = new NodeService(metadata, gate, signal, groups.members, ports.crash)
+    this.#nodes = new NodeService(metadata, gate, metadata.signal, groups.members, ports.crash)
     this.members = new MemberService(metadata, this.#nodes)
-    this.#catalogue = new LogCatalogueService(metadata)
+    this.#catalogue = new LogCatalogueService(metadata, groups.metadata.kv)
     const logDirectory = new LogDirectoryService(metadata, this.#catalogue, ports.crash)
     this.logDirectory = logDirectory
-    this.#sessions = new SessionService(data, offset, this.#logger, gate, share, ports.crash)
-    this.#retained = new RetainedService(data, share, ports.crash)
+    this.#sessions = new SessionService(data, offset, this.#logger, gate, share)
+    this.#retained = new RetainedService(data, share)
     this.delayed = new DelayedService(data, gate)
     const hasDuties = groups.hasDuties ?? ((ordinal: number) => data[ordinal]?.leads === true)
     const sessionWatch = new StateWatchService(data, sessionTable(data.length), hasDuties, ports.crash)
@@ -158,7 +150,7 @@ export class MetaService implements MetaClient, Component {
   }
 
   async start(): Promise<void> {
-    await Promise.all([this.#retained.start(), this.#sessions.start()])
+    await Promise.all(this.#groups.map((group) => group.loadCounters()))
     await this.#collectFirst()
     this.#state = 'started'
     this.#scheduleCollection()
@@ -171,8 +163,6 @@ export class MetaService implements MetaClient, Component {
     this.tables.stop()
     this.#kv.stop()
     this.#nodes.stop()
-    this.#retained.stop()
-    this.#sessions.stop()
     for (const watch of this.#watches) watch.stop()
     await Promise.all([this.#collecting, ...this.#groups.map((group) => group.stop())])
   }
@@ -302,6 +292,10 @@ export class MetaService implements MetaClient, Component {
     return this.#retained.bytes()
   }
 
+  refreshRetainedTotals(): Promise<unknown> | undefined {
+    return this.#retained.refreshTotals()
+  }
+
   createLog(log: CataloguedLog): Promise<LogCreation> {
     return this.#catalogue.create(log)
   }
@@ -353,8 +347,7 @@ export class MetaService implements MetaClient, Component {
 
 function createClients(
   kind: MetaGroupKind,
-  groups: readonly Proposer[],
-  signals: readonly AppliedSignal[],
+  groups: readonly GroupAccess[],
   ports: MetaPorts,
   shared: GroupClientPorts,
 ): readonly GroupClient[] {
@@ -362,5 +355,5 @@ function createClients(
     commands: ports.metrics.counter('robustmq_meta_commands_total', 'Commands proposed to the meta groups.', { kind }),
     entries: ports.metrics.counter('robustmq_meta_entries_total', 'Raft entries that the commands were packed into.', { kind }),
   }
-  return groups.map((group, at) => new GroupClient(group, signals[at] ?? new AppliedSignal(), shared, counters))
+  return groups.map((group) => new GroupClient(group, shared, counters))
 }

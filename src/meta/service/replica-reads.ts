@@ -5,6 +5,13 @@ import type { AppliedSignal } from '../applied-signal.ts'
 
 export type StateReads = Pick<Kv, 'get' | 'getMany' | 'scan'>
 
+/** Reads that all pass through `run`, which supplies the store and may repeat them. */
+export const readsThrough = (run: <T>(read: (kv: StateReads) => Promise<T>) => Promise<T>): StateReads => ({
+  get: (key) => run((kv) => kv.get(key)),
+  getMany: (keys) => run((kv) => kv.getMany(keys)),
+  scan: (range) => run((kv) => kv.scan(range)),
+})
+
 export class ReplicaReads implements StateReads {
   readonly #kv: Kv
   readonly #signal: AppliedSignal

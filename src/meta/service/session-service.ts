@@ -35,7 +35,6 @@ import type { Command } from '../command/command.ts'
 import { type CursorSave, claimCursors, forgetCursors, saveCursors } from '../command/cursor-command.ts'
 import * as command from '../command/session-command.ts'
 import { scanRange } from '../scan.ts'
-import { AppliedCount } from './applied-count.ts'
 import type { GroupClient } from './group-client.ts'
 import type { VersionGate } from './member/version-gate.ts'
 import type { WatchedTable } from './state-watch-service.ts'
@@ -63,8 +62,6 @@ export class SessionService {
 
   /** The highest epoch returned to this node by each group. */
   readonly #lastEpochs = new Map<GroupClient, number>()
-  /** The highest epoch applied by the local replica of each group. */
-  readonly #appliedEpochs: ReadonlyMap<GroupClient, AppliedCount>
 
   constructor(
     data: readonly GroupClient[],
@@ -72,22 +69,12 @@ export class SessionService {
     logger: Logger,
     gate: Pick<VersionGate, 'refusal'>,
     share: LoopShare,
-    crash: (reason: Error) => void,
   ) {
     this.#share = share
     this.#gate = gate
     this.#data = data
     this.#offset = offset
     this.#logger = logger
-    this.#appliedEpochs = new Map(data.map((group) => [group, new AppliedCount(group, group.keys.sessionCounter, crash)]))
-  }
-
-  async start(): Promise<void> {
-    await Promise.all([...this.#appliedEpochs.values()].map((epoch) => epoch.load()))
-  }
-
-  stop(): void {
-    for (const epoch of this.#appliedEpochs.values()) epoch.stop()
   }
 
   async open(request: OpenSessionRequest, displace?: Displace): Promise<OpenedSession> {
@@ -126,7 +113,7 @@ export class SessionService {
   /** The highest epoch known to be assigned. An open submitted now gets a higher one. */
   #epochBefore(group: GroupClient): number {
     // A reply can be ahead of the local replica.
-    return Math.max(this.#appliedEpochs.get(group)?.value ?? 0, this.#lastEpochs.get(group) ?? 0)
+    return Math.max(group.stateCounters.epoch, this.#lastEpochs.get(group) ?? 0)
   }
 
   /** Commits a no-op. Commands reach the log in order, so no earlier one is in flight afterwards; a read barrier would not ensure that. */

@@ -5,7 +5,7 @@ import type { Logger } from '#base/port/logger'
 import type { Metrics } from '#base/port/metrics'
 import type { OpenSessionRequest, RetainedWrite } from '#contract/client/meta-client'
 import { type BrokerIdentity, type Cursor, EXPIRY_NEVER, type SessionKey, type Subscription, type Will } from '#contract/record/session'
-import { AppliedSignal, createMetaMachine, type MetaGroupKind, MetaService, type ProgramVersion } from '#meta'
+import { AppliedSignal, createMetaMachine, LocalGroup, type MetaGroupKind, MetaService, type ProgramVersion, type Proposer } from '#meta'
 import { FakeGroup } from './fake-group.ts'
 import { MemoryKv } from './memory-kv.ts'
 
@@ -104,12 +104,13 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
   }
   const ports = { kv, clock, logger: SILENT, metrics: UNCOUNTED, crash }
   const shared = {
-    metadata,
-    offset,
+    metadata: new LocalGroup(ports, metadata, signal),
+    offset: offset.map((group) => new LocalGroup(ports, group, new AppliedSignal())),
     ...(options.members && { members: options.members }),
   }
-  const signalsWith = (heard: readonly AppliedSignal[]) => ({ metadata: signal, offset: [], data: heard })
-  const service = new MetaService(ports, { ...shared, data, signals: signalsWith(dataSignals) }, options.program)
+  const accessTo = (replicas: readonly Proposer[]) =>
+    replicas.map((group, at) => new LocalGroup(ports, group, dataSignals[at] as AppliedSignal))
+  const service = new MetaService(ports, { ...shared, data: accessTo(data) }, options.program)
   const another = (leads: () => boolean, ownClock: Clock = clock): MetaService => {
     const views = data.map((group) => ({
       id: group.id,
@@ -119,7 +120,7 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
       propose: group.propose.bind(group),
       readIndex: () => group.readIndex(),
     }))
-    return new MetaService({ ...ports, clock: ownClock }, { ...shared, data: views, signals: signalsWith(dataSignals) }, options.program)
+    return new MetaService({ ...ports, clock: ownClock }, { ...shared, data: accessTo(views) }, options.program)
   }
   const groups = [metadata, ...offset, ...data]
   const idle = async (): Promise<void> => {

@@ -7,9 +7,9 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { KvRange } from '#base/port/kv'
 import type { KvClient, KvWatch, KvWatchRequest } from '#contract/client/kv-client'
-import type { AppliedSignal } from '../../applied-signal.ts'
 import { checkSpan } from '../../command/kv-command.ts'
 import type { GroupClient } from '../group-client.ts'
+import type { ReplicaReads } from '../replica-reads.ts'
 import { GroupKv, PairPage } from './group-kv.ts'
 import { KvHistory } from './kv-history.ts'
 import { KvWatcher } from './kv-watch.ts'
@@ -20,14 +20,16 @@ const WATCHES_MAX = 10_000
 
 export class KvService extends GroupKv implements KvClient {
   readonly #group: GroupClient
+  readonly #replica: ReplicaReads
   readonly #history: KvHistory
   readonly #watches = new Set<KvWatcher>()
   #stopping: PlatformError | undefined
 
-  constructor(group: GroupClient, clock: Clock, signal: AppliedSignal) {
+  constructor(group: GroupClient, replica: ReplicaReads, clock: Clock) {
     super(group, clock)
     this.#group = group
-    this.#history = new KvHistory(group.kv, group.keys, signal)
+    this.#replica = replica
+    this.#history = new KvHistory(replica, group.keys, group.signal)
   }
 
   /** Ends all watches, so that their readers fail over. */
@@ -62,7 +64,7 @@ export class KvService extends GroupKv implements KvClient {
 
   /** Fills the page from one iterator, so that it is a snapshot however many pairs it has. */
   protected override readPage(range: KvRange, limit: number): Promise<PairPage> {
-    return this.#group.kv.stableRead(async (kv) => {
+    return this.#replica.stableRead(async (kv) => {
       const iterator = kv.iterate(range)
       const page = new PairPage(limit)
       try {

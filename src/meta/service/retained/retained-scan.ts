@@ -3,8 +3,11 @@
 // topics lie in between.
 import type { Kv, KvPair } from '#base/port/kv'
 import { matches } from '#base/topic-filter'
-import { type GroupKeys, keyAfter, topicOfKey } from '../../codec/key.ts'
+import { type GroupKeys, keyAfter, TENANT_DEFAULT, topicOfKey } from '../../codec/key.ts'
+import { decodeHead } from '../../codec/retained-codec.ts'
+import type { Page, RetainedSearch } from '../group/group-access.ts'
 import type { StateReads } from '../replica-reads.ts'
+import { READ_BYTES } from './retained-lookups.ts'
 
 /** Pages grow while topics match. They shrink after a page without a match, because another seek is likely. */
 const PAGE_PAIRS_MIN = 32
@@ -15,6 +18,25 @@ const AFTER_CHILDREN = Buffer.of(1)
 
 /** A leading wildcard matches no topic that begins with '$' [MQTT-4.7.2-1]; '%' is the next character. */
 const AFTER_SERVER_TOPICS = '%'
+
+/** Whether every topic in the filter's key range matches, except those starting with '$' [MQTT-4.7.2-1]. */
+export const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
+
+export const isExpired = (expiryMs: number, nowMs: number): boolean => expiryMs !== 0 && expiryMs <= nowMs
+
+export async function searchRetained(kv: Kv, keys: GroupKeys, { filter, after, count, nowMs, readsBodies }: RetainedSearch): Promise<Page> {
+  const pairs: KvPair[] = []
+  if (readsBodies) {
+    const limit = { count, bytes: READ_BYTES }
+    return { pairs, isLast: await scanSubtree(kv, keys, TENANT_DEFAULT, filter, after, limit, (_topic, pair) => pairs.push(pair)) }
+  }
+  await scanRetained(kv, keys, TENANT_DEFAULT, filter, after, count, (_topic, pair) => {
+    const head = decodeHead(pair.value)
+    if (!head.removed && !isExpired(head.dueMs, nowMs)) pairs.push(pair)
+    return pairs.length < count
+  })
+  return { pairs, isLast: pairs.length < count }
+}
 
 /** Visits each match after the topic `after` until `visit` returns false. `count` is a page size hint. Writes may occur between pages. */
 export async function scanRetained(
@@ -90,7 +112,7 @@ export async function scanSubtree(
         if (pairs.length === 0) return true
         for (const pair of pairs) {
           const topic = topicOfKey(pair.key, tenantBytes)
-          if (!matches(filter, topic)) return read(keys.retainedBody(tenant, AFTER_SERVER_TOPICS))
+          if (!matches(filter, topic)) return topic.startsWith('$') ? read(keys.retainedBody(tenant, AFTER_SERVER_TOPICS)) : true
           visit(topic, pair)
           countLeft--
           bytesLeft -= pair.value.length

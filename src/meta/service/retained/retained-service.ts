@@ -6,13 +6,13 @@ import type { LoopShare } from '#base/async/loop-share'
 import { crc32c } from '#base/binary/crc32c'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
-import { checkName, compareSuffix, expiryEntryOf, keyAfter, placementBytes, TENANT_DEFAULT } from '../../codec/key.ts'
+import { checkName, compareSuffix, expiryEntryOf, keyAfter, placementBytes, TENANT_DEFAULT, topicOfKey } from '../../codec/key.ts'
 import { decodeBody, decodeHead } from '../../codec/retained-codec.ts'
 import { collectRetained, retain } from '../../command/retained-command.ts'
-import { AppliedCount } from '../applied-count.ts'
+import type { RetainedSearch } from '../group/group-access.ts'
 import type { GroupClient } from '../group-client.ts'
 import { READ_BYTES, RetainedLookups } from './retained-lookups.ts'
-import { scanRetained, scanSubtree } from './retained-scan.ts'
+import { isExpired, isSubtree } from './retained-scan.ts'
 
 /** Limits per `retain` command. */
 const COMMAND_WRITES_MAX = 256
@@ -47,36 +47,30 @@ interface Query {
 
 export class RetainedService {
   readonly #groups: readonly GroupClient[]
-  readonly #counts: readonly AppliedCount[]
-  readonly #bytes: readonly AppliedCount[]
   /** Read barriers are shared: every SUBSCRIBE needs one, and a follower limits its pending ReadIndex requests. */
   readonly #barriers: readonly CoalescedCall<void>[]
   readonly #lookups: readonly RetainedLookups[]
 
-  constructor(groups: readonly GroupClient[], share: LoopShare, crash: (reason: Error) => void) {
+  constructor(groups: readonly GroupClient[], share: LoopShare) {
     this.#groups = groups
-    this.#counts = groups.map((group) => new AppliedCount(group, group.keys.retainedCount, crash))
-    this.#bytes = groups.map((group) => new AppliedCount(group, group.keys.retainedBytes, crash))
     this.#barriers = groups.map((group) => new CoalescedCall(() => group.barrier()))
     this.#lookups = groups.map(({ kv, keys }) => new RetainedLookups(kv, keys, share))
   }
 
-  async start(): Promise<void> {
-    await Promise.all([...this.#counts, ...this.#bytes].map((count) => count.load()))
-  }
-
-  stop(): void {
-    for (const count of [...this.#counts, ...this.#bytes]) count.stop()
+  /** Fetches the totals of remote groups. Undefined if all groups are local. */
+  refreshTotals(): Promise<unknown> | undefined {
+    const remote = this.#groups.filter(({ isRemote }) => isRemote)
+    return remote.length === 0 ? undefined : Promise.allSettled(remote.map((group) => group.loadCounters()))
   }
 
   /** The number of retained messages, including expired ones that are not collected yet. */
   count(): number {
-    return sumOf(this.#counts)
+    return this.#groups.reduce((sum, { stateCounters }) => sum + stateCounters.retainedCount, 0)
   }
 
   /** Their stored size, including headers and overhead. */
   bytes(): number {
-    return sumOf(this.#bytes)
+    return this.#groups.reduce((sum, { stateCounters }) => sum + stateCounters.retainedBytes, 0)
   }
 
   /** Stores the values, each topic's in order. */
@@ -116,10 +110,10 @@ export class RetainedService {
     const share = groups.length === 1 ? count : Math.min(count, Math.ceil(count / groups.length) + SHARE_SLACK)
     // With large messages, most bodies read from several groups would not fit in the page. Select by heads first.
     const areLarge = groups.length > 1 && this.bytes() > LARGE_BYTES * this.count()
-    const readPart = isSubtree(query.filter) && !areLarge ? bodiesIn : matchesIn
+    const readsBodies = isSubtree(query.filter) && !areLarge
     let from = after
     for (;;) {
-      const parts = await Promise.all(groups.map((group) => readPart(group, query, from, share)))
+      const parts = await Promise.all(groups.map((group) => matchesIn(group, { ...query, after: from, count: share, readsBodies })))
       const matches = merge(parts)
       const page = firstPage(matches, count)
       const values = (await readBodies(page)).filter(({ expiryMs }) => !isExpired(expiryMs, query.nowMs))
@@ -154,8 +148,6 @@ export class RetainedService {
   }
 }
 
-const sumOf = (counts: readonly AppliedCount[]): number => counts.reduce((sum, { value }) => sum + value, 0)
-
 /** Splits the writes into commands of bounded size and submits them. */
 function retainIn(group: GroupClient, writes: readonly RetainedWrite[], nowMs: number): Promise<unknown>[] {
   const done: Promise<unknown>[] = []
@@ -171,9 +163,6 @@ function retainIn(group: GroupClient, writes: readonly RetainedWrite[], nowMs: n
   return done
 }
 
-/** Whether every topic in the filter's key range matches, except those starting with '$' [MQTT-4.7.2-1]. */
-const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
-
 /** Merges the groups' matches, up to the first topic after which some group may have unread ones. */
 function merge(parts: readonly GroupMatches[]): Match[] {
   if (parts.length === 1) return [...must(parts[0], 'there is one').matches]
@@ -187,27 +176,14 @@ function merge(parts: readonly GroupMatches[]): Match[] {
   return end === -1 ? merged : merged.slice(0, end)
 }
 
-/** Up to `count` heads that match. */
-async function matchesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<GroupMatches> {
-  const found: Match[] = []
-  await scanRetained(group.kv, group.keys, TENANT_DEFAULT, query.filter, after, count, (topic, { key, value }) => {
-    const head = decodeHead(value)
-    if (!head.removed && !isExpired(head.dueMs, query.nowMs)) found.push({ group, key, topic, sizeBytes: head.sizeBytes, body: undefined })
-    return found.length < count
+async function matchesIn(group: GroupClient, search: RetainedSearch): Promise<GroupMatches> {
+  const { pairs, isLast } = await group.searchRetained(search)
+  const tenantBytes = Buffer.byteLength(TENANT_DEFAULT)
+  const matches = pairs.map(({ key, value }) => {
+    const body = search.readsBodies ? value : undefined
+    return { group, key, topic: topicOfKey(key, tenantBytes), sizeBytes: body?.length ?? decodeHead(value).sizeBytes, body }
   })
-  return { matches: found, ended: found.length < count }
-}
-
-/** Reads up to `count` bodies under a prefix directly. All of them match, so the heads are not needed. */
-function bodiesIn(group: GroupClient, query: Query, after: string | undefined, count: number): Promise<GroupMatches> {
-  const limit = { count, bytes: READ_BYTES }
-  return group.kv.stableRead(async (kv) => {
-    const found: Match[] = []
-    const ended = await scanSubtree(kv, group.keys, TENANT_DEFAULT, query.filter, after, limit, (topic, { key, value }) => {
-      found.push({ group, key, topic, sizeBytes: value.length, body: value })
-    })
-    return { matches: found, ended }
-  })
+  return { matches, ended: isLast }
 }
 
 /** Up to `countMax` of the matches, and fewer when they are large. */
@@ -238,5 +214,3 @@ async function readMissing(missing: readonly Match[]): Promise<ReadonlyMap<Match
   }
   return read
 }
-
-const isExpired = (expiryMs: number, nowMs: number): boolean => expiryMs !== 0 && expiryMs <= nowMs
