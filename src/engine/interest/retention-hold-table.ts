@@ -8,6 +8,8 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { RetentionHolds } from '../log/maintenance/log-purger.ts'
 
 const NOT_HELD = Number.POSITIVE_INFINITY
+/** Bounds the cached results over all logs. */
+const CACHED_MAX = 65_536
 
 /** The lowest positions that the subscribers of one filter still need. */
 class FilterHolds {
@@ -21,6 +23,7 @@ export class RetentionHoldTable implements RetentionHoldSink, RetentionHolds {
   readonly #filters = new FilterTrie<FilterHolds>()
   readonly #inFlight = new Map<LogId, Position[]>()
   readonly #cache = new Map<LogId, Map<string, Position>>()
+  #misses = 0
   /** Log ends at the time of the snapshot. Holds on later records are unknown. */
   readonly #ends: ReadonlyMap<LogId, Position>
 
@@ -67,6 +70,7 @@ export class RetentionHoldTable implements RetentionHoldSink, RetentionHolds {
     if (from === undefined) {
       from = this.#filters.matching(topic).reduce((lowest, holds) => Math.min(lowest, heldFrom(holds, log)), NOT_HELD)
       cache.set(topic, from)
+      if (++this.#misses % CACHED_MAX === 0) this.#cache.clear()
     }
     return from
   }
