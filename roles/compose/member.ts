@@ -16,6 +16,7 @@ import {
   type AddressBook,
   AdminService,
   ClockSync,
+  type ClockSyncView,
   ClusterClock,
   Controller,
   KV_SERVICE,
@@ -26,6 +27,7 @@ import {
   RemovalWatch,
   Roster,
   RpcAdminClient,
+  SteadyClockSync,
   UsedTokens,
 } from '#meta'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
@@ -103,11 +105,11 @@ export function composeMember(
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
   const controller = composeController(ports, config, service, metadata.group, directory, { self: nodeId, others, server, client })
-  const time = new ClockSync(clock, ports.logger, cluster, { self: nodeId, leader: () => metadata.group.status().leader, others })
+  const time = composeTime(clock, ports, service, cluster, { self: nodeId, leader: () => metadata.group.status().leader, others })
   const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
   const leads = (): boolean => metadata.group.isLeader
   const roster = new Roster(clock, service.tables, { self: nodeId, liveness: controller, members, rolesOf, leads })
-  const clusterDeps = brokerDepsOf(service, controller, roster, cluster, () => others().filter((node) => hasLogs(rolesOf(node))))
+  const clusterDeps = brokerDepsOf(controller, roster, cluster, () => others().filter((node) => hasLogs(rolesOf(node))))
   const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, supportsPartitions: () => service.supportsPartitions }
@@ -137,7 +139,7 @@ export function composeMember(
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
-  const metaUsers = [...trust.late, ...admin.access, directory, time, controller, ...placement.late]
+  const metaUsers = [...trust.late, ...admin.access, directory, ...time, controller, ...placement.late]
   const starting = [placement.routes, metaGroups, service, ...metaUsers, ...messaging.components, roster]
   const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal]
   return [
@@ -162,9 +164,17 @@ function localReplicas({ meta, engine }: Config, { replicas }: RaftHost): Pick<P
   }
 }
 
+/** The timer clock is set from the agreed wall time, so it starts second. */
+const composeTime = (
+  clock: ClusterClock,
+  { logger }: Ports,
+  { duties }: MetaService,
+  links: ClusterLinks,
+  view: ClockSyncView,
+): readonly Component[] => [new ClockSync(clock, logger, links, view), new SteadyClockSync(clock, duties, links, view)]
+
 /** What the broker needs of the cluster. `others` leaves out meta-only nodes, which take no part in messaging. */
 const brokerDepsOf = (
-  { sessionWatch, delayedWatch }: MetaService,
   controller: Controller,
   roster: Roster,
   { server, client, worker, workers }: ClusterLinks,
@@ -172,8 +182,6 @@ const brokerDepsOf = (
 ): ClusterDeps => ({
   liveness: controller,
   roster,
-  sessionWatch,
-  delayedWatch,
   server,
   client,
   others,

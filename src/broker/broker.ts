@@ -92,7 +92,8 @@ export class Broker implements Component {
     // Delayed messages that are already due are authorized against these users and rules.
     await managedSecurity.start()
     await managedSecurity.applyNow()
-    await delayed.start((after, count) => meta.sessions(after, count))
+    await meta.duties.start()
+    await delayed.start()
     await shares.start(identity())
     await this.#operation.start()
   }

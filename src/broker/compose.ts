@@ -140,7 +140,6 @@ export function composeShared(
   const guards = new SchemaGuards(schemas, { refusals, metrics: ports.metrics, shard })
   const messaging = composeMessaging(ports, config, meta, store, {
     sequences: state.producerSequences,
-    delayedWatch: cluster?.delayedWatch,
     shareDeps: cluster,
     settings: () => currentConfig().mqtt,
     logger,

@@ -5,15 +5,12 @@ import type { Logger } from '#base/port/logger'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
-import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
 import type { BrokerIdentity } from '#contract/record/session'
 
 /** The dependencies that a broker has only in a cluster. */
 export interface ClusterDeps {
   readonly liveness: ClusterLiveness
   readonly roster: ClusterRoster
-  readonly sessionWatch: SessionWatch
-  readonly delayedWatch: DelayedWatch
   readonly server: RpcServer
   readonly client: Pick<RpcClient, 'unary' | 'duplex'>
   /** The ids of the other nodes that currently take part in messaging. */

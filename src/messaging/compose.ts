@@ -3,7 +3,6 @@
 import type { Config } from '#base/config/schema'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
-import type { DelayedWatch } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { ShareClient } from '#contract/client/share-client'
 import { CursorSaver } from './consumer/cursor-saver.ts'
@@ -54,8 +53,6 @@ export interface MessagingHost {
   readonly events: ShareEvents
   /** Releases the deduplication sequences of delayed messages. On a single node this is the store itself. */
   readonly sequences: Pick<ShardStore, 'release'>
-  /** Reports delayed messages accepted by any broker; undefined on a single node. */
-  readonly delayedWatch: DelayedWatch | undefined
   readonly settings: () => MessagingSettings
   readonly mayPublishDelayed: DelayedPermission
   readonly guardOf: GuardOf
@@ -73,7 +70,7 @@ export function composeMessaging(
   host: MessagingHost,
 ): Messaging {
   const { clock, random } = ports
-  const { logger, metrics, events, settings, sequences, mayPublishDelayed, delayedWatch, guardOf } = host
+  const { logger, metrics, events, settings, sequences, mayPublishDelayed, guardOf } = host
   const { defaultStorage, defaultModel, retention } = config.engine
   const { enable, storeQos0 } = config.mqttOfflineMessage
   const cluster = { storage: defaultStorage, model: defaultModel, offline: enable, storeQos0 }
@@ -87,7 +84,7 @@ export function composeMessaging(
   const lagTracker = new LagTracker(config.metaAddrs.length > 0)
   const publisher = new Publisher(store, clock, () => router.invalidate(), retainedQuota, lagTracker, metrics.answered, ports.memory)
   const { mqtt } = config
-  const delayed = new DelayedMessages(meta.delayed, publisher, router, sequences, ports, logger, mqtt, mayPublishDelayed, delayedWatch)
+  const delayed = new DelayedMessages(meta, publisher, router, sequences, ports, logger, mqtt, mayPublishDelayed)
   const durableLogs = durableLogsOf(store)
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs }

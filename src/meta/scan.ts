@@ -5,14 +5,20 @@ import { type KeyRange, keyAfter } from './codec/key.ts'
 
 const PAGE_PAIRS = 500
 
-/** Visits the pairs in order until `visit` returns false. Not a consistent view: writes may occur between pages. */
-export async function scanRange(kv: Pick<Kv, 'scan'>, range: KeyRange, visit: (pair: KvPair) => boolean): Promise<void> {
+/** Yields non-empty pages in key order. Not a consistent view: writes may occur between pages. */
+export async function* scanPages(kv: Pick<Kv, 'scan'>, range: KeyRange): AsyncGenerator<readonly KvPair[], void> {
   let gte = range.gte
   for (;;) {
     const page = await kv.scan({ gte, lt: range.lt, limit: PAGE_PAIRS })
-    for (const pair of page) if (!visit(pair)) return
     const last = page.at(-1)
-    if (last === undefined || page.length < PAGE_PAIRS) return
+    if (last === undefined) return
+    yield page
+    if (page.length < PAGE_PAIRS) return
     gte = keyAfter(last.key)
   }
+}
+
+/** Visits the pairs of `scanPages` until `visit` returns false. */
+export async function scanRange(kv: Pick<Kv, 'scan'>, range: KeyRange, visit: (pair: KvPair) => boolean): Promise<void> {
+  for await (const page of scanPages(kv, range)) for (const pair of page) if (!visit(pair)) return
 }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for delayed messages.
+
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { DelayedEntry, DelayedKey } from '#contract/client/delayed-client'
+import type { TimerClock } from '#contract/client/duty-client'
 import { type ApiRoute, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 
 interface DelayedMessages {
@@ -34,7 +36,7 @@ const DELAYED = z
   })
   .meta({ id: 'DelayedMessage' })
 
-export const delayedRoutes = (delayed: DelayedMessages): readonly ApiRoute[] => [
+export const delayedRoutes = (delayed: DelayedMessages, clock: TimerClock): readonly ApiRoute[] => [
   route(
     {
       method: 'get',
@@ -46,7 +48,7 @@ export const delayedRoutes = (delayed: DelayedMessages): readonly ApiRoute[] => 
       reply: pageOf(DELAYED),
     },
     async ({ query: { after, limit } }) => {
-      const data = (await delayed.list(after, limit)).map(shownOf)
+      const data = (await delayed.list(after, limit)).map((entry) => shownOf(entry, clock))
       return { data, meta: { next: data.length < limit ? undefined : data.at(-1)?.id, total: delayed.count } }
     },
   ),
@@ -66,10 +68,10 @@ export const delayedRoutes = (delayed: DelayedMessages): readonly ApiRoute[] => 
   ),
 ]
 
-const shownOf = ({ dueMs, id, topic, clientId, qos, retain, sizeBytes }: DelayedEntry): z.input<typeof DELAYED> => ({
+const shownOf = ({ dueMs, id, topic, clientId, qos, retain, sizeBytes }: DelayedEntry, clock: TimerClock): z.input<typeof DELAYED> => ({
   id: `${dueMs}-${id}`,
   topic,
-  dueAt: formatRfc3339(dueMs),
+  dueAt: formatRfc3339(clock.toWallTime(dueMs)),
   clientId,
   qos,
   retain,

@@ -52,7 +52,7 @@ export function brokerRoutes(
     ...messageRoutes(messages, searches, clock),
     seriesRoute(searches, clock),
     ...retainedRoutes(meta, messages, clock),
-    ...delayedRoutes(delayed),
+    ...delayedRoutes(delayed, meta.duties.clock),
     ...schemaRoutes(shared.schemas, shared.guards, new LoopShare(clock)),
     ...userRoutes(managed, file, ports, () => allClients.anonymousCount()),
     ...ruleRoutes(managed, file),

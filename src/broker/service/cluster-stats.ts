@@ -35,7 +35,7 @@ export class ClusterStats {
     const all = (read: (latency: Latencies) => LatencyCounts): LatencyCounts => sumOf(latencies.answers.map(({ value }) => read(value)))
     const values = answers.map(({ value }) => value)
     const sum = (read: (counts: Counts) => number): number => values.reduce((total, counts) => total + read(counts), 0)
-    // Every node knows all offline sessions and retained messages, so those are not summed.
+    // Every node counts all offline sessions and retained messages, so those are not summed.
     const [own] = values
     return {
       clients: sum(({ clients }) => clients),

@@ -36,7 +36,7 @@ const END_MS = 10_000
 
 export class StoredSessions implements SessionDirectory {
   readonly #tenant: string
-  readonly #meta: Pick<MetaClient, 'sessions' | 'findSession'>
+  readonly #meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>
   readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read'>
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #self: number
@@ -44,7 +44,7 @@ export class StoredSessions implements SessionDirectory {
   constructor(
     tenant: string,
     nodes: ClusterQueries,
-    meta: Pick<MetaClient, 'sessions' | 'findSession'>,
+    meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>,
     store: Pick<ShardStore, 'logs' | 'extent' | 'read'>,
     clients: Clients,
     away: SessionExpiry,
@@ -65,7 +65,7 @@ export class StoredSessions implements SessionDirectory {
       const own = found.filter(({ tenant }) => tenant === this.#tenant)
       const fitting = own.filter((session) => fits(session, filter))
       const remaining = limit - sessions.length
-      sessions.push(...fitting.slice(0, remaining))
+      sessions.push(...fitting.slice(0, remaining).map((session) => this.#inWallTime(session)))
       if (fitting.length > remaining) return { sessions, next: sessions.at(-1)?.clientId }
       if (own.length < count) return { sessions, next: undefined }
       last = own.at(-1)?.clientId ?? last
@@ -78,12 +78,17 @@ export class StoredSessions implements SessionDirectory {
     const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
     if (stored === undefined) return undefined
     const subscriptions = (await this.#liveSubscriptions(stored)) ?? stored.subscriptions
-    return { ...stored, subscriptions, backlog: await this.#backlogOf(stored) }
+    return { ...stored, session: this.#inWallTime(stored.session), subscriptions, backlog: await this.#backlogOf(stored) }
   }
 
   async end(clientId: string): Promise<boolean> {
     const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
     return (await this.#nodes.at(stored?.session.owner?.node ?? this.#self, 'end', [clientId], END_MS)) === true
+  }
+
+  #inWallTime(session: Session): Session {
+    if (session.owner !== undefined) return session
+    return { ...session, disconnectedAtMs: this.#meta.duties.clock.toWallTime(session.disconnectedAtMs) }
   }
 
   /** A non-persistent session's subscriptions are known only to its broker. Undefined if that broker does not respond. */

@@ -4,7 +4,7 @@ import type { WillAuthor } from '../record/session.ts'
 
 /** Keys sort by due time, then by insertion order. */
 export interface DelayedKey {
-  /** When it is to be published, ms since 1970. */
+  /** When it is to be published, on the timer clock. */
   readonly dueMs: number
   /** Never reused. */
   readonly id: number
@@ -48,14 +48,16 @@ export interface DelayedClient {
    * since the client has then resent this message.
    */
   put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey>
+  /** Pending messages in the cluster. May lag as DutyClient does. */
+  count(): number
   /** Pending messages, paged by key. */
   entries(after: DelayedKey | undefined, count: number): Promise<readonly DelayedEntry[]>
   /** In the order of `keys`; undefined for a message that is no longer pending. */
   messages(keys: readonly DelayedKey[]): Promise<readonly (DelayedMessage | undefined)[]>
+  /** In the order of `keys`. */
+  arePending(keys: readonly DelayedKey[]): Promise<readonly boolean[]>
   /** Removes published or cancelled messages. Returns whether each was pending. */
   take(keys: readonly DelayedKey[]): Promise<readonly boolean[]>
-  /** All publishers' receipts. Packet id 0 only marks that state exists for the publisher. */
-  receipts(): Promise<readonly DelayedReceipt[]>
   /** Packet ids of one publisher, whichever broker has stored the messages. */
   receiptsOf(publisher: number): Promise<readonly number[]>
   /** Forgets a receipt after PUBREL. */

@@ -5,6 +5,7 @@
 import type { BrokerIdentity, Cursor, ExpirySeconds, Session, SessionKey, SessionUser, Subscription, Will } from '../record/session.ts'
 import type { CataloguedLog, LogCatalogue, LogCreation } from './cluster/log-catalogue.ts'
 import type { DelayedClient } from './delayed-client.ts'
+import type { DutyClient } from './duty-client.ts'
 import type { ExclusiveClient } from './exclusive-client.ts'
 
 export interface OpenSessionRequest extends SessionKey {
@@ -115,6 +116,7 @@ export interface RetainedWrite {
 
 export interface MetaClient {
   readonly delayed: DelayedClient
+  readonly duties: DutyClient
   readonly exclusive: ExclusiveClient
   /** Registers a new incarnation of the node, with a higher boot epoch. */
   registerNode(node: number, nowMs: number): Promise<BrokerIdentity>
@@ -139,15 +141,14 @@ export interface MetaClient {
   saveCursors(
     saves: readonly { readonly uid: number; readonly epoch: number; readonly cursors: readonly Cursor[] }[],
   ): Promise<readonly number[]>
+  /** A session without its subscriptions and cursors, which is much cheaper to read. */
+  sessionRecord(key: SessionKey): Promise<Session | undefined>
   findSession(key: SessionKey): Promise<StoredSession | undefined>
-  /**
-   * Pages through sessions with shared subscriptions, returning only those subscriptions. Empty only at the end. A full scan, meant
-   * for startup.
-   */
+  /** Pages through sessions with shared subscriptions, returning only those subscriptions. Empty only at the end. */
   sharedMembers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]>
   /** Pages through sessions with their subscriptions and cursors. Empty only at the end. A full scan, meant for reclaiming disk space. */
   subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]>
-  /** All sessions, and shared groups under SHARE_TENANT, in pages by key; for start-up and expiry. */
+  /** All sessions, and shared groups under SHARE_TENANT, in pages by key. */
   sessions(after: SessionKey | undefined, count: number): Promise<readonly Session[]>
   /** Stores retained values, in order. */
   retain(writes: readonly RetainedWrite[]): Promise<void>

@@ -80,7 +80,7 @@ export interface Session extends SessionKey {
   /** The broker that holds the connection; undefined while offline. */
   readonly owner: BrokerIdentity | undefined
   readonly expirySeconds: ExpirySeconds
-  /** In ms since 1970; 0 while connected. */
+  /** On the timer clock; 0 while connected. */
   readonly disconnectedAtMs: number
   /** Published unless the client disconnects normally. */
   readonly will: Will | undefined

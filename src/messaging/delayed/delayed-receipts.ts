@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Deduplication state of delayed publishers: unreleased QoS 2 packet ids, and the messages being appended under their sequences. The
-// packet ids are stored in the meta service and cached here, so that sessions without any need no lookup.
-import { PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
-import type { DelayedClient, DelayedReceipt } from '#contract/client/delayed-client'
-import type { SessionKey } from '#contract/record/session'
+// packet ids are stored in the meta service.
 
-/** Pages through all sessions in key order. */
-export type SessionPages = (after: SessionKey | undefined, count: number) => Promise<readonly (SessionKey & { readonly uid: number })[]>
+import { PeriodicTask } from '#base/async/periodic-task'
+import { slicesOf } from '#base/collection/slices'
+import { ignoreFailure, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { DelayedClient, DelayedKey } from '#contract/client/delayed-client'
 
 interface BlockedForget {
   readonly publishers: readonly number[]
@@ -15,68 +15,45 @@ interface BlockedForget {
   readonly fail: (error: PlatformError) => void
 }
 
-const PAGE = 1_000
+const RECENT_MAX = 10_000
+const REVIEW_INTERVAL_MS = 1_000
+const REVIEW_MESSAGES = 256
 
 export class DelayedReceipts {
-  readonly #meta: Pick<DelayedClient, 'receipts' | 'receiptsOf' | 'release' | 'forget'>
-  /** By publisher. An empty set remains, because the meta service keeps state for a publisher until `forget`. */
-  readonly #packetIds = new Map<number, Set<number>>()
+  readonly #meta: Pick<DelayedClient, 'arePending' | 'forget'>
+  readonly #reviews: PeriodicTask
+  /** Publishers known to have receipts, which are deleted when their sessions end here. The meta service collects those of others. */
+  readonly #recent = new Set<number>()
   /** By publisher: ids of messages that may be appended but not yet removed from the meta service. */
   readonly #publishing = new Map<number, Set<number>>()
-  /** The publishers of these messages, by id. */
-  readonly #publishers = new Map<number, number>()
+  /** These messages, by id. */
+  readonly #messages = new Map<number, DelayedKey & { readonly publisher: number }>()
   /** Calls of `forget` that are blocked by such messages. */
   #blocked: BlockedForget[] = []
   readonly #inFlight = new Set<{ readonly publishers: readonly number[]; readonly ended: Promise<void> }>()
 
-  constructor(meta: Pick<DelayedClient, 'receipts' | 'receiptsOf' | 'release' | 'forget'>) {
+  constructor(meta: Pick<DelayedClient, 'arePending' | 'forget'>, clock: Clock) {
     this.#meta = meta
+    this.#reviews = new PeriodicTask(clock, REVIEW_INTERVAL_MS, () => this.#review().catch(ignoreFailure))
   }
 
-  /** Loads the stored receipts and deletes those of ended sessions, which a crash can leave behind. */
-  async load(sessions: SessionPages): Promise<void> {
-    const receipts = await this.#meta.receipts()
-    if (receipts.length === 0) return
-    for (const receipt of receipts) this.add(receipt)
-    const ended = new Set(this.#packetIds.keys())
-    let after: SessionKey | undefined
-    for (;;) {
-      const page = await sessions(after, PAGE)
-      for (const { uid } of page) ended.delete(uid)
-      if (page.length < PAGE) break
-      after = page[page.length - 1]
-    }
-    await this.forget([...ended])
+  start(): void {
+    this.#reviews.start()
   }
 
   /** Rejects blocked calls of `forget`. */
   stop(): void {
+    this.#reviews.stop()
     const waiting = this.#blocked
     this.#blocked = []
     for (const { fail } of waiting)
       fail(new PlatformError(ERROR_CODES.stopping, 'the node is stopping before its delayed messages are published'))
   }
 
-  add({ publisher, packetId }: DelayedReceipt): void {
-    const known = this.#packetIds.get(publisher) ?? new Set()
-    this.#packetIds.set(publisher, known)
-    if (packetId > 0) known.add(packetId)
-  }
-
-  of(publisher: number): readonly number[] {
-    return [...(this.#packetIds.get(publisher) ?? [])]
-  }
-
-  /** Like `of`, but includes packet ids stored by other brokers. */
-  async ofAll(publisher: number): Promise<readonly number[]> {
-    const packetIds = await this.#meta.receiptsOf(publisher)
-    for (const packetId of packetIds) this.add({ publisher, packetId })
-    return packetIds
-  }
-
-  async release(receipt: DelayedReceipt): Promise<void> {
-    await this.#meta.release(receipt)
-    this.#packetIds.get(receipt.publisher)?.delete(receipt.packetId)
+  /** Notes that the meta service has receipts of the publisher. */
+  add(publisher: number): void {
+    if (this.#recent.size === RECENT_MAX) this.#recent.clear()
+    this.#recent.add(publisher)
   }
 
   /**
@@ -98,10 +75,10 @@ export class DelayedReceipts {
   }
 
   async #forgetPacketIds(publishers: readonly number[]): Promise<void> {
-    const known = publishers.filter((publisher) => this.#packetIds.has(publisher))
+    const known = publishers.filter((publisher) => this.#recent.has(publisher))
     if (known.length === 0) return
     await this.#meta.forget(known)
-    for (const publisher of known) this.#packetIds.delete(publisher)
+    for (const publisher of known) this.#recent.delete(publisher)
   }
 
   /** A running `forget` of any of these publishers. Await it before publishing their messages, or it would delete the new sequence too. */
@@ -111,18 +88,26 @@ export class DelayedReceipts {
   }
 
   /** Marks a message as being published. Idempotent. */
-  begin(publisher: number, id: number): void {
-    this.#publishers.set(id, publisher)
+  begin(publisher: number, { dueMs, id }: DelayedKey): void {
+    this.#messages.set(id, { dueMs, id, publisher })
     const publishing = this.#publishing.get(publisher)
     if (publishing === undefined) this.#publishing.set(publisher, new Set([id]))
     else publishing.add(id)
   }
 
+  /** Finishes the messages that another node, or an attempt with an unknown outcome, has removed. */
+  async #review(): Promise<void> {
+    for (const keys of slicesOf([...this.#messages.values()], REVIEW_MESSAGES)) {
+      const pending = await this.#meta.arePending(keys)
+      for (const [at, { id }] of keys.entries()) if (pending[at] === false) this.finish(id)
+    }
+  }
+
   /** Marks a message as removed from the meta service, by any node. Ignores unknown ids. */
   finish(id: number): void {
-    const publisher = this.#publishers.get(id)
+    const publisher = this.#messages.get(id)?.publisher
     if (publisher === undefined) return
-    this.#publishers.delete(id)
+    this.#messages.delete(id)
     const publishing = this.#publishing.get(publisher)
     publishing?.delete(id)
     if (publishing !== undefined && publishing.size > 0) return

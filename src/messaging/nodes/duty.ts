@@ -1,91 +1,76 @@
 // SPDX-License-Identifier: Apache-2.0
-// Due work runs on the node that has the duties of its data group, after a read barrier. Other nodes set the work aside in case the duties fail over to them.
+// Runs passes over stored work, one at a time: whenever the work has changed, and when its next item is due. Only that time is in memory.
 import { isPlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
-import type { StateWatch } from '#contract/client/cluster/state-watch'
+import type { TimerClock } from '#contract/client/duty-client'
 
-/** Interval at which the assignment is checked. */
-const CHECK_INTERVAL_MS = 1_000
-/** Deferred items per group before finished ones are pruned. */
-const PRUNE_THRESHOLD = 1_000
+/** Interval at which the version is compared, which needs no I/O. */
+const CHECK_INTERVAL_MS = 250
+const RETRY_MS = 1_000
+const PASS_INTERVAL_MS_MAX = 30_000
 
-/** The component whose work is scheduled. */
-export interface DutyOwner<Item> {
-  /** Whether the item is still pending. */
-  isLive(item: Item): boolean
-  /** Returns deferred items once this node has the group's duties. */
-  resume(items: readonly Item[]): void
+export interface DutyWork {
+  /** Changes whenever the work does. Empty while this node has none. */
+  version(): string
+  /** Handles what is due, and returns the time of the next pass. A pass that rejects with a PlatformError is repeated. */
+  pass(nowMs: number): Promise<number>
 }
 
-export class Duty<Item> {
-  readonly #watch: Pick<StateWatch<never, never>, 'hasDuties' | 'upToDate'>
+export class Duty {
   readonly #clock: Clock
-  readonly #owner: DutyOwner<Item>
-  readonly #deferred = new Map<number, { items: Item[]; dropAt: number }>()
-  /** The read barrier in flight for each group. */
-  readonly #checks = new Map<number, Promise<boolean>>()
+  readonly #time: TimerClock
+  readonly #work: DutyWork
+  #version = ''
+  #nextMs = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
+  #checking: Promise<void> | undefined
   #isStopped = false
 
-  constructor(watch: Pick<StateWatch<never, never>, 'hasDuties' | 'upToDate'>, clock: Clock, owner: DutyOwner<Item>) {
-    this.#watch = watch
+  constructor(clock: Clock, time: TimerClock, work: DutyWork) {
     this.#clock = clock
-    this.#owner = owner
+    this.#time = time
+    this.#work = work
   }
 
-  stop(): void {
+  /** Resolves after the first pass. */
+  start(): Promise<void> {
+    this.#checking = this.#check()
+    return this.#checking
+  }
+
+  async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
+    await this.#checking
   }
 
-  /** Whether this node should process the item now. Otherwise the item is deferred until `resume`. */
-  async shouldRun(group: number, item: Item): Promise<boolean> {
-    if (this.#watch.hasDuties(group) && (await this.#check(group))) return true
-    this.#defer(group, item)
-    return false
+  /** Requests another pass even if nothing changes. */
+  retryLater(): void {
+    this.#nextMs = Math.min(this.#nextMs, this.#time.now() + RETRY_MS)
   }
 
-  /** Concurrent callers share one read barrier. */
-  #check(group: number): Promise<boolean> {
-    let check = this.#checks.get(group)
-    if (check === undefined) {
-      check = this.#isUpToDate(group).finally(() => this.#checks.delete(group))
-      this.#checks.set(group, check)
+  async #check(): Promise<void> {
+    const version = this.#work.version()
+    const nowMs = this.#time.now()
+    if (version !== this.#version || nowMs >= this.#nextMs) {
+      this.#version = version
+      this.#nextMs = Number.POSITIVE_INFINITY
+      if (version !== '') await this.#pass(nowMs)
     }
-    return check
+    if (this.#isStopped) return
+    const waitMs = Math.min(Math.max(this.#nextMs - this.#time.now(), 0), CHECK_INTERVAL_MS)
+    this.#timer = this.#clock.after(waitMs, () => void this.start())
   }
 
-  async #isUpToDate(group: number): Promise<boolean> {
+  async #pass(nowMs: number): Promise<void> {
     try {
-      await this.#watch.upToDate(group)
-      return this.#watch.hasDuties(group)
+      // The duties may have left and returned during the pass, unnoticed by the version.
+      const nextMs = Math.min(await this.#work.pass(nowMs), nowMs + PASS_INTERVAL_MS_MAX)
+      this.#nextMs = Math.min(this.#nextMs, nextMs)
+      if (this.#work.version() !== this.#version) this.retryLater()
     } catch (error) {
       if (!isPlatformError(error)) throw error
-      return false
+      this.retryLater()
     }
-  }
-
-  #defer(group: number, item: Item): void {
-    let deferred = this.#deferred.get(group)
-    if (deferred === undefined) {
-      deferred = { items: [], dropAt: PRUNE_THRESHOLD }
-      this.#deferred.set(group, deferred)
-    }
-    if (deferred.items.length >= deferred.dropAt) {
-      deferred.items = deferred.items.filter((one) => this.#owner.isLive(one))
-      deferred.dropAt = PRUNE_THRESHOLD + 2 * deferred.items.length
-    }
-    deferred.items.push(item)
-    if (!this.#isStopped) this.#timer ??= this.#clock.after(CHECK_INTERVAL_MS, this.#resumeDeferred)
-  }
-
-  readonly #resumeDeferred = (): void => {
-    this.#timer = undefined
-    for (const [group, { items }] of this.#deferred) {
-      if (!this.#watch.hasDuties(group)) continue
-      this.#deferred.delete(group)
-      this.#owner.resume(items)
-    }
-    if (this.#deferred.size > 0 && !this.#isStopped) this.#timer = this.#clock.after(CHECK_INTERVAL_MS, this.#resumeDeferred)
   }
 }

@@ -194,6 +194,9 @@ export class ShareGroups implements ShareRegistry {
   left(uid: number, clientId: string, groups: ReadonlySet<ShareGroup>): void {
     if (groups.size === 0) return
     const member: OfflineMember = { clientId, groups, timer: undefined }
+    // A clean start on another node may have ended the client's earlier session, whose notice is still to come.
+    const earlier = this.#offlineUids.get(clientId)
+    if (earlier !== undefined && earlier < uid) this.ended([earlier])
     this.#offline.set(uid, member)
     this.#offlineUids.set(clientId, uid)
     const afterMs = this.#settings().sharedRedeliveryAfter
@@ -230,6 +233,11 @@ export class ShareGroups implements ShareRegistry {
   /** The client id of an offline member. */
   offlineClientId(uid: number): string | undefined {
     return this.#offline.get(uid)?.clientId
+  }
+
+  /** The client ids of the offline members, by session uid. */
+  get offlineMembers(): ReadonlyMap<number, { readonly clientId: string }> {
+    return this.#offline
   }
 
   /** The session uid of an offline member. */

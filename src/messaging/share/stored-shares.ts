@@ -44,11 +44,13 @@ export async function readStoredShares(meta: Pick<MetaClient, 'sessions' | 'shar
   })
 }
 
-async function readRecords(meta: Pick<MetaClient, 'sessions'>): Promise<ReadonlyMap<string, Session>> {
+/** The groups' records by name. */
+export async function readRecords(meta: Pick<MetaClient, 'sessions'>): Promise<ReadonlyMap<string, Session>> {
   const records = new Map<string, Session>()
   let after: SessionKey | undefined = { tenant: SHARE_TENANT, clientId: '' }
-  while (after?.tenant === SHARE_TENANT) {
-    const page: readonly Session[] = await meta.sessions(after, PAGE)
+  // Client sessions follow the records, so the pages start small.
+  for (let count = 1; after?.tenant === SHARE_TENANT; count = Math.min(count * 10, PAGE)) {
+    const page: readonly Session[] = await meta.sessions(after, count)
     for (const session of page) if (session.tenant === SHARE_TENANT) records.set(session.clientId, session)
     after = page.at(-1)
   }

@@ -33,7 +33,7 @@ export const META_RANGE: KvRange = { gte: Buffer.from([LAYER]), lt: Buffer.from(
 export const GROUP_PREFIX_BYTES = 5
 const PREFIX_BYTES = 6
 
-/** Numbers are part of the format: append only. */
+/** Numbers are part of the format: append only. Those from 0x80 belong to `index-codec.ts`. */
 const TABLE = {
   applied: 1,
   barrier: 2,
@@ -337,17 +337,23 @@ export function sessionKeyOf(key: Buffer): SessionKey {
   return { tenant: key.toString('utf8', PREFIX_BYTES, end), clientId: key.toString('utf8', end + 1) }
 }
 
-/** The session of a subscription's key; undefined unless its filter begins with `prefix`. */
-export function subscriberOf(key: Buffer, prefix: Buffer): SessionKey | undefined {
-  const tenantEnd = key.indexOf(0, PREFIX_BYTES)
-  const clientEnd = key.indexOf(0, tenantEnd + 1)
-  const filterStart = clientEnd + 1
-  const hasPrefix =
-    key.length >= filterStart + prefix.length && key.compare(prefix, 0, prefix.length, filterStart, filterStart + prefix.length) === 0
-  return hasPrefix
-    ? { tenant: key.toString('utf8', PREFIX_BYTES, tenantEnd), clientId: key.toString('utf8', tenantEnd + 1, clientEnd) }
-    : undefined
+const filterStartOf = (subscription: Buffer): number => subscription.indexOf(0, subscription.indexOf(0, PREFIX_BYTES) + 1) + 1
+
+/** The session of a subscription's key. */
+export const subscriberOf = (key: Buffer): SessionKey => sessionKeyOf(key.subarray(0, filterStartOf(key) - 1))
+
+const SHARE_PREFIX = '$share/'
+
+export function isSharedSubscription(key: Buffer): boolean {
+  const start = filterStartOf(key)
+  return key.toString('latin1', start, start + SHARE_PREFIX.length) === SHARE_PREFIX
 }
+
+const INDEXED = ['session', 'subscription', 'delayedHead', 'delayedCounter'] as const
+
+/** The table of a key, if the index of a data group depends on it. */
+export const indexedTableOf = (key: Buffer): (typeof INDEXED)[number] | undefined =>
+  INDEXED.find((name) => TABLE[name] === key[PREFIX_BYTES - 1])
 
 /** The topic of a retained head or body. */
 export const topicOfKey = (key: Buffer, tenantBytes: number): string =>

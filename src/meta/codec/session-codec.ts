@@ -86,9 +86,6 @@ export function decodeSession(bytes: Buffer): StoredSession {
 const versionOf = ([version]: Buffer): number =>
   version === SESSION_PENDING_WILL_VERSION || version === SESSION_USER_VERSION ? version : SESSION_VERSION
 
-/** Decodes only the uid, for scans over all sessions. */
-export const uidOfSession = (bytes: Buffer): number => new FieldReader(bytes, versionOf(bytes), 'a stored session').uint64()
-
 export function sessionOf(key: SessionKey, stored: StoredSession): Session {
   const { uid, epoch, owner, expirySeconds, disconnectedAtMs, user, owed } = stored
   const will = stored.will === undefined ? undefined : decodeWill(stored.will)
@@ -207,3 +204,6 @@ export function decodeSubscription(bytes: Buffer, before?: Subscription): Subscr
 /** Derives a uid from a session's first epoch. Each group has its own residue modulo `groupCount`, so uids are unique cluster-wide. */
 export const uidOfFirstEpoch = (firstEpoch: number, ordinal: number, groupCount: number): number =>
   (firstEpoch - 1) * groupCount + ordinal + 1
+
+/** Ordinal of the data group that assigned the uid. */
+export const ordinalOfUid = (uid: number, groupCount: number): number => (uid - 1) % groupCount

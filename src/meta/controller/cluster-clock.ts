@@ -34,6 +34,10 @@ export class ClusterClock implements Clock {
     return Math.abs(aheadMs) > SKEW_MS_MAX ? aheadMs : 0
   }
 
+  get isAgreed(): boolean {
+    return this.#agreement !== undefined
+  }
+
   /** Records the cluster's current agreed time. */
   agree(timeMs: number): void {
     this.#agreement = { timeMs, atMs: this.#machine.monotonic() }

@@ -9,21 +9,39 @@ import { decodeDelayedBody, decodeDelayedHead } from '../codec/delayed-codec.ts'
 import { checkName, compareSuffix, delayedKeyOf, EPOCH_ITEM, keyAfter, rangeOf, receiptOf } from '../codec/key.ts'
 import { forgetDelayed, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed } from '../command/delayed-command.ts'
 import { scanRange } from '../scan.ts'
+import type { IndexedGroup } from './duty/indexed-group.ts'
 import type { GroupClient } from './group-client.ts'
 import type { VersionGate } from './member/version-gate.ts'
-import type { WatchedTable } from './state-watch-service.ts'
 
 export class DelayedService implements DelayedClient {
   readonly #groups: readonly GroupClient[]
-
+  readonly #indexes: readonly IndexedGroup[]
   readonly #gate: Pick<VersionGate, 'refusal'>
+  /** By ordinal: how many messages each group has ever stored, judging by the ids that it returned to this node. */
+  readonly #totals: number[] = []
 
-  constructor(groups: readonly GroupClient[], gate: Pick<VersionGate, 'refusal'>) {
-    this.#groups = groups
+  constructor(groups: readonly IndexedGroup[], gate: Pick<VersionGate, 'refusal'>) {
+    this.#groups = groups.map(({ client }) => client)
+    this.#indexes = groups
     this.#gate = gate
   }
 
+  /** Includes messages that are newer than a polled summary, so that a burst cannot exceed the limit. */
+  count(): number {
+    return this.#indexes.reduce(
+      (count, { summary }, ordinal) => count + summary.delayed.count + Math.max(0, (this.#totals[ordinal] ?? 0) - summary.delayedTotal),
+      0,
+    )
+  }
+
   async put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey> {
+    const key = await this.#put(message, dueMs, packetId, epoch)
+    const ordinal = ordinalOfDelayed(key, this.#groups.length)
+    this.#totals[ordinal] = Math.max(this.#totals[ordinal] ?? 0, Math.ceil(key.id / this.#groups.length))
+    return key
+  }
+
+  async #put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey> {
     checkName(message.topic, 'topic')
     const group = this.#groupOfPublisher(message.publisher)
     const once = packetId === undefined || epoch === 0 ? undefined : putDelayedOnce(message, dueMs, packetId, epoch)
@@ -37,7 +55,7 @@ export class DelayedService implements DelayedClient {
   async entries(after: DelayedKey | undefined, count: number): Promise<readonly DelayedEntry[]> {
     const pages = await Promise.all(this.#groups.map((group) => page(group, after, count)))
     const merged = pages.flat().sort((a, b) => compareSuffix(a.key, b.key))
-    return merged.slice(0, count).map(({ key, value }) => ({ ...delayedKeyOf(key), ...decodeDelayedHead(value) }))
+    return merged.slice(0, count).map(delayedEntryOf)
   }
 
   async messages(keys: readonly DelayedKey[]): Promise<readonly (DelayedMessage | undefined)[]> {
@@ -55,27 +73,30 @@ export class DelayedService implements DelayedClient {
     return keys.map(({ id }) => found.get(id))
   }
 
-  async take(keys: readonly DelayedKey[]): Promise<readonly boolean[]> {
-    const taken = new Set<number>()
-    await Promise.all(
-      this.#byGroup(keys).map(async ([group, part]) => {
-        const replies = await group.submit(takeDelayed(part))
-        for (const [at, { id }] of part.entries()) if (replies[at] === true) taken.add(id)
-      }),
-    )
-    return keys.map(({ id }) => taken.has(id))
+  arePending(keys: readonly DelayedKey[]): Promise<readonly boolean[]> {
+    return this.#askGroups(keys, async (group, part) => {
+      await group.barrier()
+      return (await group.kv.getMany(part.map((key) => group.keys.delayedHead(key)))).map((head) => head !== undefined)
+    })
   }
 
-  async receipts(): Promise<readonly DelayedReceipt[]> {
-    const receipts: DelayedReceipt[] = []
-    for (const group of this.#groups) {
-      await group.barrier()
-      await scanRange(group.kv, group.keys.delayedReceipts(), ({ key }) => {
-        receipts.push(receiptOf(key))
-        return true
-      })
-    }
-    return receipts
+  take(keys: readonly DelayedKey[]): Promise<readonly boolean[]> {
+    return this.#askGroups(keys, (group, part) => group.submit(takeDelayed(part)))
+  }
+
+  /** Returns the groups' answers in the order of `keys`. */
+  async #askGroups(
+    keys: readonly DelayedKey[],
+    ask: (group: GroupClient, part: readonly DelayedKey[]) => Promise<readonly boolean[]>,
+  ): Promise<readonly boolean[]> {
+    const confirmed = new Set<number>()
+    await Promise.all(
+      this.#byGroup(keys).map(async ([group, part]) => {
+        const replies = await ask(group, part)
+        for (const [at, { id }] of part.entries()) if (replies[at] === true) confirmed.add(id)
+      }),
+    )
+    return keys.map(({ id }) => confirmed.has(id))
   }
 
   async receiptsOf(publisher: number): Promise<readonly number[]> {
@@ -126,11 +147,4 @@ async function page(group: GroupClient, after: DelayedKey | undefined, count: nu
 /** Ordinal of the data group that assigned the id. */
 const ordinalOfDelayed = ({ id }: DelayedKey, groups: number): number => (id - 1) % groups
 
-/** For `StateWatchService`. */
-export const delayedTable = (groups: number): WatchedTable<DelayedKey, DelayedEntry> => ({
-  rows: (keys) => keys.delayedHeads(),
-  row: (keys, key) => keys.delayedHead(key),
-  keyOf: delayedKeyOf,
-  decode: (key, value) => ({ ...key, ...decodeDelayedHead(value) }),
-  ordinalOf: (key) => ordinalOfDelayed(key, groups),
-})
+export const delayedEntryOf = ({ key, value }: KvPair): DelayedEntry => ({ ...delayedKeyOf(key), ...decodeDelayedHead(value) })

@@ -9,7 +9,6 @@ import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
-import type { DelayedWatch, SessionWatch } from '#contract/client/cluster/state-watch'
 import type { KvClient, KvShards } from '#contract/client/kv-client'
 import type {
   CloseSessionRequest,
@@ -39,7 +38,10 @@ import {
   type ProgramVersion,
   THIS_PROGRAM,
 } from '../program-version.ts'
-import { DelayedService, delayedTable } from './delayed-service.ts'
+import { DelayedService } from './delayed-service.ts'
+import { DutyService } from './duty/duty-service.ts'
+import { IndexedGroup } from './duty/indexed-group.ts'
+import { Leftovers } from './duty/leftovers.ts'
 import { ExclusiveService } from './exclusive-service.ts'
 import type { GroupAccess } from './group/group-access.ts'
 import type { LocalGroup } from './group/local-group.ts'
@@ -53,8 +55,7 @@ import { MemberService } from './member/member-service.ts'
 import { NodeService } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
 import { RetainedService } from './retained/retained-service.ts'
-import { SessionService, sessionTable } from './session-service.ts'
-import { StateWatchService } from './state-watch-service.ts'
+import { SessionService } from './session-service.ts'
 import { TopicSettingsService } from './topic-settings-service.ts'
 
 /**
@@ -90,9 +91,7 @@ export class MetaService implements MetaClient, Component {
   readonly tables: KvTables
   readonly kvShards: KvShards
   readonly members: MemberService
-  /** Used by brokers in a cluster. Requires the data groups' signals. */
-  readonly sessionWatch: SessionWatch
-  readonly delayedWatch: DelayedWatch
+  readonly duties: DutyService
   /** Used by engines in a cluster. */
   readonly logDirectory: LogDirectory
   readonly #ports: MetaPorts
@@ -104,6 +103,7 @@ export class MetaService implements MetaClient, Component {
   readonly #groups: readonly GroupClient[]
   readonly #leaderTimeout = new LeaderTimeout()
   readonly #sessions: SessionService
+  readonly #leftovers: Leftovers
   readonly #retained: RetainedService
   readonly #watches: readonly { stop(): void }[]
   #state: 'new' | 'started' | 'stopping' = 'new'
@@ -136,13 +136,12 @@ export class MetaService implements MetaClient, Component {
     this.logDirectory = logDirectory
     this.#sessions = new SessionService(data, offset, this.#logger, gate, share)
     this.#retained = new RetainedService(data, share)
-    this.delayed = new DelayedService(data, gate)
     const hasDuties = groups.hasDuties ?? ((ordinal: number) => data[ordinal]?.leads === true)
-    const sessionWatch = new StateWatchService(data, sessionTable(data.length), hasDuties, ports.crash)
-    const delayedWatch = new StateWatchService(data, delayedTable(data.length), hasDuties, ports.crash)
-    this.sessionWatch = sessionWatch
-    this.delayedWatch = delayedWatch
-    this.#watches = [sessionWatch, delayedWatch, logDirectory]
+    const indexed = data.map((group, ordinal) => new IndexedGroup(group, () => hasDuties(ordinal)))
+    this.delayed = new DelayedService(indexed, gate)
+    this.duties = new DutyService(indexed, ports.clock, this.tables, () => metadata.leads)
+    this.#leftovers = new Leftovers(indexed, offset)
+    this.#watches = [this.duties, logDirectory]
     this.exclusive = new ExclusiveService(data, (keys) => this.#sessions.liveUids(keys))
     ports.metrics.gauge('robustmq_meta_retained_messages', 'Retained messages, including expired ones that are not deleted yet.', () =>
       this.#retained.count(),
@@ -259,6 +258,10 @@ export class MetaService implements MetaClient, Component {
     return this.#sessions.subscribers(after, count)
   }
 
+  sessionRecord(key: SessionKey): Promise<Session | undefined> {
+    return this.#sessions.record(key)
+  }
+
   findSession(key: SessionKey): Promise<StoredSession | undefined> {
     return this.#sessions.find(key)
   }
@@ -315,15 +318,16 @@ export class MetaService implements MetaClient, Component {
     })
   }
 
-  async #collectCursors(): Promise<void> {
-    const cursors = await this.#sessions.collectCursors()
+  /** Covers only one page per group during start-up, which must not grow with the number of sessions. */
+  async #collectLeftovers(): Promise<void> {
+    const cursors = await this.#leftovers.collect(() => this.#state !== 'started')
     if (cursors > 0) this.#logger.log('info', 'removed the cursors of sessions that had ended', { sessions: cursors })
   }
 
   /** Losing leadership here must not fail start-up: the next leader collects instead. */
   async #collectFirst(): Promise<void> {
     try {
-      await this.#collectCursors()
+      await this.#collectLeftovers()
     } catch (error) {
       if (!isPlatformError(error) || !LEADERSHIP_LOST.includes(error.code)) throw error
       this.#logger.log('warn', 'cannot delete the cursors of ended sessions until the next collection', { reason: error.message })
@@ -333,7 +337,7 @@ export class MetaService implements MetaClient, Component {
   /** Collects garbage in the groups that this node leads. */
   async #collect(): Promise<void> {
     try {
-      await this.#collectCursors()
+      await this.#collectLeftovers()
       await this.#retained.collect(this.#ports.clock.realtime(), () => this.#state === 'stopping')
       await this.exclusive.collect(() => this.#state === 'stopping')
     } catch (error) {

@@ -20,7 +20,7 @@ import type {
 import type { BrokerIdentity, Cursor, Session, SessionKey, Subscription, Will } from '#contract/record/session'
 import { decodeCount } from '../codec/count-codec.ts'
 import { decodeCursor } from '../codec/cursor-codec.ts'
-import { checkName, compareSuffix, keyAfter, placementBytes, rangeOf, sessionKeyOf, uidOfHolder } from '../codec/key.ts'
+import { checkName, compareSuffix, keyAfter, placementBytes, rangeOf, sessionKeyOf } from '../codec/key.ts'
 import {
   decodeSession,
   decodeSubscription,
@@ -29,7 +29,6 @@ import {
   type StoredSession as SessionRecord,
   sessionOf,
   uidOfFirstEpoch,
-  uidOfSession,
 } from '../codec/session-codec.ts'
 import type { Command } from '../command/command.ts'
 import { type CursorSave, claimCursors, forgetCursors, saveCursors } from '../command/cursor-command.ts'
@@ -37,8 +36,8 @@ import * as command from '../command/session-command.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
 import type { VersionGate } from './member/version-gate.ts'
-import type { WatchedTable } from './state-watch-service.ts'
-import { readSession, readSharedMembers } from './stored-sessions.ts'
+import { SessionLookups } from './session-lookups.ts'
+import { allSubscriptions, readSession, readSubscribers, sharedSubscriptions } from './stored-sessions.ts'
 
 /** Bounds the size of a command that saves or deletes cursors. */
 const COMMAND_SESSIONS_MAX = 256
@@ -57,8 +56,7 @@ export class SessionService {
   readonly #logger: Logger
   readonly #share: LoopShare
   readonly #gate: Pick<VersionGate, 'refusal'>
-  /** Offset groups whose orphaned cursors were collected during this leadership. Only a crash leaves new ones. */
-  readonly #collected = new Set<GroupClient>()
+  readonly #lookups: ReadonlyMap<GroupClient, SessionLookups>
 
   /** The highest epoch returned to this node by each group. */
   readonly #lastEpochs = new Map<GroupClient, number>()
@@ -74,6 +72,7 @@ export class SessionService {
     this.#gate = gate
     this.#data = data
     this.#offset = offset
+    this.#lookups = new Map(data.map((group) => [group, new SessionLookups(group)]))
     this.#logger = logger
   }
 
@@ -224,49 +223,23 @@ export class SessionService {
   }
 
   sharedMembers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
-    return readSharedMembers(this.#data, (uid) => this.#offsetGroupOf(uid), after, count)
+    return readSubscribers(this.#data, (uid) => this.#offsetGroupOf(uid), after, count, sharedSubscriptions)
   }
 
   subscribers(after: SessionKey | undefined, count: number): Promise<readonly StoredSession[]> {
-    return readSharedMembers(this.#data, (uid) => this.#offsetGroupOf(uid), after, count, Buffer.alloc(0))
+    return readSubscribers(this.#data, (uid) => this.#offsetGroupOf(uid), after, count, allSubscriptions)
   }
 
-  /**
-   * Deletes cursors orphaned by a crash between ending a session and deleting its cursors, and returns the number of sessions. Runs
-   * once per leadership of an offset group. Cursors are scanned before sessions, so a live session's cursors never look orphaned.
-   */
-  async collectCursors(): Promise<number> {
-    const uids = new Set<number>()
-    for (const group of this.#collected) if (!group.leads) this.#collected.delete(group)
-    const uncollected = this.#offset.filter((group) => group.leads && !this.#collected.has(group))
-    for (const group of uncollected) {
-      await group.barrier()
-      await scanRange(group.kv, group.keys.cursorHolders(), ({ key }) => {
-        uids.add(uidOfHolder(key))
-        return true
-      })
-    }
-    for (const group of uids.size === 0 ? [] : this.#data) {
-      await group.barrier()
-      await scanRange(group.kv, group.keys.sessions(), ({ value }) => {
-        uids.delete(uidOfSession(value))
-        return uids.size > 0
-      })
-    }
-    for (const [group, part] of this.#byOffsetGroup([...uids], (uid) => uid)) await group.submit(forgetCursors(part))
-    for (const group of uncollected) this.#collected.add(group)
-    return uids.size
+  async record(key: SessionKey): Promise<Session | undefined> {
+    const session = await must(this.#lookups.get(this.#groupOf(key)), 'every data group has lookups').find(key)
+    // Thousands of lookups may finish together.
+    await this.#share.enter()
+    return session
   }
 
   /** Looks up each session's uid; undefined if the session has ended or does not exist. */
   async liveUids(keys: readonly SessionKey[]): Promise<readonly (number | undefined)[]> {
-    const groups = keys.map((key) => this.#groupOf(key))
-    await Promise.all([...new Set(groups)].map((group) => group.barrier()))
-    const values = await Promise.all(
-      groups.map((group, at) => group.kv.get(group.keys.session(must(keys[at], 'there is a key for each group')))),
-    )
-    return values.map((bytes) => {
-      const stored = bytes && decodeSession(bytes)
+    return (await Promise.all(keys.map((key) => this.record(key)))).map((stored) => {
       // A session stored only for its will message has ended.
       return stored === undefined || (stored.owner === undefined && stored.expirySeconds === 0) ? undefined : stored.uid
     })
@@ -275,12 +248,7 @@ export class SessionService {
   async #page(group: GroupClient, after: SessionKey | undefined, count: number): Promise<readonly KvPair[]> {
     await group.barrier()
     const { gte, lt } = group.keys.sessions()
-    const pairs: KvPair[] = []
-    await scanRange(group.kv, { gte: after === undefined ? gte : keyAfter(group.keys.session(after)), lt }, (pair) => {
-      pairs.push(pair)
-      return pairs.length < count
-    })
-    return pairs
+    return group.kv.scan({ gte: after === undefined ? gte : keyAfter(group.keys.session(after)), lt, limit: count })
   }
 
   async #claim(uid: number, epoch: number): Promise<readonly Cursor[]> {
@@ -293,7 +261,7 @@ export class SessionService {
     return DONE
   }
 
-  /** Best effort: `collectCursors` deletes whatever remains. */
+  /** Best effort: `Leftovers` deletes whatever remains. */
   #forgetCursors(ended: Pick<Session, 'uid' | 'epoch' | 'expirySeconds'>, key: SessionKey): void {
     // A session that lasted for only one connection has no cursors.
     if (ended.expirySeconds === 0 && this.#isFirstEpoch(ended, key)) return
@@ -335,15 +303,6 @@ export class SessionService {
 
 /** Ordinal of the data group that holds a session. */
 const ordinalOfSession = ({ tenant, clientId }: SessionKey, groups: number): number => crc32c(placementBytes(tenant, clientId)) % groups
-
-/** For `StateWatchService`. */
-export const sessionTable = (groups: number): WatchedTable<SessionKey, Session> => ({
-  rows: (keys) => keys.sessions(),
-  row: (keys, key) => keys.session(key),
-  keyOf: sessionKeyOf,
-  decode: (key, value) => sessionOf(key, decodeSession(value)),
-  ordinalOf: (key) => ordinalOfSession(key, groups),
-})
 
 /** Whether the stored session is indistinguishable from one opened by this request. */
 const matchesRequest = ({ will, expirySeconds }: SessionRecord, request: OpenSessionRequest): boolean =>

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads sessions with their subscriptions and cursors. Finding the members of shared subscriptions takes a full scan, done at
-// start-up.
+// Reads sessions with their subscriptions and cursors.
+
 import { must } from '#base/assert'
+import type { KvPair } from '#base/port/kv'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { Cursor, SessionKey, Subscription } from '#contract/record/session'
 import { decodeCursor } from '../codec/cursor-codec.ts'
+import { IndexKeys } from '../codec/index-codec.ts'
 import { placementBytes, rangeOf, subscriberOf } from '../codec/key.ts'
 import { decodeSession, decodeSubscription, sessionOf } from '../codec/session-codec.ts'
-import { scanRange } from '../scan.ts'
+import { scanPages, scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
 
 interface Found {
@@ -16,17 +18,32 @@ interface Found {
   readonly subscriptions: Subscription[]
 }
 
-const SHARE_PREFIX = Buffer.from('$share/')
+/** Pages of some of the subscriptions of the sessions after `after`, in key order. */
+type SubscriptionPages = (group: GroupClient, after: SessionKey | undefined) => AsyncIterable<readonly KvPair[]>
 
-/** Up to `count` sessions after `after` that have a filter starting with `prefix`, ordered by (tenant, client id). Empty at the end. */
-export async function readSharedMembers(
+export const allSubscriptions: SubscriptionPages = ({ kv, keys }, after) => scanPages(kv, keys.subscriptionsAfter(after))
+
+export const sharedSubscriptions: SubscriptionPages = async function* ({ kv, keys }, after) {
+  const index = new IndexKeys(keys)
+  for await (const members of scanPages(kv, index.membersFrom(keys.subscriptionsAfter(after).gte))) {
+    const wanted = members.map(({ key }) => index.subscriptionOf(key))
+    const values = await kv.getMany(wanted)
+    yield wanted.flatMap((key, at) => {
+      const value = values[at]
+      return value === undefined ? [] : [{ key, value }]
+    })
+  }
+}
+
+/** Up to `count` sessions after `after` that have subscriptions in `source`, ordered by (tenant, client id). Empty at the end. */
+export async function readSubscribers(
   data: readonly GroupClient[],
   offsetGroupOf: (uid: number) => GroupClient,
   after: SessionKey | undefined,
   count: number,
-  prefix = SHARE_PREFIX,
+  source: SubscriptionPages,
 ): Promise<readonly StoredSession[]> {
-  const pages = await Promise.all(data.map((group) => page(group, after, count, prefix)))
+  const pages = await Promise.all(data.map((group) => page(group, after, count, source)))
   const merged = pages.length === 1 ? must(pages[0], 'there is a data group') : pages.flat().sort((a, b) => order(a).compare(order(b)))
   const members = await Promise.all(merged.slice(0, count).map((found) => read(found, offsetGroupOf)))
   return members.filter((member) => member !== undefined)
@@ -34,19 +51,23 @@ export async function readSharedMembers(
 
 const order = ({ key }: Found): Buffer => placementBytes(key.tenant, key.clientId)
 
-async function page(group: GroupClient, after: SessionKey | undefined, count: number, prefix: Buffer): Promise<readonly Found[]> {
+async function page(
+  group: GroupClient,
+  after: SessionKey | undefined,
+  count: number,
+  source: SubscriptionPages,
+): Promise<readonly Found[]> {
   await group.barrier()
   const all: Found[] = []
-  await scanRange(group.kv, group.keys.subscriptionsAfter(after), ({ key, value }) => {
-    const session = subscriberOf(key, prefix)
-    if (session === undefined) return true
-    const last = all.at(-1)
-    const known = last?.key.clientId === session.clientId && last.key.tenant === session.tenant
-    if (!known && all.length === count) return false
-    if (known) last.subscriptions.push(decodeSubscription(value))
-    else all.push({ group, key: session, subscriptions: [decodeSubscription(value)] })
-    return true
-  })
+  for await (const pairs of source(group, after))
+    for (const { key, value } of pairs) {
+      const session = subscriberOf(key)
+      const last = all.at(-1)
+      const known = last?.key.clientId === session.clientId && last.key.tenant === session.tenant
+      if (!known && all.length === count) return all
+      if (known) last.subscriptions.push(decodeSubscription(value))
+      else all.push({ group, key: session, subscriptions: [decodeSubscription(value)] })
+    }
   return all
 }
 

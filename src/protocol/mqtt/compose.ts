@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the MQTT protocol on the broker's shared services.
+
 import type { Component } from '#base/component'
 import { closedListeners, type ListenerSettings, listenersOf } from '#base/config/listener'
 import type { Config } from '#base/config/schema'
@@ -26,7 +27,8 @@ import {
 } from './codec/index.ts'
 import { Connection } from './connection/connection.ts'
 import type { MqttContext, MqttSettings } from './context.ts'
-import { OfflineSessions, type SharedPresence } from './presence/offline-sessions.ts'
+import { missedTakeovers } from './presence/missed-takeovers.ts'
+import { OfflineSessions } from './presence/offline-sessions.ts'
 import { SessionRegistry } from './presence/session-registry.ts'
 import { WillPublisher } from './presence/will.ts'
 import { FeedScheduler } from './retained/feed-scheduler.ts'
@@ -53,7 +55,11 @@ export function mqttProtocol(services: BrokerServices): Protocol {
 
   const lifecycle: Component = {
     name: NAME,
-    start: () => offlineSessions.start(context.identity()),
+    start: () => {
+      const { meta, identity } = context
+      if (cluster !== undefined) meta.duties.follow('takeover', identity().node, missedTakeovers(sessions, meta))
+      return offlineSessions.start(identity())
+    },
     reload: (config) => {
       context.config = settingsOf(config)
       rewriter.setRules(config.mqtt.rewrite)
@@ -93,11 +99,6 @@ function createContext({ ports, shared, cluster, config }: BrokerServices, yield
     shared.metrics.sessionsExpired.add(1)
     events.emit(...event)
   }
-  const presence: SharedPresence | undefined = cluster && {
-    watch: cluster.sessionWatch,
-    liveness: cluster.liveness,
-    onChange: ({ clientId, epoch }) => void sessions.displace(clientId, epoch),
-  }
   return {
     ...shared,
     random: ports.random.stream('broker'),
@@ -106,7 +107,7 @@ function createContext({ ports, shared, cluster, config }: BrokerServices, yield
     sessions,
     sequences,
     displace: yields?.displace,
-    offlineSessions: new OfflineSessions(meta, sequences, wills, shares, { emit: emitExpired }, clock, logger, presence),
+    offlineSessions: new OfflineSessions(meta, sequences, wills, shares, { emit: emitExpired }, clock, logger, cluster?.liveness),
     wills,
     rewriter: new TopicRewriter(topicLevelsMax, settings.rewrite),
     autoSubscriber: new AutoSubscriber(settings.autoSubscribe),

@@ -98,7 +98,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     from: 'this.#scheduleRetry(owner, name, request);',
     to: '{}',
     // A node also learns from the metadata that a session of its own has a later epoch.
-    also: { file: 'src/protocol/mqtt/compose.js', from: 'void sessions.displace(clientId, epoch)', to: 'undefined' },
+    also: { file: 'src/protocol/mqtt/presence/missed-takeovers.js', from: '!sessions.isEmpty', to: 'false' },
   },
   {
     ...told,

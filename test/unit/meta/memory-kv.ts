@@ -36,6 +36,11 @@ export class MemoryKv implements Kv {
     return pairs
   }
 
+  /** Like `dump`, without the index's summary and notices, which depend on how a replica got its state. */
+  dumpState(): readonly string[] {
+    return this.dump().filter((line) => !/^6d.{8}8[0567]/.test(line))
+  }
+
   async get(key: Buffer): Promise<Buffer | undefined> {
     return this.#map.get(key.toString('latin1'))
   }

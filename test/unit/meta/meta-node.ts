@@ -63,7 +63,7 @@ export interface MetaNode {
   /** Of the data groups. */
   readonly dataSignals: readonly AppliedSignal[]
   /** The service of another node that shares the groups and follows what is done in them; `isLeader` says whether it leads the data groups, `clock` is its own. */
-  another(leads: () => boolean, clock?: Clock): MetaService
+  another(leads: () => boolean, clock?: Clock, options?: { readonly seesWrites: boolean }): MetaService
   /** Resolves when nothing is under way in any group. */
   idle(): Promise<void>
 }
@@ -108,10 +108,10 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
     offset: offset.map((group) => new LocalGroup(ports, group, new AppliedSignal())),
     ...(options.members && { members: options.members }),
   }
-  const accessTo = (replicas: readonly Proposer[]) =>
-    replicas.map((group, at) => new LocalGroup(ports, group, dataSignals[at] as AppliedSignal))
+  const accessTo = (replicas: readonly Proposer[], signals = dataSignals) =>
+    replicas.map((group, at) => new LocalGroup(ports, group, signals[at] ?? new AppliedSignal()))
   const service = new MetaService(ports, { ...shared, data: accessTo(data) }, options.program)
-  const another = (leads: () => boolean, ownClock: Clock = clock): MetaService => {
+  const another = (leads: () => boolean, ownClock: Clock = clock, { seesWrites } = { seesWrites: true }): MetaService => {
     const views = data.map((group) => ({
       id: group.id,
       get isLeader() {
@@ -120,7 +120,11 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
       propose: group.propose.bind(group),
       readIndex: () => group.readIndex(),
     }))
-    return new MetaService({ ...ports, clock: ownClock }, { ...shared, data: accessTo(views) }, options.program)
+    return new MetaService(
+      { ...ports, clock: ownClock },
+      { ...shared, data: accessTo(views, seesWrites ? dataSignals : []) },
+      options.program,
+    )
   }
   const groups = [metadata, ...offset, ...data]
   const idle = async (): Promise<void> => {

@@ -9,11 +9,10 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
-import type { SessionWatch } from '#contract/client/cluster/state-watch'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import { EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
+import { type BrokerIdentity, EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
 import type { Holdings, SessionEpoch } from '../held-record.ts'
 import { parseShared, type SharedFilter } from '../share-filter.ts'
 import type { JoinedGroup, ShareGroup } from '../share-group.ts'
@@ -23,21 +22,24 @@ import { ClusterGroup, type ClusterGroupDeps } from './cluster-group.ts'
 import { DispatchClientPool } from './dispatch-client-pool.ts'
 import { DispatchServer } from './dispatch-server.ts'
 import { type Dispatcher, LocalDispatcher } from './dispatcher.ts'
-import { type OwnersListener, ShareOwners } from './share-owners.ts'
+import { endedMembers } from './ended-members.ts'
+import { ShareOwners } from './share-owners.ts'
 import { EMPTY_STATE, type HoldingsReport, holdingsHandler, ShareRecovery, withoutSessions } from './share-recovery.ts'
 import { SHARE_METHOD, SHARE_SERVICE } from './share-wire.ts'
 
 /** The cluster services that shared subscriptions need. */
 export interface ClusterShareDeps {
   readonly liveness: ClusterLiveness
-  readonly sessionWatch: Pick<SessionWatch, 'watch' | 'groupOf'>
   readonly server: RpcServer
   readonly client: Pick<RpcClient, 'unary' | 'duplex'>
   /** The current ids of the other nodes. */
   readonly others: () => readonly number[]
 }
 
-type ClusterMeta = Pick<MetaClient, 'openOwnSession' | 'closeSession' | 'sessions' | 'sharedMembers' | 'findSession' | 'saveCursors'>
+type ClusterMeta = Pick<
+  MetaClient,
+  'openOwnSession' | 'closeSession' | 'sessions' | 'sharedMembers' | 'findSession' | 'sessionRecord' | 'saveCursors' | 'duties'
+>
 
 const RETRY_MS = 50
 /** How long a subscriber waits for a dispatcher. */
@@ -45,7 +47,7 @@ const FIND_TIMEOUT_MS = 15_000
 /** Grace period in which only brokers with members take over an ownerless group. */
 const ORPHANED_MS = 3_000
 
-export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersListener {
+export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
   readonly connectedMembers = { count: 0 }
   readonly #shares: ShareGroups
   readonly #meta: ClusterMeta
@@ -61,6 +63,8 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
   readonly #byNumber = new Map<number, ClusterGroup>()
   readonly #byUid = new Map<number, ClusterGroup>()
   readonly #finding = new Map<ClusterGroup, Promise<Dispatcher>>()
+  /** The owner and record epoch under which each remote dispatcher was joined. */
+  readonly #joined = new WeakMap<Dispatcher, { readonly owner: BrokerIdentity; readonly epoch: number }>()
   /** Groups that this broker is taking over. */
   readonly #taking = new Set<string>()
   /** Groups whose ownership this broker is releasing. */
@@ -72,6 +76,7 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
   #lastGroup = 0
   #lastMemberNumber = 0
   #orphanTimer: Timer | undefined
+  #isStarted = false
   #isStopped = false
 
   /** `shares` holds the groups that this broker owns. */
@@ -84,7 +89,7 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
     this.#deps = deps
     this.#clock = clock
     this.#logger = logger
-    this.#owners = new ShareOwners(meta, liveness, (key) => deps.sessionWatch.groupOf(key), this)
+    this.#owners = new ShareOwners(meta, liveness)
     const isTaking = (name: string): boolean => this.#taking.has(name)
     this.#server = new DispatchServer({ shares, saver, clock, liveness, isTaking, missed: (name) => void this.#disown(name) })
     this.#clients = new DispatchClientPool(client, clock, () => liveness.incarnation, others)
@@ -116,18 +121,27 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
   }
 
   async start(): Promise<void> {
-    const { liveness, sessionWatch } = this.#deps
+    const { liveness } = this.#deps
     liveness.watch({ fenced: () => this.#onFenced(), cutOff: () => undefined })
-    await sessionWatch.watch(this.#owners)
+    this.#isStarted = true
+    const { duties } = this.#meta
+    const { node } = liveness.incarnation
+    duties.follow('end', node, endedMembers(this.#shares, this.#meta))
+    duties.follow('share', node, {
+      isInterested: () => true,
+      notify: async (changed) => this.#review(await Promise.all(changed.map(({ clientId }) => this.#owners.record(clientId)))),
+      resync: async () => this.#review(await this.#owners.records()),
+    })
     this.#sweepLater()
   }
 
   /** Detaches from fenced brokers, because a hung process may keep its streams open. */
   #onFenced(): void {
     this.#server.releaseFenced()
-    for (const group of this.#byName.values())
-      if (group.dispatcher?.isLocal === false && this.#owners.ownerOf(this.#owners.record(group.shared.name)) === undefined)
-        group.dispatcherLost()
+    for (const group of this.#byName.values()) {
+      const joined = group.dispatcher && this.#joined.get(group.dispatcher)
+      if (joined !== undefined && this.#deps.liveness.isFenced(joined.owner)) group.dispatcherLost()
+    }
     this.#sweepLater()
   }
 
@@ -145,9 +159,9 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
   // ---- subscriptions
 
   async pin(shared: SharedFilter): Promise<ClusterGroup | undefined> {
-    const known = this.#byName.get(shared.name)
-    if (known === undefined && this.#owners.record(shared.name) === undefined && !this.#shares.ensureCapacity()) return undefined
-    const group = known ?? this.#create(shared)
+    const isNew = !this.#byName.has(shared.name) && (await this.#owners.record(shared.name)) === undefined
+    if (isNew && !this.#shares.ensureCapacity()) return undefined
+    const group = this.#byName.get(shared.name) ?? this.#create(shared)
     group.pins++
     try {
       await this.dispatcherOf(group)
@@ -216,7 +230,7 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
 
   /** Reads the stored cursors instead of asking the owners, because ownership may move meanwhile. */
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
-    for (const name of this.#owners.names) {
+    for (const { clientId: name } of await this.#owners.records()) {
       const shared = parseShared(name)
       if (shared === undefined) continue
       const stored = await this.#meta.findSession({ tenant: SHARE_TENANT, clientId: name })
@@ -260,8 +274,8 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
     const own = this.#shares.named(name)
     const epoch = own?.record?.epoch
     if (own === undefined || epoch === undefined) return
-    const stored = await this.#meta.findSession({ tenant: SHARE_TENANT, clientId: name })
-    if (stored?.session.epoch !== epoch && own.record?.epoch === epoch) this.#lose(own)
+    const stored = await this.#owners.record(name)
+    if (stored?.epoch !== epoch && own.record?.epoch === epoch) this.#lose(own)
   }
 
   dispatcherOf(group: ClusterGroup): Promise<Dispatcher> {
@@ -319,17 +333,18 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
   async #tryFind(group: ClusterGroup): Promise<Dispatcher | undefined> {
     const { shared } = group
     const owned = this.#shares.named(shared.name)
-    // A save may be fenced before the watch reports the new owner.
+    // A save may be fenced before a notice reports the new owner.
     if (owned?.isDisplaced === true) this.#lose(owned)
     else if (owned !== undefined) {
       const own = await this.#shares.pin(shared, true)
       if (own !== undefined && this.#awaitingDispatcher.delete(own)) this.#shares.unpin(own, true)
       return own && new LocalDispatcher(group.number, own, this.#shares, this.#services.saver)
     }
-    const record = this.#owners.record(shared.name)
+    const record = await this.#owners.record(shared.name)
     const owner = this.#owners.ownerOf(record)
-    if (owner !== undefined && owner.node !== this.#deps.liveness.incarnation.node) {
+    if (record !== undefined && owner !== undefined && owner.node !== this.#deps.liveness.incarnation.node) {
       const joined = await this.#clients.join(owner.node, group)
+      if (typeof joined === 'object') this.#joined.set(joined, { owner, epoch: record.epoch })
       if (joined !== 'gone') return joined === 'refused' ? undefined : joined
       if (!(await this.#clients.isDead(owner.node))) return undefined
     }
@@ -354,15 +369,16 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
         mergeHoldings([...nodes, withoutSessions(reportOf(group), outdatedHere)]),
       )
       for (const node of nodes) this.#server.expect(taken, node)
+      let latest: Session | undefined
       try {
         await this.#services.saver.saveNow(taken)
+        // Until the group had its record, `#review` could not detect a newer owner.
+        latest = await this.#owners.record(shared.name)
       } catch (error) {
         this.#awaitingDispatcher.add(taken)
         throw error
       }
-      // Until the group had its record, `recordChanged` could not detect a newer owner.
-      const latest = this.#owners.record(shared.name)
-      if (taken.isDisplaced || (latest !== undefined && latest.epoch > opened.session.epoch)) {
+      if (taken.isDisplaced || !taken.stored || (latest !== undefined && latest.epoch > opened.session.epoch)) {
         this.#lose(taken)
         return undefined
       }
@@ -389,20 +405,19 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
     this.#byName.get(own.shared.name)?.dispatcherLost()
   }
 
-  recordChanged(name: string, record: Session | undefined): void {
-    if (record === undefined) return
-    const own = this.#shares.named(name)
-    if (own?.record !== undefined && record.epoch > own.record.epoch) this.#lose(own)
-    if (record.owner !== undefined) return
-    // The owner is stopping; its stream closes much later.
-    const group = this.#byName.get(name)
-    if (group?.dispatcher?.isLocal === false) group.dispatcherLost()
-    this.#sweepLater()
-  }
-
-  sessionChanged(clientId: string, session: Session | undefined): void {
-    const uid = this.#shares.offlineUid(clientId)
-    if (uid !== undefined && session?.uid !== uid) this.#shares.ended([uid])
+  /** Reacts to records whose owner may have changed. */
+  #review(records: readonly (Session | undefined)[]): void {
+    for (const record of records) {
+      if (record === undefined) continue
+      const own = this.#shares.named(record.clientId)
+      if (own?.record !== undefined && record.epoch > own.record.epoch) this.#lose(own)
+      if (record.owner !== undefined) continue
+      // The owner is stopping; its stream closes much later.
+      const group = this.#byName.get(record.clientId)
+      const joined = group?.dispatcher && this.#joined.get(group.dispatcher)
+      if (joined !== undefined && joined.epoch <= record.epoch) group?.dispatcherLost()
+      this.#sweepLater()
+    }
   }
 
   async #releaseOwnership(group: ShareGroup): Promise<void> {
@@ -417,12 +432,12 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
    * lost. No broker takes a group from a live owner. After a failure, the other node's next join retries this.
    */
   async #disown(name: string): Promise<void> {
-    const record = this.#owners.record(name)
-    // A starting broker knows neither the records nor its own incarnation yet.
-    if (record?.owner === undefined || record.owner.node !== this.#deps.liveness.incarnation.node) return
-    if (this.#taking.has(name) || this.#disowning.has(name)) return
+    // A starting broker does not know its own incarnation yet.
+    if (!this.#isStarted || this.#disowning.has(name)) return
     this.#disowning.add(name)
-    await this.#closeRecord(record).catch(ignoreFailure)
+    const record = await this.#owners.record(name).catch(ignoreFailure)
+    const isDispatching = this.#taking.has(name) || this.#shares.named(name) !== undefined
+    if (record?.owner?.node === this.#deps.liveness.incarnation.node && !isDispatching) await this.#closeRecord(record).catch(ignoreFailure)
     this.#disowning.delete(name)
   }
 
@@ -445,17 +460,15 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps, OwnersLis
   }
 
   async #sweep(): Promise<void> {
-    for (const name of this.#owners.orphans()) {
-      const shared = parseShared(name)
-      if (shared === undefined) continue
-      try {
-        const group = await this.pin(shared)
+    try {
+      for (const name of await this.#owners.orphans()) {
+        const shared = parseShared(name)
+        const group = shared && (await this.pin(shared))
         if (group !== undefined) this.unpin(group, true, NO_SUBSCRIBER)
-      } catch (error) {
-        if (!isPlatformError(error)) throw error
-        this.#sweepLater()
-        return
       }
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.#sweepLater()
     }
   }
 }

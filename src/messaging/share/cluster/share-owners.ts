@@ -1,61 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tracks the owner of each shared subscription. Every node watches the group records in the meta service; a takeover is one
+// Reads and changes the owners of shared subscriptions, which the groups' records in the meta service name. A takeover is one
 // compare-and-set.
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
-import type { StateListener } from '#contract/client/cluster/state-watch'
 import type { MetaClient } from '#contract/client/meta-client'
-import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, SHARE_TENANT } from '#contract/record/session'
+import { type BrokerIdentity, EXPIRY_NEVER, type Session, SHARE_TENANT } from '#contract/record/session'
 import type { OpenedRecord } from '../share-groups.ts'
+import { readRecords } from '../stored-shares.ts'
 
-/** Called synchronously; must not throw. */
-export interface OwnersListener {
-  /** A group's record changed; undefined if it was deleted. */
-  recordChanged(name: string, record: Session | undefined): void
-  /** A client's session changed. */
-  sessionChanged(clientId: string, session: Session | undefined): void
-}
+type OwnersMeta = Pick<MetaClient, 'openOwnSession' | 'sessionRecord' | 'sessions'>
 
-export class ShareOwners implements StateListener<SessionKey, Session> {
-  readonly #meta: Pick<MetaClient, 'openOwnSession'>
+export class ShareOwners {
+  readonly #meta: OwnersMeta
   readonly #liveness: Pick<ClusterLiveness, 'isFenced'>
-  readonly #listener: OwnersListener
-  readonly #groupOf: (key: SessionKey) => number
-  readonly #records = new Map<string, Session>()
 
-  constructor(
-    meta: Pick<MetaClient, 'openOwnSession'>,
-    liveness: Pick<ClusterLiveness, 'isFenced'>,
-    groupOf: (key: SessionKey) => number,
-    listener: OwnersListener,
-  ) {
+  constructor(meta: OwnersMeta, liveness: Pick<ClusterLiveness, 'isFenced'>) {
     this.#meta = meta
     this.#liveness = liveness
-    this.#groupOf = groupOf
-    this.#listener = listener
-  }
-
-  changed({ tenant, clientId }: SessionKey, session: Session | undefined): void {
-    if (tenant !== SHARE_TENANT) {
-      this.#listener.sessionChanged(clientId, session)
-      return
-    }
-    if (session === undefined) this.#records.delete(clientId)
-    else this.#records.set(clientId, session)
-    this.#listener.recordChanged(clientId, session)
-  }
-
-  complete(group: number, exists: (key: SessionKey) => boolean): void {
-    for (const [name, record] of this.#records)
-      if (this.#groupOf(record) === group && !exists(record)) this.changed({ tenant: SHARE_TENANT, clientId: name }, undefined)
   }
 
   /** Undefined when there is no such group. */
-  record(name: string): Session | undefined {
-    return this.#records.get(name)
+  record(name: string): Promise<Session | undefined> {
+    return this.#meta.sessionRecord({ tenant: SHARE_TENANT, clientId: name })
   }
 
-  get names(): readonly string[] {
-    return [...this.#records.keys()]
+  async records(): Promise<readonly Session[]> {
+    return [...(await readRecords(this.#meta)).values()]
   }
 
   /** The group's owner, unless it is fenced. */
@@ -65,8 +34,8 @@ export class ShareOwners implements StateListener<SessionKey, Session> {
   }
 
   /** Groups without a live owner. */
-  orphans(): readonly string[] {
-    return [...this.#records.values()].filter((record) => this.ownerOf(record) === undefined).map(({ clientId }) => clientId)
+  async orphans(): Promise<readonly string[]> {
+    return (await this.records()).filter((record) => this.ownerOf(record) === undefined).map(({ clientId }) => clientId)
   }
 
   /**

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Raft state machine of a meta group. Dispatches each command to the machine for its type and stores the resulting writes
 // atomically with the applied index.
+
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -12,6 +13,7 @@ import type { GroupKeys } from '../../codec/key.ts'
 import { decodeEntry } from '../../command/command.ts'
 import type { Machine } from '../state-machine.ts'
 import { ChangeChain } from './change-chain.ts'
+import { DataIndex } from './data-index.ts'
 import { DeclaredReads, Overlay } from './overlay.ts'
 import { installState, pairsOf, SNAPSHOT_FORMAT, takeSnapshot } from './snapshot.ts'
 
@@ -41,6 +43,8 @@ export class MuxStateMachine implements StateMachine {
   readonly #machines = new Map<number, Machine<unknown>>()
   readonly #signal: AppliedSignal
   readonly #chain = new ChangeChain()
+  /** Only data groups have one. */
+  readonly #index: DataIndex | undefined
   /** Index of the last entry whose effects are in the store. */
   #applied = 0
 
@@ -49,6 +53,7 @@ export class MuxStateMachine implements StateMachine {
     this.#keys = keys
     this.#identity = identity
     this.#signal = signal
+    this.#index = identity.kind === 'data' ? new DataIndex(kv, keys) : undefined
     for (const machine of machines) {
       for (const type of machine.commandTypes) {
         assert(!this.#machines.has(type), 'each type of command belongs to one machine')
@@ -59,7 +64,7 @@ export class MuxStateMachine implements StateMachine {
 
   async open(): Promise<number> {
     const bytes = await this.#kv.get(this.#keys.applied)
-    if (bytes !== undefined) this.#restore(decodeApplied(bytes))
+    if (bytes !== undefined) await this.#restore(decodeApplied(bytes))
     return this.#applied
   }
 
@@ -106,7 +111,7 @@ export class MuxStateMachine implements StateMachine {
     this.#signal.beginReplacement()
     const found = decodeApplied(await installState(this.#kv, this.#keys, chunks))
     assert(found.index === index, 'the snapshot has the announced index')
-    this.#restore(found)
+    await this.#restore(found)
     this.#signal.endReplacement()
   }
 
@@ -114,15 +119,16 @@ export class MuxStateMachine implements StateMachine {
     return this.#chain.hashAt(index)
   }
 
-  #restore(found: Applied): void {
+  async #restore(found: Applied): Promise<void> {
     this.#checkIdentity(found)
     this.#applied = found.index
     this.#chain.restore(found.hash)
+    await this.#index?.open(found.index)
   }
 
   async #applyBatch(entries: readonly Parsed[], replies: unknown[]): Promise<void> {
     this.#declareReads(entries)
-    const view = new Overlay(this.#chain)
+    const view = new Overlay(this.#chain, this.#index)
     let applied = this.#applied
     for (const { index, commands } of entries) {
       if (index <= applied) {
@@ -130,6 +136,7 @@ export class MuxStateMachine implements StateMachine {
         continue
       }
       assert(index === applied + 1, 'committed entries are applied without a gap')
+      this.#index?.beginEntry(index)
       const entryReplies = commands && new Array<unknown>(commands.length)
       for (let at = 0; entryReplies !== undefined && at < entryReplies.length; at++) {
         const { machine, command, reads } = must(commands?.[at], 'the lengths are equal')
@@ -141,7 +148,7 @@ export class MuxStateMachine implements StateMachine {
       applied = index
     }
     if (applied === this.#applied) return
-    const writes = view.writes()
+    const writes = view.writes().concat(this.#index?.takeWrites() ?? [])
     writes.push({ key: this.#keys.applied, value: encodeApplied(this.#identity, applied, this.#chain.hash) })
     await this.#kv.write(writes, { sync: false })
     this.#applied = applied

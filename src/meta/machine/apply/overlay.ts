@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The working set of a batch of commands: prefetched from the store, modified in memory and written back atomically.
+
 import { assert, must } from '#base/assert'
 import type { Kv, KvOperation } from '#base/port/kv'
 import { rangeOf } from '../../codec/key.ts'
 import { scanRange } from '../../scan.ts'
 import type { BoundedRange, Directory, RangeView, ReadSet, StateView } from '../state-machine.ts'
 import type { ChangeChain } from './change-chain.ts'
+import type { DataIndex } from './data-index.ts'
 import { readRange } from './range-read.ts'
 
 /** Limits concurrent scans, because opening an iterator blocks the event loop. */
@@ -43,6 +45,7 @@ export class DeclaredReads implements ReadSet {
 export class Overlay implements StateView {
   /** Receives every change in order. */
   readonly #chain: ChangeChain
+  readonly #index: DataIndex | undefined
   /** Current values of the declared keys. */
   readonly #values = new Map<string, Buffer | undefined>()
   /** Current contents of the declared collections. */
@@ -50,7 +53,8 @@ export class Overlay implements StateView {
   readonly #writes = new Map<string, KvOperation>()
   #ranges: readonly { readonly range: BoundedRange; readonly view: RangeView }[] = []
 
-  constructor(chain: ChangeChain) {
+  constructor(chain: ChangeChain, index?: DataIndex) {
+    this.#index = index
     this.#chain = chain
   }
 
@@ -117,6 +121,7 @@ export class Overlay implements StateView {
   #write(key: Buffer, value: Buffer | undefined): void {
     const name = key.toString('latin1')
     this.#chain.change(key, value)
+    this.#index?.change(key, this.#values.get(name), value)
     if (this.#values.has(name)) this.#values.set(name, value)
     this.#writes.set(name, { key, value })
   }

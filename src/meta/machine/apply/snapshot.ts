@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Streams a group's state to and from a snapshot. A consistent view of the store is read while entries continue to be applied. Keys
 // omit the group prefix, and the applied record comes first.
+
 import type { Kv, KvIterator, KvPair } from '#base/port/kv'
 import { encodePairs, installPairs, type StateSnapshot, type StoredPairs } from '#raft'
 import { decodeApplied } from '../../codec/applied-codec.ts'
+import { IndexKeys } from '../../codec/index-codec.ts'
 import { GROUP_PREFIX_BYTES, type GroupKeys } from '../../codec/key.ts'
 
 /** A new format may be written only once every member supports it. */
@@ -12,7 +14,7 @@ export const SNAPSHOT_FORMAT = 1
 const READ_PAIRS = 32
 
 export async function takeSnapshot(kv: Kv, keys: GroupKeys): Promise<StateSnapshot> {
-  const iterator = kv.iterate(keys.all())
+  const iterator = kv.iterate(new IndexKeys(keys).replicated)
   const close = (): Promise<void> => iterator.close()
   try {
     const first = await iterator.next(1)

@@ -10,7 +10,7 @@ import { willTopicOf } from '../session/destination.ts'
 import type { Link } from '../session/link.ts'
 import type { SessionCore } from '../session/session-core.ts'
 import { resumeSession } from './resume-session.ts'
-import { openOwnSession } from './session-ownership.ts'
+import { mayTakeOver, openOwnSession } from './session-ownership.ts'
 
 /** The result of an accepted CONNECT. */
 export interface Accepted {
@@ -105,7 +105,9 @@ export async function openSession(context: MqttContext, link: Link, packet: Conn
   const { clientId, userName, address } = access.principal
   const key: SessionKey = { tenant: TENANT, clientId }
   const expirySeconds = Math.min(packet.sessionExpirySeconds, config.sessionExpiryMaxSeconds)
-  const nowMs = await context.offlineSessions.prepareOpen(key, packet.cleanStart)
+  const stored = await context.meta.sessionRecord(key)
+  if (stored?.user !== undefined && !mayTakeOver(context, access, stored.user)) return undefined
+  const nowMs = await context.offlineSessions.prepareOpen(stored, packet.cleanStart)
   if (packet.cleanStart) await context.shares.ending(clientId)
   const request = {
     tenant: TENANT,
@@ -121,7 +123,7 @@ export async function openSession(context: MqttContext, link: Link, packet: Conn
     },
     nowMs,
   }
-  let opened = await openOwnSession(context, request, access)
+  let opened = await openOwnSession(context, request, access, stored?.user)
   if (opened === undefined) return undefined
   try {
     opened = await settlePrevious(context, opened)
@@ -134,15 +136,15 @@ export async function openSession(context: MqttContext, link: Link, packet: Conn
   }
 }
 
-/** Cancels the offline session's timers, and publishes the previous connection's will message if it is due. */
+/** Publishes the previous connection's will message if it is due. */
 async function settlePrevious(context: MqttContext, opened: OpenedSession): Promise<OpenedSession> {
   const { session, previous } = opened
-  if (previous !== undefined) context.offlineSessions.reconnected(previous)
   if (session.owed !== undefined) {
     await context.offlineSessions.publishOwedWill(session)
     // A session stores at most one pending will message. A concurrent takeover has dropped this connection's, so the connection must
     // be refused.
-    if (context.sessions.isDisplaced(session.clientId, session.epoch)) throw new Error('another connection has taken it over meanwhile')
+    if ((await context.meta.sessionRecord(session))?.epoch !== session.epoch)
+      throw new Error('another connection has taken it over meanwhile')
     return { ...opened, session: { ...session, owed: undefined } }
   }
   if (previous?.will !== undefined && isWillDue(opened)) await context.wills.publishTaken(previous, previous.will)

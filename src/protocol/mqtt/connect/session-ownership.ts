@@ -3,7 +3,7 @@
 
 import type { Access } from '#broker'
 import type { ForeignSession, OpenedSession, OpenSessionRequest, SessionClaim } from '#contract/client/meta-client'
-import { type SessionUser, TENANT } from '#contract/record/session'
+import type { SessionUser } from '#contract/record/session'
 import { REASON } from '../codec/index.ts'
 import type { MqttContext } from '../context.ts'
 import type { RegisteredSession } from '../presence/session-registry.ts'
@@ -13,13 +13,13 @@ import type { RegisteredSession } from '../presence/session-registry.ts'
  * session if another connection has it.
  */
 export function admitsToSession(context: MqttContext, access: Access, connected: RegisteredSession | undefined): boolean {
-  const { security, offlineSessions } = context
+  const { security } = context
   const { clientId, userName, address } = access.principal
   if (security.review(access) !== 'good') {
     context.refusals.refused({ clientId, address }, 'a client is refused: its user was changed while it connected', { user: userName })
     return false
   }
-  const holder = connected === undefined ? offlineSessions.userOf({ tenant: TENANT, clientId }) : connected.user
+  const holder = connected?.user
   return holder === undefined || mayTakeOver(context, access, holder)
 }
 
@@ -27,7 +27,8 @@ export function admitsToSession(context: MqttContext, access: Access, connected:
 export const refusedSession = ({ security }: MqttContext, access: Access): number =>
   security.review(access) === 'good' ? REASON.clientIdentifierNotValid : REASON.notAuthorized
 
-function mayTakeOver({ security, refusals }: MqttContext, access: Access, holder: SessionUser): boolean {
+/** Logs a refusal. */
+export function mayTakeOver({ security, refusals }: MqttContext, access: Access, holder: SessionUser): boolean {
   if (security.mayHaveSessionOf(holder, access)) return true
   const { clientId, userName, address } = access.principal
   const what =
@@ -41,8 +42,9 @@ export async function openOwnSession(
   context: MqttContext,
   request: OpenSessionRequest,
   access: Access,
+  knownHolder: SessionUser | undefined,
 ): Promise<OpenedSession | undefined> {
-  let holder = context.offlineSessions.userOf(request)
+  let holder = knownHolder
   for (;;) {
     const opened: OpenedSession | ForeignSession = await context.meta.openOwnSession(
       request,

@@ -48,6 +48,16 @@ export class SessionRegistry {
     return this.#connected
   }
 
+  /** Whether no client is connected or connecting. */
+  get isEmpty(): boolean {
+    return this.#slots.size === 0
+  }
+
+  /** The clients that are connected or connecting. */
+  clientIds(): readonly string[] {
+    return [...this.#slots.keys()]
+  }
+
   /** By client id. */
   *entries(): IterableIterator<readonly [string, RegisteredSession]> {
     for (const [clientId, { session }] of this.#slots) if (session !== undefined) yield [clientId, session]
@@ -97,9 +107,9 @@ export class SessionRegistry {
     if (slot.session !== undefined && slot.session.epoch < epoch) await slot.session.yieldToPeer()
   }
 
-  /** Whether the session that is being opened here with this epoch has been opened again since, as far as this node knows. */
-  isDisplaced(clientId: string, epoch: number): boolean {
-    return epoch < (this.#slots.get(clientId)?.displacedBy ?? 0)
+  /** The epoch of the client's connection; 0 if it has none. */
+  epochOf(clientId: string): number {
+    return this.#slots.get(clientId)?.session?.epoch ?? 0
   }
 
   /** Removes a closed connection from the queue. */

@@ -7,8 +7,8 @@ export class StateBroken extends SimFailure {
   readonly checker = 'state'
 }
 
-/** As `src/meta/codec/key.ts` and `applied-codec.ts` have them. */
-const TABLE = { applied: 1, barrier: 2 } as const
+/** As `src/meta/codec/key.ts`, `index-codec.ts` and `applied-codec.ts` have them. */
+const TABLE = { applied: 1, barrier: 2, sessionCounter: 3, summary: 0x80, notices: 0x85 } as const
 const INDEX_AT = 6
 
 export class StateChecker {
@@ -43,7 +43,7 @@ export class StateChecker {
       const firsts = new Map<string, { readonly node: number; readonly dump: string }>()
       for (const [node, stored] of replicas) {
         const record = stored.get(keyOf(group, TABLE.applied))
-        if (record === undefined) {
+        if (record === undefined || isRebuilding(group, stored)) {
           agreed = false
           continue
         }
@@ -61,6 +61,9 @@ export class StateChecker {
 
 const indexOf = (record: Buffer): bigint => record.readBigUInt64BE(INDEX_AT)
 
+const isRebuilding = (group: number, stored: SortedMap): boolean =>
+  stored.get(keyOf(group, TABLE.sessionCounter)) !== undefined && stored.get(keyOf(group, TABLE.summary)) === undefined
+
 function keyOf(group: number, table: number): string {
   const key = Buffer.alloc(6)
   key.write('m')
@@ -69,12 +72,12 @@ function keyOf(group: number, table: number): string {
   return key.toString('latin1')
 }
 
-/** All but the key that is only written to make others durable. */
+/** Includes the derived index, whether maintained or rebuilt, but not the keys that depend on a replica's history. */
 function dumpOf(group: number, stored: SortedMap): string {
   const lines: string[] = []
-  const barrier = keyOf(group, TABLE.barrier)
-  stored.walk(keyOf(group, 0), keyOf(group + 1, 0), false, (key, value) => {
-    if (key !== barrier) lines.push(`${Buffer.from(key, 'latin1').toString('hex')}=${value.toString('hex')}`)
+  const local = [keyOf(group, TABLE.barrier), keyOf(group, TABLE.summary)]
+  stored.walk(keyOf(group, 0), keyOf(group, TABLE.notices), false, (key, value) => {
+    if (!local.includes(key)) lines.push(`${Buffer.from(key, 'latin1').toString('hex')}=${value.toString('hex')}`)
     return true
   })
   return lines.join('\n')

@@ -10,7 +10,7 @@ import { ATTRIBUTE, RecordCursor } from '#contract/record/record-batch'
 import { ShardRouter } from '#messaging'
 import { DelayedMessages, type DelayedPermission, type DelayedPublish } from '../../../../src/messaging/delayed/delayed.ts'
 import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
-import { CURRENT_PROGRAM, createMetaNode, type MetaNode } from '../../meta/meta-node.ts'
+import { CURRENT_PROGRAM, createMetaNode, type MetaNode, opening } from '../../meta/meta-node.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 import { FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
 
@@ -35,7 +35,9 @@ async function setUp(meta?: MetaNode, limits = LIMITS, mayPublish: DelayedPermis
   const store = new SequencedStore()
   const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
   const publisher = new Publisher(store, clock, () => {})
-  const delayed = new DelayedMessages(node.service.delayed, publisher, router, store, { clock, probe }, SILENT, limits, mayPublish)
+  const service = node.another(() => true, clock)
+  await service.duties.start()
+  const delayed = new DelayedMessages(service, publisher, router, store, { clock, probe }, SILENT, limits, mayPublish)
   const outcomes: string[] = []
   const accept = async (text: string, delaySeconds: number, changes: Partial<DelayedPublish> = {}): Promise<void> => {
     const message = { topic: 't', qos: 1, retain: false, publisher: 7, clientId: 'c', messageExpirySeconds: undefined, headers: NONE }
@@ -75,7 +77,7 @@ async function commitAll(store: FakeShardStore, node: MetaNode) {
 
 test('a message is acknowledged when meta has it, published when its time has come and not before, and then gone', async () => {
   const { node, store, delayed, outcomes, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   for (const group of node.data) group.held = true
   await accept('a', 10, { retain: true })
   assert.deepEqual([outcomes, delayed.count], [[], 1])
@@ -93,7 +95,7 @@ test('a message is acknowledged when meta has it, published when its time has co
 
 test('messages come in the order of their times; the life of a message begins with its publication', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('late', 20, { messageExpirySeconds: 5, publisher: 8 })
   await accept('early', 10)
   await accept('early too', 10)
@@ -111,7 +113,7 @@ test('messages come in the order of their times; the life of a message begins wi
 
 test('messages that have become due together keep their order, whatever their levels', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   const texts = ['on', 'off', 'on again', 'off again']
   for (const [at, text] of texts.entries()) await accept(text, 10 + at, { qos: 1 - (at % 2) })
   await pass(20)
@@ -125,7 +127,7 @@ test('the time of day is set back or forward: a message waits as long as it was 
   for (const hours of [-1, 1]) {
     const { node, clock, store, delayed, accept, pass } = await setUp()
     clock.set(1e12)
-    await delayed.start(async () => [])
+    await delayed.start()
     await accept('a', 10)
     clock.set(1e12 + hours * 3_600_000)
     await pass(9)
@@ -137,7 +139,7 @@ test('the time of day is set back or forward: a message waits as long as it was 
 
 test('after a crash between the append and its removal the message is appended again, under the same sequence', async () => {
   const first = await setUp()
-  await first.delayed.start(async () => [])
+  await first.delayed.start()
   await first.accept('a', 10)
   await first.pass(10)
   const sequence = (() => {
@@ -148,7 +150,7 @@ test('after a crash between the append and its removal the message is appended a
   })()
   const second = await setUp(first.node)
   second.clock.advance(60_000)
-  const started = second.delayed.start(async () => [])
+  const started = second.delayed.start()
   await second.node.idle()
   const [record] = await commitAll(second.store, second.node)
   await started
@@ -156,13 +158,13 @@ test('after a crash between the append and its removal the message is appended a
   assert.ok(sequence >= 0x8000_0000, 'it never meets a packet id, nor the sequence of a will')
   const third = await setUp(first.node)
   third.clock.advance(60_000)
-  await third.delayed.start(async () => [])
+  await third.delayed.start()
   assert.equal(third.store.appends.length, 0)
 })
 
 test('QoS 0 is taken before it is published: it never comes twice', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('a', 1, { qos: 0 })
   await pass(1)
   assert.equal((await delayed.list(undefined, 1)).length, 0)
@@ -172,7 +174,7 @@ test('QoS 0 is taken before it is published: it never comes twice', async () => 
 
 test('D14 a repeated packet id stores nothing until it is released; sessions that have ended leave none behind', async () => {
   const { node, delayed, accept, outcomes } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('a', 10, { qos: 2, packetId: 5 })
   await accept('a', 10, { qos: 2, packetId: 5 })
   assert.deepEqual([outcomes, delayed.count, await delayed.unreleased(7)], [['a appended', 'a appended'], 1, [5]])
@@ -182,16 +184,20 @@ test('D14 a repeated packet id stores nothing until it is released; sessions tha
   assert.equal(delayed.count, 2)
 
   const again = await setUp(node)
-  await again.delayed.start(async (after) => (after === undefined ? [{ tenant: 'default', clientId: 'c', uid: 7 }] : []))
   assert.deepEqual(await again.delayed.unreleased(7), [5])
-  const ended = await setUp(node)
-  await ended.delayed.start(async () => [])
-  assert.deepEqual([await ended.delayed.unreleased(7), await node.service.delayed.receipts()], [[], []])
+  await again.delayed.forget([7])
+  assert.deepEqual(await again.delayed.unreleased(7), [])
+
+  // A crash may come between the end of a session and `forget`.
+  const { uid } = (await node.service.openSession(opening('c'))).session
+  for (const publisher of [uid, 7]) await accept('c', 10, { qos: 2, packetId: 6, publisher })
+  await node.service.start()
+  assert.deepEqual([await delayed.unreleased(uid), await delayed.unreleased(7)], [[6], []])
 })
 
 test('a session is forgotten only when no message of it is half published', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('a', 1)
   await pass(1)
   let forgotten = false
@@ -206,7 +212,7 @@ test('a session is forgotten only when no message of it is half published', asyn
 
 test('a message that comes due while the sequences of its session are being forgotten is published after that', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('a', 1)
   let finish = (): void => assert.fail('the sequences are being forgotten by now')
   const forgetting = delayed.forget([7], () => {
@@ -227,7 +233,7 @@ test('a message that comes due while the sequences of its session are being forg
 
 test('limits: a delay too long, one message too many', async () => {
   const { delayed, outcomes, accept } = await setUp(undefined, { delayedMax: 10_000, delayedMessagesMax: 2 })
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('too long', 11)
   await accept('a', 10)
   await accept('b', 10)
@@ -240,7 +246,7 @@ test('limits: a delay too long, one message too many', async () => {
 
 test('Q1 an outcome that is not known is told as such; what fails is tried again', async () => {
   const { node, store, delayed, outcomes, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   const refuse = (code: (typeof ERROR_CODES)['outcomeUnknown'] | undefined): void => {
     for (const group of node.data) group.refusal = code && new PlatformError(code, 'refused by the test')
   }
@@ -263,7 +269,7 @@ test('Q1 an outcome that is not known is told as such; what fails is tried again
 
 test('what waits can be listed and cancelled', async () => {
   const { node, store, delayed, accept, pass } = await setUp()
-  await delayed.start(async () => [])
+  await delayed.start()
   await accept('a', 10, { topic: 'x', publisher: 8 })
   await accept('bb', 5)
   const [first, second] = await delayed.list(undefined, 10)
@@ -284,7 +290,7 @@ test('Q22 a message whose author may not publish it any more is dropped when it 
     asked.push(`${topic} ${clientId} ${author?.userName} ${author?.source} ${author?.address}`)
     return topic !== 'secret'
   })
-  await delayed.start(async () => [])
+  await delayed.start()
   const author = { userName: 'ann', source: 'certificate', address: '192.0.2.7' } as const
   await accept('no', 1, { topic: 'secret', author })
   await accept('nor this', 1, { topic: 'secret', qos: 0 })
@@ -333,8 +339,9 @@ async function setUpCluster() {
     const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
     const ports = { clock, probe: { reached: () => undefined, fault: () => false } }
     const publisher = new Publisher(store, clock, () => {})
-    const delayed = new DelayedMessages(meta.delayed, publisher, router, store, ports, SILENT, LIMITS, () => true, meta.delayedWatch)
-    await delayed.start(async () => [])
+    await meta.duties.start()
+    const delayed = new DelayedMessages(meta, publisher, router, store, ports, SILENT, LIMITS, () => true)
+    await delayed.start()
     return { delayed, broker, meta }
   }
   const brokers = [await createBroker(1), await createBroker(2)]

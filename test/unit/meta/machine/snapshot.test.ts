@@ -55,7 +55,7 @@ async function* chunksOf(parts: readonly Buffer[]): AsyncGenerator<Buffer> {
 
 const installed = ({ index, formatVersion, parts }: Taken) => ({ index, formatVersion, chunks: chunksOf(parts) })
 /** All but the key of `persist`, which belongs to its store. */
-const stateOf = (kv: MemoryKv): string[] => kv.dump().filter((pair) => !pair.startsWith('6d0000000702='))
+const stateOf = (kv: MemoryKv): string[] => kv.dumpState().filter((pair) => !pair.startsWith('6d0000000702='))
 
 describe('a snapshot', () => {
   it('is the same state bit by bit on the other side, with its index and its hash, and goes on the same', async () => {
@@ -111,19 +111,19 @@ describe('an installation', () => {
     const other = new MemoryKv()
     await machineOn(other).apply([entryOf(1, retained('stale', 5, 'must go'), session.openSession(opening('gone')))])
     await createMetaMachine('data', 8, 0, 1, other).apply([entryOf(1, retained('neighbour', 1, 'stays'))])
-    const neighbours = other.dump().filter((pair) => pair.startsWith('6d00000008'))
+    const neighbours = other.dumpState().filter((pair) => pair.startsWith('6d00000008'))
     await machineOn(other).install?.(installed(taken))
     assert.deepEqual(
       stateOf(other).filter((pair) => pair.startsWith('6d00000007')),
       stateOf(kv),
     )
     assert.deepEqual(
-      other.dump().filter((pair) => pair.startsWith('6d00000008')),
+      other.dumpState().filter((pair) => pair.startsWith('6d00000008')),
       neighbours,
     )
   })
 
-  it('ends with one synced write, the one that brings the applied record; before it there is no state', async () => {
+  it('has one synced write, which brings the applied record and is followed only by the index rows and their summary', async () => {
     const taken = await take((await createState()).machine)
     const other = new MemoryKv()
     await machineOn(other).apply([entryOf(1, retained('stale', 5, 'must go'))])
@@ -131,7 +131,7 @@ describe('an installation', () => {
     await machineOn(other).install?.(installed(taken))
     assert.deepEqual(
       other.writes.map(({ sync }) => sync),
-      other.writes.map((_, at) => at === other.writes.length - 1),
+      other.writes.map((_, at) => at === other.writes.length - 3),
     )
     assert.ok(other.writes.length > 8 && other.writes.every(({ operations }) => operations <= 257))
   })

@@ -537,6 +537,6 @@ describe('cursors', () => {
 })
 
 /** Keys of the store other than the groups' own bookkeeping: tables 1 to 3. */
-async function keysBesidesCounters(node: { readonly kv: { dump(): string[] } }): Promise<string[]> {
-  return node.kv.dump().filter((pair) => Number.parseInt(pair.slice(10, 12), 16) > 3)
+async function keysBesidesCounters(node: { readonly kv: { dumpState(): readonly string[] } }): Promise<string[]> {
+  return node.kv.dumpState().filter((pair) => Number.parseInt(pair.slice(10, 12), 16) > 3)
 }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node dies after it has told the broker that hands a shared group out of a member, and before that member has its seat.
+
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
 import type { HeldRecord } from '../../../../../src/messaging/share/held-record.ts'
 import { until } from '../../../../cluster/eventually.ts'
+import { client } from '../../../meta/meta-node.ts'
 import { LOG, ShareCluster, type ShareNode, TestMember } from './share-cluster.ts'
 
 const NAME = '$share/g/t'
@@ -122,7 +124,8 @@ suite('a node that dies before its member has a seat', { timeout: 120_000 }, () 
     await new Promise(setImmediate)
     assert.equal(owner.own.named(NAME)?.memberCount, 1)
 
-    owner.shares.sessionChanged(KEEPER, undefined)
+    await cluster.meta.service.endSession(client(KEEPER), member.uid, await cluster.epochOf(KEEPER))
+    await cluster.meta.idle()
     assert.equal(owner.own.size, 0)
   })
 })

@@ -328,7 +328,6 @@ export class ShareNode {
     const others = (): readonly number[] => [...cluster.nodes.keys()].filter((node) => node !== id)
     this.shares = new ClusterShares(this.own, meta, services, {
       liveness,
-      sessionWatch: meta.sessionWatch,
       server,
       client: cluster.clientOf(id),
       others,

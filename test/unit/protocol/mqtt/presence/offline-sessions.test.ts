@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wills and the end of sessions whose client is away, over a meta and a log that tell what they were asked, in order.
+
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
-import type { MetaClient } from '#contract/client/meta-client'
 import { EXPIRY_NEVER, type Session, type Will } from '#contract/record/session'
 import { ShardRouter } from '#messaging'
 import { durableLogsOf } from '../../../../../src/messaging/directory/durable-logs.ts'
 import { Publisher } from '../../../../../src/messaging/producer/publisher.ts'
-import { OfflineSessions, type SharedPresence } from '../../../../../src/protocol/mqtt/presence/offline-sessions.ts'
+import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/offline-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
-import { DURABLE, FakeShardStore, settled } from '../../../messaging/shard-store-fake.ts'
+import { DURABLE, FakeShardStore } from '../../../messaging/shard-store-fake.ts'
+import { A, client, createMetaNode, type MetaNode, NOW_MS, opening } from '../../../meta/meta-node.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
 
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
@@ -31,16 +32,19 @@ function willOf(changes: Partial<Will> = {}): Will {
   }
 }
 
-function sessionOf(will: Will | undefined, changes: Partial<Session> = {}): Session {
-  const session = { tenant: 'default', clientId: 'c', uid: 7, epoch: 3, owner: undefined, disconnectedAtMs: 0, expirySeconds: EXPIRY_NEVER }
-  return { ...session, will, ...changes }
+interface Options {
+  /** The metadata of an earlier process. */
+  readonly earlier?: MetaNode
+  readonly wallMs?: number
+  readonly inCluster?: boolean
 }
 
 /** What happens to wills and sessions is written down in the order in which it begins. */
-function setUp(stored: readonly Session[] = [], cluster?: SharedPresence) {
+async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = {}) {
+  const node = earlier ?? (await createMetaNode())
   const story: string[] = []
-  const held = new Set<string>()
   const clock = new ManualClock()
+  clock.set(wallMs)
   class Store extends FakeShardStore {
     override append(...[log, batch, done]: Parameters<FakeShardStore['append']>): void {
       story.push(log === DURABLE ? 'append' : 'append in memory')
@@ -57,89 +61,102 @@ function setUp(stored: readonly Session[] = [], cluster?: SharedPresence) {
     }
   }
   const store = new Store()
-  const keyOf = ({ uid, epoch }: Pick<Session, 'uid' | 'epoch'>): string => `${uid} ${epoch}`
-  const meta = {
-    sessions: async () => stored,
-    closeSession: async () => ({ kind: 'done' }),
-    takeWill: async (_key: unknown, uid: number, epoch: number) => {
-      story.push('take')
-      return held.delete(keyOf({ uid, epoch })) ? willOf() : undefined
-    },
-    endSession: async () => {
-      story.push('end')
-      return { kind: 'done' }
-    },
-  } as unknown as MetaClient
+  const meta = node.another(() => true, clock)
+  await meta.duties.start()
+  for (const [method, step] of [
+    ['takeWill', 'take'],
+    ['endSession', 'end'],
+  ] as const) {
+    const call = meta[method].bind(meta)
+    mock.method(meta, method, (...request: Parameters<typeof meta.takeWill>) => {
+      story.push(step)
+      return call(...request)
+    })
+  }
   const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
   const wills = new WillPublisher(new Publisher(store, clock, () => {}), router, store, durableLogsOf(store), meta, clock, () => true)
   const shares = { ending: async () => undefined, ended: () => undefined }
-  const away = new OfflineSessions(meta, store, wills, shares, { emit: () => undefined }, clock, SILENT, cluster)
-  /** The client goes away; what is due at once is under way. */
-  const leave = async (session: Session): Promise<void> => {
-    if (session.will !== undefined) held.add(keyOf(session))
-    void away.leave({ ...session, disconnectedAtMs: clock.realtime() }, true)
+  const away = new OfflineSessions(
+    meta,
+    store,
+    wills,
+    shares,
+    { emit: () => undefined },
+    clock,
+    SILENT,
+    inCluster ? { isFenced: () => false } : undefined,
+  )
+  await away.start(A)
+  const open = async (will: Will | undefined, expirySeconds = EXPIRY_NEVER): Promise<Session> =>
+    (await meta.openSession(opening('c', { will, expirySeconds }))).session
+  /** The client connects and disconnects; what is due immediately is under way. */
+  const leave = async (will: Will | undefined, expirySeconds?: number): Promise<Session> => {
+    const session = await open(will, expirySeconds)
+    void away.leave(session, true)
     await pass(0)
+    return session
   }
+  const prepareOpen = async (cleanStart: boolean): Promise<number> => away.prepareOpen(await meta.sessionRecord(client('c')), cleanStart)
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms)
-    for (let turn = 0; turn < 5; turn++) await settled()
+    await node.idle()
   }
   const commit = async (): Promise<void> => {
     store.commit()
-    await settled()
+    await node.idle()
   }
-  return { story, meta, held, store, clock, away, wills, leave, pass, commit, keyOf }
+  return { story, node, meta, store, clock, away, wills, open, leave, prepareOpen, pass, commit }
 }
 
 test('Q13 a will in a durable log is stored before it leaves its session, and its sequence is released last', async () => {
-  const { story, leave, commit } = setUp()
-  await leave(sessionOf(willOf()))
+  const { story, leave, commit } = await setUp()
+  await leave(willOf())
   assert.deepEqual(story, ['append'])
   await commit()
   assert.deepEqual(story, ['append', 'take', 'release'])
 })
 
 test('Q13 a will in a log in memory leaves its session first: the log could not tell a second one after a crash', async () => {
-  const { story, leave, commit } = setUp()
-  await leave(sessionOf(willOf({ qos: 0 })))
+  const { story, leave, commit } = await setUp()
+  await leave(willOf({ qos: 0 }))
   assert.deepEqual(story, ['take', 'append in memory'])
   await commit()
   assert.deepEqual(story, ['take', 'append in memory', 'release'])
 })
 
 test('Q13 a will that somebody else has taken is not published in memory, and in a durable log keeps its sequence', async () => {
-  const { story, held, leave, commit } = setUp()
-  await leave(sessionOf(willOf()))
-  held.clear()
+  const { story, node, leave, commit } = await setUp()
+  const taken = await leave(willOf())
+  await node.service.takeWill(taken, taken.uid, taken.epoch)
   await commit()
   assert.deepEqual(story, ['append', 'take'])
-  const passing = setUp()
-  const session = sessionOf(willOf({ qos: 0 }))
+  const passing = await setUp()
+  const session = await passing.open(undefined)
   await passing.wills.publishHeld(session, willOf({ qos: 0 }))
   assert.deepEqual(passing.story, ['take'])
 })
 
 test('a session that could not be closed is closed as soon as meta takes it, and its will comes then', async () => {
-  const { story, meta, away, pass, commit } = setUp()
+  const { story, meta, away, open, pass, commit } = await setUp()
   const { closeSession } = meta
   meta.closeSession = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'nobody leads'))
-  await assert.rejects(away.leave(sessionOf(willOf()), true), { code: ERROR_CODES.notLeader })
+  await assert.rejects(away.leave(await open(willOf()), true), { code: ERROR_CODES.notLeader })
   await pass(1_000)
   assert.deepEqual(story, [])
   meta.closeSession = closeSession
   await pass(1_000)
   assert.deepEqual(story, ['append'])
   await commit()
-  assert.deepEqual(story, ['append', 'take'])
+  assert.deepEqual(story, ['append', 'take', 'release'])
 })
 
 test('Q13 a clean start while the will comes due waits for the same publish', async () => {
-  const { story, away, leave, pass, commit } = setUp()
-  await leave(sessionOf(willOf({ delaySeconds: 5 })))
+  const { story, prepareOpen, leave, pass, commit } = await setUp()
+  await leave(willOf({ delaySeconds: 5 }))
   assert.deepEqual(story, [])
   await pass(5_000)
   let settledBefore = false
-  void away.prepareOpen({ tenant: 'default', clientId: 'c' }, true).then(() => {
+  void prepareOpen(true).then(() => {
     settledBefore = true
   })
   await pass(0)
@@ -147,17 +164,16 @@ test('Q13 a clean start while the will comes due waits for the same publish', as
   await commit()
   await pass(0)
   assert.deepEqual([story, settledBefore], [['append', 'take', 'release'], true])
-  await away.prepareOpen({ tenant: 'default', clientId: 'c' }, true)
+  await prepareOpen(true)
   assert.equal(story.length, 3)
 })
 
 test('Q12 Q13 a clean start publishes the will before its delay has passed; going on with the session does not', async () => {
-  const { story, away, leave, pass, commit } = setUp()
-  const key = { tenant: 'default', clientId: 'c' }
-  await leave(sessionOf(willOf({ delaySeconds: 5 })))
-  await away.prepareOpen(key, false)
+  const { story, prepareOpen, leave, pass, commit } = await setUp()
+  await leave(willOf({ delaySeconds: 5 }))
+  await prepareOpen(false)
   assert.deepEqual(story, [])
-  const settling = away.prepareOpen(key, true)
+  const settling = prepareOpen(true)
   await pass(0)
   await commit()
   await settling
@@ -165,10 +181,9 @@ test('Q12 Q13 a clean start publishes the will before its delay has passed; goin
 })
 
 test('Q13 a client that is back before the delay has passed has no will, and its later one is its own', async () => {
-  const { story, away, leave, pass } = setUp()
-  await leave(sessionOf(willOf({ delaySeconds: 5 })))
-  away.reconnected({ tenant: 'default', clientId: 'c' })
-  await leave(sessionOf(willOf({ delaySeconds: 9 }), { epoch: 4 }))
+  const { story, leave, pass } = await setUp()
+  await leave(willOf({ delaySeconds: 5 }))
+  await leave(willOf({ delaySeconds: 9 }))
   await pass(5_000)
   assert.deepEqual(story, [])
   await pass(4_000)
@@ -176,8 +191,8 @@ test('Q13 a client that is back before the delay has passed has no will, and its
 })
 
 test('Q13 a session that expires is ended after its will is stored, not before: a crash in between would lose it', async () => {
-  const { story, leave, pass, commit } = setUp()
-  await leave(sessionOf(willOf({ delaySeconds: 60 }), { expirySeconds: 10 }))
+  const { story, leave, pass, commit } = await setUp()
+  await leave(willOf({ delaySeconds: 60 }), 10)
   await pass(10_000)
   assert.deepEqual(story, ['append'])
   await commit()
@@ -186,12 +201,12 @@ test('Q13 a session that expires is ended after its will is stored, not before: 
 })
 
 test('Q13 a will that could not be stored is tried again, and until then its client gets no clean session', async () => {
-  const { story, store, away, leave, pass } = setUp()
-  await leave(sessionOf(willOf()))
+  const { story, store, prepareOpen, leave, pass } = await setUp()
+  await leave(willOf())
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await pass(0)
   assert.deepEqual(story, ['append'])
-  const settling = assert.rejects(away.prepareOpen({ tenant: 'default', clientId: 'c' }, true), /was not stored/)
+  const settling = assert.rejects(prepareOpen(true), /was not stored/)
   await pass(0)
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await settling
@@ -204,13 +219,12 @@ for (const [what, hours] of [
   ['forward', 1],
 ] as const) {
   test(`the time of day is set ${what} by an hour: wills and ends of sessions come after the time they were to wait`, async () => {
-    const { story, clock, away, leave, pass, commit } = setUp()
-    clock.set(1e12)
-    await leave(sessionOf(willOf({ delaySeconds: 5 }), { expirySeconds: 10 }))
-    clock.set(1e12 + hours * 3_600_000)
+    const { story, clock, prepareOpen, leave, pass, commit } = await setUp()
+    await leave(willOf({ delaySeconds: 5 }), 10)
+    clock.set(NOW_MS + hours * 3_600_000)
     await pass(4_999)
     assert.deepEqual(story, [])
-    assert.equal(await away.prepareOpen({ tenant: 'default', clientId: 'c' }, false), 1e12 + 4_999, 'meta would go on with the session')
+    assert.equal(await prepareOpen(false), NOW_MS + 4_999, 'meta would go on with the session')
     await pass(1)
     assert.deepEqual(story, ['append'])
     await commit()
@@ -219,14 +233,20 @@ for (const [what, hours] of [
   })
 }
 
-test('a session that an earlier process left goes on waiting by the time of day, and never longer than it was to', async () => {
-  for (const [leftAgoMs, waitsMs] of [
-    [6_000, 4_000],
-    [-3_600_000, 10_000],
-  ] as const) {
-    const { story, clock, away, pass } = setUp([sessionOf(undefined, { expirySeconds: 10, disconnectedAtMs: 1e12 })])
-    clock.set(1e12 + leftAgoMs)
-    await away.start({ node: 1, bootEpoch: 2 })
+test('after a restart a session waits for the rest of its interval by the wall clock, and never longer than the whole', async () => {
+  const HOUR_MS = 3_600_000
+  for (const { stepMs, downMs, waitsMs } of [
+    { stepMs: 0, downMs: 5_000, waitsMs: 4_000 },
+    { stepMs: HOUR_MS, downMs: 5_000, waitsMs: 4_000 },
+    { stepMs: -HOUR_MS, downMs: 5_000, waitsMs: 4_000 },
+    { stepMs: 0, downMs: -HOUR_MS, waitsMs: 10_000 },
+  ]) {
+    const before = await setUp()
+    await before.leave(undefined, 10)
+    before.clock.set(NOW_MS + stepMs)
+    await before.pass(1_000)
+    const { story, pass } = await setUp({ earlier: before.node, wallMs: before.clock.realtime() + downMs })
+    await pass(0)
     await pass(waitsMs - 1)
     assert.deepEqual(story, [])
     await pass(1)
@@ -235,12 +255,12 @@ test('a session that an earlier process left goes on waiting by the time of day,
 })
 
 test('Q13 in a cluster the will of a client that says goodbye leaves its session at once: the client may be back elsewhere before that is closed', async () => {
-  const alone = setUp()
-  alone.away.dropWill(sessionOf(willOf()))
+  const alone = await setUp()
+  alone.away.dropWill(await alone.open(willOf()))
   assert.deepEqual(alone.story, [])
-  const { story, away } = setUp([], { watch: {}, liveness: {}, onChange: () => undefined } as unknown as SharedPresence)
-  away.dropWill(sessionOf(undefined))
+  const { story, away, open } = await setUp({ inCluster: true })
+  away.dropWill(await open(undefined))
   assert.deepEqual(story, [])
-  away.dropWill(sessionOf(willOf()))
+  away.dropWill(await open(willOf()))
   assert.deepEqual(story, ['take'])
 })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '#base/port/logger'
-import type { ClusterLiveness, LivenessListener } from '#contract/client/cluster/cluster-liveness'
+import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { BrokerIdentity, Session } from '#contract/record/session'
 import {
@@ -73,25 +73,20 @@ async function createCluster() {
   const mesh = new RpcMesh()
   const state = { leader: 1 }
   const fenced: BrokerIdentity[] = []
-  const followers: LivenessListener[] = []
-  const liveness: Pick<ClusterLiveness, 'isFenced' | 'watch'> = {
+  const liveness: Pick<ClusterLiveness, 'isFenced'> = {
     isFenced: ({ node: id, bootEpoch }) => fenced.some((life) => life.node === id && bootEpoch <= life.bootEpoch),
-    watch: (follower) => followers.push(follower),
   }
   const createBroker = async (id: number) => {
     const broker = { isMute: false }
     const store = logs.endFor(broker)
-    const meta: MetaService = node.another(() => state.leader === id, clock)
+    const meta: MetaService = node.another(() => state.leader === id, clock, { seesWrites: false })
+    await meta.duties.start()
     const router = new ShardRouter(store, { storage: 'rocksdb', model: 'shared', offline: true, storeQos0: false }, [])
     const sequences = sequencesOf(id, store, mesh, clock)
     const publisher = new Publisher(store, clock, () => {})
     const wills = new WillPublisher(publisher, router, sequences, durableLogsOf(store), meta, clock, () => true)
     const shares = { ending: async () => undefined, ended: () => undefined }
-    /** By client, the latest that this broker was told. */
-    const epochs = new Map<string, number>()
-    const onChange = ({ clientId, epoch }: Session): unknown => epochs.set(clientId, epoch)
-    const cluster = { watch: meta.sessionWatch, liveness, onChange }
-    const away = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, cluster)
+    const away = new OfflineSessions(meta, sequences, wills, shares, { emit: () => undefined }, clock, SILENT, liveness)
     await away.start({ node: id, bootEpoch: 1 })
     const open = async (clientId: string, delaySeconds: number, expirySeconds = 3600): Promise<Session> => {
       const owner = { node: id, bootEpoch: 1 }
@@ -106,19 +101,18 @@ async function createCluster() {
       assert.ok(!('foreign' in opened))
       return opened.session
     }
-    return { away, open, takeOver, meta, broker, epochs, sequences, wills }
+    return { away, open, takeOver, meta, broker, sequences, wills }
   }
   const brokers = [await createBroker(1), await createBroker(2), await createBroker(3)]
   const on = (id: number) => brokers[id - 1] as (typeof brokers)[0]
   const pass = async (seconds: number): Promise<void> => {
-    for (let left = seconds; left > 0; left--) {
-      clock.advance(1000)
+    for (let left = seconds * 2; left > 0; left--) {
+      clock.advance(500)
       await node.idle()
     }
   }
   const fence = async (id: number): Promise<void> => {
     fenced.push({ node: id, bootEpoch: 1 })
-    for (const follower of followers) follower.fenced()
     await pass(1)
   }
   const stored = async (): Promise<readonly string[]> => (await node.service.sessions(undefined, 10_000)).map(({ clientId }) => clientId)
@@ -139,14 +133,6 @@ test('a will without a delay is published by the broker that has closed the sess
   await pass(20)
   assert.deepEqual(logs.stored, ['will of c'])
   assert.deepEqual([on(1).away.size, on(2).away.size, on(3).away.size], [1, 1, 1])
-  await finish()
-})
-
-test('Q9 a broker hears of a session that another one has taken over, though nobody has asked for it', async () => {
-  const { on, finish } = await createCluster()
-  await on(2).open('c', 0)
-  const { epoch } = await on(3).takeOver('c')
-  assert.equal(on(2).epochs.get('c'), epoch)
   await finish()
 })
 
@@ -181,8 +167,7 @@ test('a client comes to a broker that has not heard for minutes that its will is
   const session = await on(2).open('c', 0)
   await on(2).away.leave(session, true)
   await pass(120)
-  on(3).away.changed(session, { ...session, owner: undefined }, true)
-  await on(3).away.prepareOpen(session, false)
+  await on(3).away.prepareOpen({ ...session, owner: undefined }, false)
   assert.deepEqual(logs.stored, ['will of c'])
   await finish()
 })

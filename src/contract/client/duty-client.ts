@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a broker needs to look after sessions and delayed messages that it does not hold in memory: what is due, how many there are,
+// and which changes concern it. Synchronous answers lag by up to half a second on a node that does not host the data group.
+import type { BrokerIdentity, SessionKey } from '../record/session.ts'
+import type { DelayedEntry } from './delayed-client.ts'
+
+/** The clock of stored disconnect and due times. All nodes share it, and setting a wall clock does not move it. */
+export interface TimerClock {
+  /** In whole ms. Equal to the wall time until a wall clock is set. */
+  now(): number
+  /** Converts a stored time for display. */
+  toWallTime(timeMs: number): number
+}
+
+export interface SessionRef extends SessionKey {
+  readonly epoch: number
+}
+
+export interface SessionTimer extends SessionRef {
+  /** See `nextDueMs`. */
+  readonly dueMs: number
+}
+
+/** Entries by due time, from the data groups whose duties this node has. The duties may move at any time. */
+export interface DueQueue<Entry> {
+  /** Changes whenever the entries do. Empty if there are none. */
+  version(): string
+  /** Pages of the entries due at or before `nowMs`, earliest first. */
+  due(nowMs: number): AsyncIterable<readonly Entry[]>
+  /** The first due time after `nowMs`; Infinity if there is none. */
+  nextAfter(nowMs: number): Promise<number>
+}
+
+/**
+ * - takeover: a session that this node owned was opened again, with the notice's epoch.
+ * - share: the record of a shared subscription got another owner, or lost its owner.
+ * - end: a session that had stored subscriptions ended.
+ */
+export type NoticeKind = 'takeover' | 'share' | 'end'
+
+/** A call that rejects with a PlatformError is repeated. */
+export interface NoticeListener {
+  /** While false, notices are skipped without being read. */
+  isInterested(): boolean
+  /** Notices may repeat. */
+  notify(sessions: readonly SessionRef[]): Promise<void>
+  /** Notices were lost, so the listener must check every session that concerns it. */
+  resync(): Promise<void>
+}
+
+export interface DutyClient {
+  readonly clock: TimerClock
+  readonly sessionTimers: DueQueue<SessionTimer>
+  readonly delayedMessages: DueQueue<DelayedEntry>
+  /** Must resolve before anything else is used. */
+  start(): Promise<void>
+  /** Client sessions without an owner, in the whole cluster. */
+  offlineCount(): number
+  /** The brokers that own client sessions in the groups whose duties this node has. */
+  owners(): readonly BrokerIdentity[]
+  /** Pages of a broker's sessions in those groups. */
+  sessionsOf(owner: BrokerIdentity): AsyncIterable<readonly SessionRef[]>
+  /** Reports the notices for `node` that are committed from now on, in any group. */
+  follow(kind: NoticeKind, node: number, listener: NoticeListener): void
+}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// Implements DutyClient by reading the data groups' indexes, on local or remote replicas.
+import { PeriodicTask } from '#base/async/periodic-task'
+import { ignoreFailure } from '#base/error'
+import type { Clock } from '#base/port/clock'
+import type { ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { DelayedEntry } from '#contract/client/delayed-client'
+import type { DueQueue, DutyClient, NoticeKind, NoticeListener, SessionRef, SessionTimer } from '#contract/client/duty-client'
+import type { BrokerIdentity } from '#contract/record/session'
+import { decodeSessionRef, dueOfKey } from '../../codec/index-codec.ts'
+import { SteadyClock } from '../../controller/steady-clock.ts'
+import { scanPages } from '../../scan.ts'
+import { delayedEntryOf } from '../delayed-service.ts'
+import { DueScan } from './due-scan.ts'
+import type { IndexedGroup } from './indexed-group.ts'
+import { NoticeReader } from './notice-reader.ts'
+
+/** Delays are whole seconds, so a new timer is seen before it is due. */
+const POLL_MS = 500
+
+export class DutyService implements DutyClient {
+  readonly clock: SteadyClock
+  readonly sessionTimers: DueQueue<SessionTimer>
+  readonly delayedMessages: DueQueue<DelayedEntry>
+  readonly #groups: readonly IndexedGroup[]
+  readonly #tasks: readonly PeriodicTask[]
+  #starting: Promise<void> | undefined
+  #isStopped = false
+
+  constructor(groups: readonly IndexedGroup[], clock: Clock, tables: ClusterTables, leadsRoot: () => boolean) {
+    this.#groups = groups
+    this.clock = new SteadyClock(clock, tables)
+    this.sessionTimers = new DueScan(groups, {
+      summary: ({ summary }) => summary.timers,
+      rows: ({ keys }) => keys.timers(),
+      decode: ({ key, value }) => ({ ...decodeSessionRef(value), dueMs: dueOfKey(key) }),
+    })
+    this.delayedMessages = new DueScan(groups, {
+      summary: ({ summary }) => summary.delayed,
+      rows: ({ client }) => client.keys.delayedHeads(),
+      decode: delayedEntryOf,
+    })
+    const repeat = (task: () => Promise<unknown>) => new PeriodicTask(clock, POLL_MS, () => task().then(() => undefined, ignoreFailure))
+    this.#tasks = [...groups.map((group) => repeat(() => group.refresh())), repeat(async () => leadsRoot() && this.clock.saveOffset())]
+  }
+
+  /** Idempotent. */
+  start(): Promise<void> {
+    this.#starting ??= this.#start()
+    return this.#starting
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    for (const part of [...this.#tasks, ...this.#groups]) part.stop()
+  }
+
+  offlineCount(): number {
+    return this.#groups.reduce((count, { summary }) => count + summary.offline, 0)
+  }
+
+  owners(): readonly BrokerIdentity[] {
+    const owners = this.#groups.flatMap((group) => (group.hasDuties() ? group.summary.owners : []))
+    return [...new Map(owners.map(({ node, bootEpoch }) => [`${node}.${bootEpoch}`, { node, bootEpoch }])).values()]
+  }
+
+  async *sessionsOf(owner: BrokerIdentity): AsyncGenerator<readonly SessionRef[], void> {
+    for (const { client, keys, hasDuties } of this.#groups) {
+      if (!hasDuties()) continue
+      await client.barrier()
+      for await (const page of scanPages(client.kv, keys.ownedBy(owner))) yield page.map(({ value }) => decodeSessionRef(value))
+    }
+  }
+
+  follow(kind: NoticeKind, node: number, listener: NoticeListener): void {
+    for (const group of this.#groups) group.listen(new NoticeReader(group, kind, node, listener).check)
+  }
+
+  async #start(): Promise<void> {
+    const current = async (group: IndexedGroup): Promise<number> => {
+      await group.client.barrier()
+      return (await group.refresh()).lastDisconnectMs
+    }
+    await this.clock.start(Math.max(...(await Promise.all(this.#groups.map(current)))))
+    if (!this.#isStopped) for (const task of this.#tasks) task.start()
+  }
+}
