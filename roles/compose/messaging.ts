@@ -44,7 +44,7 @@ export function composeMessaging(
 ): MessagingComponents {
   const otherEngines = (): readonly number[] =>
     (cluster?.clusterDeps.roster.members('engine') ?? []).filter((node) => node !== config.nodeId)
-  const stored = clusterTopicDirectory(nodes, engine.topics, otherEngines)
+  const stored = clusterTopicDirectory(nodes, engine, otherEngines)
   const searches = new Searches(ports, engine, decodeMessageProperties)
   const broker = new Broker(
     { ports, meta, engine, topics: stored, searches, nodes, alarms, cluster: cluster?.clusterDeps },

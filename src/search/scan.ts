@@ -16,7 +16,7 @@ import type { SearchWorker } from './search-worker.ts'
 
 export interface ScanDeps {
   readonly clock: Clock
-  readonly store: LogSource & Pick<EngineClient, 'logs'>
+  readonly store: LogSource & Pick<EngineClient, 'logs' | 'refreshExtents'>
   readonly thread: Pick<SearchWorker, 'run'>
 }
 

@@ -85,6 +85,7 @@ export class Searches implements SearchClient, Component {
     try {
       const isAbandoned = (): boolean => this.#isStopped || query.isAbandoned()
       const scan = new Scan(this.#deps, { ...query, isAbandoned }, bookmark, budget)
+      await this.#deps.store.refreshExtents?.(scan.walks.map(({ log }) => log.id))
       return (await scan.check()) ?? (await work(scan))
     } finally {
       this.#requests--

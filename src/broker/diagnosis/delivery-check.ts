@@ -34,7 +34,7 @@ export interface DiagnosisDeps {
   readonly sessions: Pick<SessionDirectory, 'find'>
   readonly topics: Pick<TopicDirectory, 'topicPage'>
   readonly traffic: Traffic
-  readonly store: Pick<ShardStore, 'read'>
+  readonly store: Pick<ShardStore, 'read' | 'refreshExtents'>
   readonly security: Pick<Security, 'decideSubscribe'>
   readonly managed: Pick<ManagedSecurity, 'ruleNameAt'>
 }
@@ -131,6 +131,7 @@ export class DeliveryCheck {
     const [found] = topics
     if (found === undefined) return undefined
     const { lastOffset: from, log } = found
+    await this.#deps.store.refreshExtents?.([log.id])
     const { batches } = await this.#deps.store.read({ log: log.id, from, filters: [topic], bytesMax: 1, recordsMax: 1 })
     const [batch] = batches
     if (batch === undefined) return undefined

@@ -99,6 +99,7 @@ export class OperatorMessages implements MessageClient {
       .logs()
       .filter(({ topic }) => topic === undefined || matches(filter, topic))
       .map(({ id }) => id)
+    await this.#store.refreshExtents?.(logs)
     const found: Entry[] = []
     const positions: Positions = new Map()
     for (const log of logs) {

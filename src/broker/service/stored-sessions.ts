@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, shows and deletes sessions for the admin API, including their backlog.
 import { isPlatformError } from '#base/error'
+import { matches } from '#base/topic-filter'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
@@ -37,7 +38,7 @@ const END_MS = 10_000
 export class StoredSessions implements SessionDirectory {
   readonly #tenant: string
   readonly #meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>
-  readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read'>
+  readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read' | 'refreshExtents'>
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #self: number
 
@@ -45,7 +46,7 @@ export class StoredSessions implements SessionDirectory {
     tenant: string,
     nodes: ClusterQueries,
     meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>,
-    store: Pick<ShardStore, 'logs' | 'extent' | 'read'>,
+    store: Pick<ShardStore, 'logs' | 'extent' | 'read' | 'refreshExtents'>,
     clients: Clients,
     away: SessionExpiry,
   ) {
@@ -107,7 +108,9 @@ export class StoredSessions implements SessionDirectory {
     if (owed.length === 0) return []
     const filters = owed.map(({ filter }) => filter)
     const backlog: LogBacklog[] = []
-    for (const { id } of this.#store.logs()) {
+    const logs = this.#store.logs().filter(({ topic }) => topic === undefined || filters.some((filter) => matches(filter, topic)))
+    await this.#store.refreshExtents?.(logs.map(({ id }) => id))
+    for (const { id } of logs) {
       const cursor = cursors.find(({ log }) => log === id)
       const from = cursor?.next ?? owed.reduce((first, { since }) => Math.min(first, startPositionIn(since, id)), Number.POSITIVE_INFINITY)
       const found = await countBacklog(this.#store, id, from, filters, COUNTED_MAX)

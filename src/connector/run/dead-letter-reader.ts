@@ -23,6 +23,8 @@ export interface DeadLetter {
   readonly retain: boolean
 }
 
+type LetterStore = Pick<ShardStore, 'logs' | 'extent' | 'refreshExtents' | 'read'>
+
 interface RecordLocation {
   readonly log: LogId
   readonly position: Position
@@ -33,11 +35,11 @@ const LETTERS_MAX = 100_000
 const PAGE_BYTES_MAX = 256 * 1024
 
 export class DeadLetterReader {
-  readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read'>
+  readonly #store: LetterStore
   readonly #decode: (headers: Buffer) => MessageProperties
   readonly #topic: string
 
-  constructor(store: Pick<ShardStore, 'logs' | 'extent' | 'read'>, decode: (headers: Buffer) => MessageProperties, connector: string) {
+  constructor(store: LetterStore, decode: (headers: Buffer) => MessageProperties, connector: string) {
     this.#store = store
     this.#decode = decode
     this.#topic = deadLetterTopic(connector)
@@ -46,7 +48,9 @@ export class DeadLetterReader {
   /** The location of each dead letter by id, oldest first. */
   async locations(): Promise<ReadonlyMap<string, RecordLocation>> {
     const locations = new Map<string, RecordLocation>()
-    for (const { id: log } of this.#store.logs().filter((known) => isDurable(known) && mayHold(known, [this.#topic]))) {
+    const logs = this.#store.logs().filter((known) => isDurable(known) && mayHold(known, [this.#topic]))
+    await this.#store.refreshExtents?.(logs.map(({ id }) => id))
+    for (const { id: log } of logs) {
       const { first, end } = this.#store.extent(log)
       await this.#read(log, first, end, (letter, position) => {
         locations.delete(letter.id)

@@ -165,6 +165,11 @@ export interface EngineClient {
   /** First position kept and end of a log. */
   extent(log: LogId): { readonly first: Position; readonly end: Position }
   /**
+   * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents
+   * lag unless this node writes or subscribes to the new records. Logs without a leader are skipped.
+   */
+  refreshExtents?(logs: readonly LogId[]): Promise<void>
+  /**
    * Resolves once meta holds the retained values of all records before `position`. If the log has lost its leader, only acknowledged
    * records are awaited.
    */

@@ -91,8 +91,8 @@ export interface PartitionClient {
   replicaSetOf(log: LogId): LogReplicaSet
   /** Approximate size of a partition on this node's disk. */
   bytesOf(log: LogId): number
-  /** The producer state of the local replica. */
-  producersOf(log: LogId): readonly LastProduced[]
+  /** Rejects with notReady if no replica is reachable. */
+  producersOf(log: LogId): Promise<readonly LastProduced[]>
   /**
    * A read barrier: resolves once this node knows all existing logs and has everything committed to `logs` before the call. Rejects
    * with notReady after a few seconds.
@@ -100,7 +100,9 @@ export interface PartitionClient {
   catchUp(logs: readonly LogId[]): Promise<void>
   /** Registers the single listener, which is called synchronously when a durable log grows or is removed. */
   watch(grown: (log: LogId) => void): void
-  /** Deletes the records before `position`, at most the log's end, on all replicas. Resolves once applied locally. */
+  /** Requests that the listener is called without delay for the next growth of a log, even if other nodes host it. */
+  expectGrowth(log: LogId): void
+  /** Deletes the records before `position`, at most the log's end, on all replicas. Resolves once this node's `extent` shows it. */
   trim(log: LogId, position: Position): Promise<void>
   /** First position of the first packed record whose `newestMs` is not before `timeMs`; undefined when there is none. For Infinity, of the first one with the highest `newestMs`. */
   packedAt(log: LogId, timeMs: number): Promise<Position | undefined>

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// A topic directory that works on every node. Broker nodes forward all queries to a node that stores records; partial replicas forward
-// size queries.
+// Completes the topic directory of a node with partial replicas, which exist during an upgrade or a backfill. Those of a broker have no
+// topics, so it forwards all queries to an engine; an engine forwards only size queries.
 
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isBrokerNode } from '#base/node-kind'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { TopicDirectory } from '#contract/client/directory/topic-directory'
+import type { LogId } from '#contract/client/engine-client'
 
 /** Scanning the index of a large topic is slow. */
 const CALL_TIMEOUT_MS = 10_000
@@ -16,7 +17,12 @@ type TopicQueries = {
 }
 
 /** `storageNodes` returns the other nodes that store records. */
-export function clusterTopicDirectory(nodes: ClusterQueries, local: TopicDirectory, storageNodes: () => readonly number[]): TopicDirectory {
+export function clusterTopicDirectory(
+  nodes: ClusterQueries,
+  engine: { readonly topics: TopicDirectory; partialLogs(): readonly LogId[] },
+  storageNodes: () => readonly number[],
+): TopicDirectory {
+  const local = engine.topics
   const part: ClusterQueryClient<TopicQueries> = nodes.share('topics', {
     topicPage: (after, limit, filter) => local.topicPage(after, limit, filter),
     measureTopic: (topic) => local.measureTopic(topic),
@@ -33,22 +39,24 @@ export function clusterTopicDirectory(nodes: ClusterQueries, local: TopicDirecto
     }
     throw new PlatformError(ERROR_CODES.notReady, 'no node that keeps messages answers')
   }
-  const measure = (topic: string): ReturnType<TopicDirectory['measureTopic']> =>
-    forward((node) => part.at(node, 'measureTopic', [topic], CALL_TIMEOUT_MS))
-  if (!isBrokerNode(nodes.self)) {
-    const measureTopic = async (topic: string): ReturnType<TopicDirectory['measureTopic']> => {
-      try {
-        return await local.measureTopic(topic)
-      } catch (error) {
-        if (!isPlatformError(error, ERROR_CODES.notReady)) throw error
-        return await measure(topic)
-      }
-    }
-    return { topicPage: local.topicPage.bind(local), deleteTopic: local.deleteTopic.bind(local), measureTopic }
-  }
-  return {
+  const remote: TopicDirectory = {
     topicPage: (after, limit, filter) => forward((node) => part.at(node, 'topicPage', [after, limit, filter], CALL_TIMEOUT_MS)),
-    measureTopic: measure,
+    measureTopic: (topic) => forward((node) => part.at(node, 'measureTopic', [topic], CALL_TIMEOUT_MS)),
     deleteTopic: (topic) => forward((node) => part.at(node, 'deleteTopic', [topic], CALL_TIMEOUT_MS)),
+  }
+  const hasPartialReplicas = (): boolean => engine.partialLogs().length > 0
+  const directory = (): TopicDirectory => (isBrokerNode(nodes.self) && hasPartialReplicas() ? remote : local)
+  return {
+    topicPage: (after, limit, filter) => directory().topicPage(after, limit, filter),
+    deleteTopic: (topic) => directory().deleteTopic(topic),
+    measureTopic: async (topic) => {
+      const first = directory()
+      try {
+        return await first.measureTopic(topic)
+      } catch (error) {
+        if (first === remote || !hasPartialReplicas() || !isPlatformError(error, ERROR_CODES.notReady)) throw error
+        return await remote.measureTopic(topic)
+      }
+    },
   }
 }

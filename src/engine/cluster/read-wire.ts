@@ -50,6 +50,14 @@ export function decodePackedRequest(bytes: Buffer): { readonly log: LogId; reado
 export const decodeMatchRequest = (bytes: Buffer): { readonly log: LogId; readonly filter: string; readonly range: Range } =>
   parse(bytes) as { readonly log: LogId; readonly filter: string; readonly range: Range }
 
+export interface QueryRequest {
+  readonly log: LogId
+  readonly name: string
+  readonly parameters: unknown
+}
+
+export const decodeQueryRequest = (bytes: Buffer): QueryRequest => parse(bytes) as QueryRequest
+
 export const encodePage = ({ batches, ...rest }: ReadResult): Buffer => encodeBatches(batches, rest)
 
 export function decodePage(bytes: Buffer): ReadResult {

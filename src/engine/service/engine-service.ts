@@ -10,6 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
+import { isString } from '#base/text/json-shape'
 import type {
   AppendOutcome,
   EngineClient,
@@ -49,6 +50,7 @@ import { createDynamicLogs } from './dynamic/create-dynamic-logs.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic/dynamic-logs.ts'
 import { createRefusalCounter, gaugesOf, registerGauges } from './engine-metrics.ts'
 import type { EngineMachine, EngineMeta, EngineOptions, EnginePorts } from './engine-options.ts'
+import { LogQueries, type LogQuery } from './log-queries.ts'
 import { awaitRetained, awaitRetainedForPeer, LogReader, requireLeader } from './log-reader.ts'
 import { LogTable } from './log-table.ts'
 import { AppendGate } from './maintenance/append-gate.ts'
@@ -75,6 +77,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   readonly #feed: TailFeed
   readonly #table: LogTable
   readonly topics: TopicList
+  readonly #removeFromLog: LogQuery<[topic: string], boolean>
   readonly partitions: Partitions
   /** Undefined on a node without data. */
   readonly archives: Archiving | undefined
@@ -126,7 +129,6 @@ export class EngineService implements EngineClient, ShareClient, Component {
     this.#metricsOf = metricsOf
     const create = (log: LogId, storage: StorageType): Stripe => new Stripe(log, storage, shares[storage])
     this.#table = new LogTable(options.stripes, (log, storage) => (cluster && storage !== 'memory' ? undefined : create(log, storage)))
-    this.topics = new TopicList(this.#table, (storage, topic) => this.removeTopic(storage, topic))
     const { maxAgeMs, maxBytes, topics = [], intervalMs } = options.retention
     this.#retentionIntervalMs = intervalMs
     this.#retention = new RetentionPlan({ maxAgeMs, maxBytes }, topics, metricsOf)
@@ -152,7 +154,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
       growth: this.#growth,
       registry: this.#partitionRegistry,
     }
-    this.partitions = new Partitions({ ...deps, clock: ports.clock, node: options.node, searches })
+    const queries = new LogQueries(this.#table, this.#cluster?.calls, cluster?.server)
+    this.#removeFromLog = queries.define('removeTopic', [isString], (stripe, topic: string) => this.#removeFromReplica(stripe, topic))
+    this.topics = new TopicList(this.#table, queries, (storage, topic) => this.removeTopic(storage, topic))
+    this.partitions = new Partitions({ ...deps, queries, clock: ports.clock, node: options.node, searches })
     this.#sequences = new PublisherSequences(this.#table, this.#cluster, () => this.#sequenceLogs())
     const tailBytes = (storage: StorageType): number => shares[storage].budget.bytes
     registerGauges(ports.metrics, gaugesOf(this.#table, this.#feed, tailBytes))
@@ -245,15 +250,17 @@ export class EngineService implements EngineClient, ShareClient, Component {
   /** Deletes a topic's stored records and dedicated log. Concurrent appends may survive. False if no log has the topic. */
   async removeTopic(storage: StorageType, topic: string): Promise<boolean> {
     let isRemoved = await this.#dynamicLogs.remove(storage, topic)
-    for (const stripe of this.#table.stripesOf(storage, topic)) {
-      const { log } = stripe.machine
-      isRemoved = (await this.archives?.removeTopic(stripe, topic)) || isRemoved
-      if ((await stripe.machine.findTopic(topic)) === undefined) continue
-      // The other replicas remove it with their next round of retention.
-      if (this.#cluster?.has(log) === true) await stripe.removeTopic(topic)
-      isRemoved = (await this.#maintenance.removeTopic(log, topic)) || isRemoved
-    }
+    for (const log of this.#table.stripeIdsOf(storage, topic)) isRemoved = (await this.#removeFromLog(log, topic)) || isRemoved
     return isRemoved
+  }
+
+  async #removeFromReplica(stripe: Stripe, topic: string): Promise<boolean> {
+    const { log } = stripe.machine
+    const wasArchived = (await this.archives?.removeTopic(stripe, topic)) ?? false
+    if ((await stripe.machine.findTopic(topic)) === undefined) return wasArchived
+    // The other replicas remove it with their next round of retention.
+    if (this.#cluster?.has(log) === true) await stripe.removeTopic(topic)
+    return (await this.#maintenance.removeTopic(log, topic)) || wasArchived
   }
 
   /**
@@ -375,6 +382,10 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   extent(log: LogId): { readonly first: Position; readonly end: Position } {
     return this.#table.extent(log)
+  }
+
+  async refreshExtents(logs: readonly LogId[]): Promise<void> {
+    await this.#cluster?.catchUp(logs.filter((log) => this.#table.remote(log) !== undefined))
   }
 
   retainedUpTo(log: LogId, position: Position): Promise<void> {

@@ -1,19 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists stored topics by log and topic id, so that the cost of a page is independent of the number of topics.
+// The directory of stored topics, assembled from one replica of each log. Topics are listed by log and topic id, so that the cost of a
+// page is independent of their number.
+import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { hasWildcard, matches } from '#base/topic-filter'
+import { isCount, isString } from '#base/text/json-shape'
+import { hasWildcard } from '#base/topic-filter'
 import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/directory/topic-directory'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
-import type { TopicRow } from '../log/topic/topic.ts'
-import type { TopicDictionary } from '../log/topic/topic-dictionary.ts'
-import { sizeOfTopic } from '../log/topic/topic-size.ts'
+import type { LogQueries, LogQuery } from './log-queries.ts'
 import type { LogTable } from './log-table.ts'
+import { findTopic, listTopics, locateTopic, measureTopic } from './replica-topics.ts'
 
 /** Bounds the ids scanned per page when few of them match. */
 const SCANNED_MAX = 50_000
-/** Ids looked up together. */
-const IDS_STEP = 1000
+/** A topic can have thousands of partitions. */
+const CONCURRENT_QUERIES_MAX = 64
 
 /** The next topic to scan. */
 interface PageCursor {
@@ -21,89 +23,79 @@ interface PageCursor {
   readonly topicId: number
 }
 
+const defineQueries = (queries: LogQueries) => ({
+  list: queries.define('listTopics', [isString, isCount, isCount, isCount], listTopics),
+  find: queries.define('findTopic', [isString], findTopic),
+  measure: queries.define('measureTopic', [isString], measureTopic),
+  locate: queries.define('locateTopic', [isString], locateTopic),
+})
+
+/** Methods reject with notReady, and never omit topics, if a log has no reachable replica. */
 export class TopicList implements TopicDirectory {
   readonly #table: LogTable
+  readonly #queries: ReturnType<typeof defineQueries>
   readonly #remove: (storage: StorageType, topic: string) => Promise<boolean>
 
-  constructor(table: LogTable, remove: (storage: StorageType, topic: string) => Promise<boolean>) {
+  constructor(table: LogTable, queries: LogQueries, remove: (storage: StorageType, topic: string) => Promise<boolean>) {
     this.#table = table
+    this.#queries = defineQueries(queries)
     this.#remove = remove
   }
 
   async topicPage(after: string | undefined, limit: number, filter: string): Promise<TopicPage> {
-    if (!hasWildcard(filter)) return { topics: await this.#find(filter), next: undefined }
+    const logs = this.#logsOf(filter)
+    if (!hasWildcard(filter)) return { topics: await queryAll(logs, this.#queries.find, filter), next: undefined }
     const topics: StoredTopic[] = []
     const start = after === undefined ? { log: 0, topicId: 0 } : parseCursor(after)
-    let scanned = 0
-    for (const log of [...this.#table.descriptions]) {
-      const machine = this.#table.get(log.id)?.machine
-      if (machine === undefined || log.id < start.log) continue
-      const endId = (await machine.readTopics(async ({ nextId }) => nextId)) ?? 0
-      for (let topicId = log.id === start.log ? start.topicId : 0; topicId < endId; ) {
-        if (topics.length === limit || scanned >= SCANNED_MAX) return { topics, next: formatCursor({ log: log.id, topicId }) }
-        const ids = Array.from({ length: Math.min(IDS_STEP, endId - topicId) }, (_, at) => topicId + at)
-        const found = (await machine.readTopics((dictionary) => matchingOf(dictionary, ids, filter))) ?? []
-        // An expired topic can keep its row for several retention rounds.
-        const taken = found.filter(({ last }) => last >= machine.start).slice(0, limit - topics.length)
-        for (const topic of taken) topics.push(storedTopic(topic, log))
-        topicId = topics.length === limit ? (taken.at(-1) as TopicRow).id + 1 : topicId + ids.length
-        scanned += ids.length
-      }
+    let scansLeft = SCANNED_MAX
+    for (const log of logs.filter(({ id }) => id >= start.log)) {
+      const fromId = log.id === start.log ? start.topicId : 0
+      const page = await this.#queries.list(log.id, filter, fromId, fromId + scansLeft, limit - topics.length)
+      if (page === undefined) continue
+      for (const topic of page.topics) topics.push({ ...topic, log })
+      if (page.hasMore) return { topics, next: formatCursor({ log: log.id, topicId: page.nextId }) }
+      scansLeft -= page.nextId - fromId
     }
     return { topics, next: undefined }
   }
 
-  /** Rejects with notReady if a log of the topic has only a partial replica here. */
-  async measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
-    const locations = await this.#locations(name)
-    for (const { machine } of locations) machine.requireLocal(machine.start)
-    return Promise.all(
-      locations.map(async ({ machine, store, topic, log }) => ({
-        ...storedTopic(topic, log),
-        size: await sizeOfTopic(machine, store, topic),
-      })),
-    )
+  measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
+    return queryAll(this.#logsOf(name), this.#queries.measure, name)
   }
 
   /** Never deletes partitions, which their creator manages. Rejects with conflict if the topic has only partitions. */
   async deleteTopic(name: string): Promise<boolean> {
-    const storages = new Set((await this.#find(name)).flatMap(({ log }) => (log.partition === undefined ? [log.storage] : [])))
-    // A fully archived topic is no longer in the index.
-    for (const { machine } of this.#table.matching(name))
-      if (machine.archive.includes(name) && this.#table.describe(machine.log)?.partition === undefined) storages.add(machine.storage)
-    if (storages.size === 0 && this.#table.hasPartitions(name))
+    const logs = this.#logsOf(name).filter(({ partition }) => partition === undefined)
+    const found = await queryAll(logs, this.#queries.locate, name)
+    if (found.length === 0 && this.#table.hasPartitions(name))
       throw new PlatformError(
         ERROR_CODES.conflict,
         `'${name}' has its messages in partitions, which go only when the topic that has them is deleted`,
       )
+    const storages = new Set(found.map(({ log }) => log.storage))
     const removed = await Promise.all([...storages].map((storage) => this.#remove(storage, name)))
-    return removed.includes(true)
+    // A removal that was retried finds nothing left.
+    return removed.includes(true) || found.some(({ isStored }) => isStored)
   }
 
-  async #find(name: string): Promise<readonly StoredTopic[]> {
-    return (await this.#locations(name)).map(({ topic, log }) => storedTopic(topic, log))
-  }
-
-  async #locations(name: string) {
-    const lookups = this.#table.matching(name).map(async ({ machine }) => {
-      const store = machine.stored
-      const topic = await machine.findTopic(name)
-      const log = this.#table.describe(machine.log)
-      if (store === undefined || topic === undefined || log === undefined || topic.last < machine.start) return []
-      return [{ machine, store, topic, log }]
-    })
-    return (await Promise.all(lookups)).flat()
+  #logsOf(filter: string): readonly LogDescription[] {
+    return this.#table.matchingIds(filter).flatMap((log) => this.#table.describe(log) ?? [])
   }
 }
 
-/** The topics with these ids that match a filter, by ascending id. */
-async function matchingOf(dictionary: TopicDictionary, ids: readonly number[], filter: string): Promise<readonly TopicRow[]> {
-  const names = await dictionary.namesOf(ids)
-  const topics = await dictionary.findAll([...names.values()].filter((name) => matches(filter, name)))
-  return [...topics.values()].filter(({ id }) => names.has(id)).sort((a, b) => a.id - b.id)
+/** The defined results, each with its log. */
+async function queryAll<Result extends object>(
+  logs: readonly LogDescription[],
+  query: LogQuery<[string], Result | undefined>,
+  topic: string,
+): Promise<readonly (Result & { readonly log: LogDescription })[]> {
+  const found: (Result & { readonly log: LogDescription })[] = []
+  for (const slice of slicesOf(logs, CONCURRENT_QUERIES_MAX)) {
+    const answers = await Promise.all(slice.map(async (log) => ({ log, result: await query(log.id, topic) })))
+    for (const { log, result } of answers) if (result !== undefined) found.push({ ...result, log })
+  }
+  return found
 }
-
-const storedTopic = ({ name, last }: TopicRow, log: LogDescription): StoredTopic => ({ topic: name, log, lastOffset: last })
 
 const formatCursor = ({ log, topicId }: PageCursor): string => `${log}-${topicId}`
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds positions in local logs by timestamp or topic filter, for this node and for peers with partial replicas.
+// Finds positions in local logs by timestamp or topic filter, for this node and for peers without a full replica.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
@@ -11,7 +11,7 @@ import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { LogTable } from '../log-table.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
 
-/** Methods reject with notReady if the replica is partial or lagging, so that the caller tries another node. */
+/** Methods reject with notReady if the replica is partial, lags or is dropped during the search, so that the caller tries another node. */
 export class LocalSearches implements LogSearches {
   readonly #clock: Clock
   readonly #table: LogTable
@@ -29,17 +29,21 @@ export class LocalSearches implements LogSearches {
     const machine = this.#requireFull(log, 0)
     const times = this.#registry.timesOf(machine.log)
     if (times === undefined) throw new PlatformError(ERROR_CODES.notReady, `log ${log} is not open as a partition on this node`)
-    return await (this.#archived?.packedAt(machine, timeMs, (ms) => times.find(ms)) ?? times.find(timeMs))
+    const found = await (this.#archived?.packedAt(machine, timeMs, (ms) => times.find(ms)) ?? times.find(timeMs))
+    this.#requireFull(log, 0)
+    return found
   }
 
   async lastMatch(log: LogId, filter: string, range: Range): Promise<Position | undefined> {
     const machine = this.#requireFull(log, range.to)
     const local = await lastMatch(machine, this.#clock, filter, range)
-    return this.#archived === undefined ? local : await this.#archived.lastMatch(machine, filter, range, local)
+    const found = this.#archived === undefined ? local : await this.#archived.lastMatch(machine, filter, range, local)
+    this.#requireFull(log, range.to)
+    return found
   }
 
   #requireFull(log: LogId, end: Position): StripeMachine {
-    const machine = this.#table.get(log)?.machine
+    const machine = this.#table.serving(log)?.machine
     if (machine !== undefined && !machine.isPartial && machine.end >= end) return machine
     throw new PlatformError(ERROR_CODES.notReady, `this node does not have all records of log ${log}`)
   }

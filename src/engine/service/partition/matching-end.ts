@@ -4,13 +4,19 @@ import type { Clock } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import { Mutex } from '../../log/maintenance/mutex.ts'
 import { lastMatchInTail, type Range } from '../../log/search/last-match.ts'
-import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { Tail } from '../../log/tail.ts'
+
+/** This node's view of a log. Only a local replica has a tail. */
+export interface SearchedLog {
+  tail(): Tail | undefined
+  extent(): { readonly first: Position; readonly end: Position }
+}
 
 /** The cached record is rechecked after this long, because removing it sends no notification. */
 const CACHE_TTL_MS = 1_000
 
 export class MatchingEnd {
-  readonly #machine: StripeMachine
+  readonly #log: SearchedLog
   readonly #clock: Clock
   readonly #filter: string
   /** Searches a full replica, local or remote. */
@@ -21,16 +27,16 @@ export class MatchingEnd {
   #scannedTo: Position = 0
   #seenAtMs = 0
 
-  constructor(machine: StripeMachine, clock: Clock, filter: string, search: (range: Range) => Promise<Position | undefined>) {
-    this.#machine = machine
+  constructor(log: SearchedLog, clock: Clock, filter: string, search: (range: Range) => Promise<Position | undefined>) {
+    this.#log = log
     this.#clock = clock
     this.#filter = filter
     this.#search = search
   }
 
   async get(): Promise<Position | undefined> {
-    if (this.#scannedTo !== this.#machine.end || this.#isStale) await this.#mutex.run(() => this.#update())
-    return this.#end !== undefined && this.#end > this.#machine.oldest ? this.#end : undefined
+    if (this.#scannedTo !== this.#log.extent().end || this.#isStale) await this.#mutex.run(() => this.#update())
+    return this.#end !== undefined && this.#end > this.#log.extent().first ? this.#end : undefined
   }
 
   get #isStale(): boolean {
@@ -38,9 +44,10 @@ export class MatchingEnd {
   }
 
   async #update(): Promise<void> {
-    const { end: to, oldest: first, tail } = this.#machine
+    const tail = this.#log.tail()
+    const { first, end: to } = this.#log.extent()
     const from = Math.max(first, this.#scannedTo)
-    const { end: inTail, clearFrom } = lastMatchInTail(tail, this.#filter, from)
+    const { end: inTail, clearFrom } = tail === undefined ? { end: undefined, clearFrom: to } : lastMatchInTail(tail, this.#filter, from)
     const later = inTail ?? (clearFrom > from ? await this.#search({ from, to: clearFrom }) : undefined)
     if (later !== undefined) this.#found(later)
     else if (this.#end !== undefined && this.#isStale) this.#found(await this.#lastUpTo(this.#end))
@@ -48,7 +55,7 @@ export class MatchingEnd {
   }
 
   async #lastUpTo(end: Position): Promise<Position | undefined> {
-    const { oldest: first } = this.#machine
+    const { first } = this.#log.extent()
     if (end <= first) return undefined
     return (await this.#search({ from: end - 1, to: end })) ?? (await this.#search({ from: first, to: end - 1 }))
   }

@@ -5,13 +5,16 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
+import { isCount } from '#base/text/json-shape'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
 import type { LastProduced, LogReplicaSet, PartitionClient, PartitionRetentionPolicy } from '#contract/client/partition-client'
 import { SEQUENCE_MAX } from '#contract/record/packed-record'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
+import type { RemoteLog } from '../../cluster/feed/remote-log.ts'
 import type { LogSearches } from '../../cluster/remote-reads.ts'
-import type { StripeMachine } from '../../log/stripe-machine.ts'
+import type { Stripe } from '../../log/stripe.ts'
 import type { DynamicLogs } from '../dynamic/dynamic-logs.ts'
+import type { LogQueries, LogQuery } from '../log-queries.ts'
 import type { LogTable } from '../log-table.ts'
 import type { LogGrowth } from './log-growth.ts'
 import { MatchingEnd } from './matching-end.ts'
@@ -30,6 +33,7 @@ export interface PartitionsDeps {
   readonly cluster: EngineCluster | undefined
   readonly growth: LogGrowth
   readonly registry: PartitionRegistry
+  readonly queries: LogQueries
   /** Searches local replicas. */
   readonly searches: LogSearches
 }
@@ -38,10 +42,14 @@ export class Partitions implements PartitionClient {
   readonly #deps: PartitionsDeps
   /** Creations in flight, by catalogue name. */
   readonly #creations = new Map<string, Promise<LogId>>()
-  readonly #matchingEnds = new WeakMap<StripeMachine, Map<string, MatchingEnd>>()
+  readonly #matchingEnds = new WeakMap<Stripe | RemoteLog, Map<string, MatchingEnd>>()
+  readonly #producers: LogQuery<[], readonly LastProduced[]>
+  readonly #trim: LogQuery<[Position], void>
 
   constructor(deps: PartitionsDeps) {
     this.#deps = deps
+    this.#producers = deps.queries.define('producers', [], async (stripe) => producersIn(stripe))
+    this.#trim = deps.queries.define('trim', [isCount], trimReplica)
   }
 
   find(partition: PartitionName): LogId | undefined {
@@ -73,7 +81,7 @@ export class Partitions implements PartitionClient {
 
   replicaSetOf(log: LogId): LogReplicaSet {
     const { cluster, node, table } = this.#deps
-    if (table.get(log) === undefined) return { leader: undefined, replicas: [] }
+    if (table.describe(log) === undefined) return { leader: undefined, replicas: [] }
     return cluster?.has(log) === true ? cluster.placeOf(log) : { leader: node, replicas: [node] }
   }
 
@@ -86,11 +94,8 @@ export class Partitions implements PartitionClient {
     return this.#deps.registry.bytesOf(log)
   }
 
-  producersOf(log: LogId): readonly LastProduced[] {
-    return (this.#deps.table.get(log)?.machine.tables.producers.all() ?? []).map(({ id, epoch, appendTimeMs, batches }) => {
-      const { firstSequence, count } = must(batches.at(-1), 'a producer that is remembered has a batch')
-      return { producer: id, epoch, sequence: (firstSequence + count - 1) % (SEQUENCE_MAX + 1), appendTimeMs }
-    })
+  async producersOf(log: LogId): Promise<readonly LastProduced[]> {
+    return (await this.#producers(log)) ?? []
   }
 
   async catchUp(logs: readonly LogId[]): Promise<void> {
@@ -101,42 +106,63 @@ export class Partitions implements PartitionClient {
     this.#deps.growth.watch(grown)
   }
 
+  expectGrowth(log: LogId): void {
+    this.#deps.cluster?.expectGrowth(log)
+  }
+
   async trim(log: LogId, position: Position): Promise<void> {
     const { table } = this.#deps
-    const stripe = table.get(log)
-    if (stripe === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no log ${log}`)
-    assert(table.describe(log)?.partition !== undefined, 'only partitions are trimmed')
-    const { end, tables } = stripe.machine
+    const description = table.describe(log)
+    if (description === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no log ${log}`)
+    assert(description.partition !== undefined, 'only partitions are trimmed')
+    const { end } = table.extent(log)
     if (position > end) throw new PlatformError(ERROR_CODES.offsetOutOfRange, `log ${log} ends at ${end}, before ${position}`)
-    if (position > tables.trim.position) await stripe.trim(position)
+    await this.#trim(log, position)
+    if (table.extent(log).first < position) await this.catchUp([log])
   }
 
   async packedAt(log: LogId, timeMs: number): Promise<Position | undefined> {
     const { table } = this.#deps
-    const machine = table.get(log)?.machine
-    if (machine === undefined || machine.oldest === machine.end || table.describe(log)?.partition === undefined) return undefined
-    return await this.#searchesOf(machine).packedAt(machine.log, timeMs)
+    const { first, end } = table.extent(log)
+    if (first === end || table.describe(log)?.partition === undefined) return undefined
+    return await this.#search(log, (searches) => searches.packedAt(log, timeMs))
   }
 
   async endOfMatching(log: LogId, filter: string): Promise<Position | undefined> {
-    const machine = this.#deps.table.get(log)?.machine
-    return machine && (await this.#matchingEndOf(machine, filter).get())
+    return await this.#matchingEndOf(log, filter)?.get()
   }
 
-  #matchingEndOf(machine: StripeMachine, filter: string): MatchingEnd {
-    let ends = this.#matchingEnds.get(machine)
+  #matchingEndOf(log: LogId, filter: string): MatchingEnd | undefined {
+    const { table, clock } = this.#deps
+    const source = table.serving(log) ?? table.remote(log)
+    if (source === undefined) return undefined
+    let ends = this.#matchingEnds.get(source)
     const known = ends?.get(filter)
     if (known !== undefined) return known
     if (ends === undefined || ends.size >= FILTERS_MAX) ends = new Map()
-    const end = new MatchingEnd(machine, this.#deps.clock, filter, (range) =>
-      this.#searchesOf(machine).lastMatch(machine.log, filter, range),
-    )
-    this.#matchingEnds.set(machine, ends.set(filter, end))
+    const searched = { tail: () => table.serving(log)?.machine.tail, extent: () => table.extent(log) }
+    const end = new MatchingEnd(searched, clock, filter, (range) => this.#search(log, (searches) => searches.lastMatch(log, filter, range)))
+    this.#matchingEnds.set(source, ends.set(filter, end))
     return end
   }
 
-  #searchesOf(machine: StripeMachine): LogSearches {
-    const { cluster, searches } = this.#deps
-    return machine.isPartial && cluster !== undefined ? cluster.reads : searches
+  #search(log: LogId, find: (searches: LogSearches) => Promise<Position | undefined>): Promise<Position | undefined> {
+    const { table, cluster, searches } = this.#deps
+    return table.acrossSwitches(log, () =>
+      find(cluster === undefined || table.serving(log)?.machine.isPartial === false ? searches : cluster.reads),
+    )
   }
+}
+
+function producersIn({ machine }: Stripe): readonly LastProduced[] {
+  return machine.tables.producers.all().map(({ id, epoch, appendTimeMs, batches }) => {
+    const { firstSequence, count } = must(batches.at(-1), 'a producer that is remembered has a batch')
+    return { producer: id, epoch, sequence: (firstSequence + count - 1) % (SEQUENCE_MAX + 1), appendTimeMs }
+  })
+}
+
+async function trimReplica(stripe: Stripe, position: Position): Promise<void> {
+  const { log, end, tables } = stripe.machine
+  if (position > end) throw new PlatformError(ERROR_CODES.notReady, `this node has log ${log} only up to ${end} yet`)
+  if (position > tables.trim.position) await stripe.trim(position)
 }

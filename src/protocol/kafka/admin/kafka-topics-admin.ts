@@ -187,7 +187,7 @@ const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRo
       failures: [ERROR_CODES.notFound],
     },
     async ({ params: { name } }) => {
-      const { partitions } = deps.context
+      const { partitions, shared } = deps.context
       const topic = await requireTopic(deps, name)
       const found = await stats.of([topic])
       const data = Array.from({ length: topic.partitionCount }, async (_, partition) => {
@@ -196,6 +196,7 @@ const partitionsRoute = (deps: TopicDeps, stats: PartitionStatsCollector): ApiRo
         const { firstOffset, endOffset, bytes } = found.of(topic, partition)
         const placed = { partition, leader, replicas: [...replicas], firstOffset }
         if (topic.filter === undefined) return { ...placed, endOffset, bytes }
+        if (log !== undefined) await shared.store.refreshExtents?.([log])
         const end = log === undefined ? undefined : await partitions.endOfMatching(log, topic.filter)
         return { ...placed, endOffset: Math.max(end ?? 0, firstOffset) }
       })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cluster-wide offsets and sizes of partitions. Queries every node and takes the maximum, because a replica may lag or cache only
-// recent records.
+// Cluster-wide offsets and sizes of partitions. Queries every node and takes the maximum, because any node may lag, and only
+// a partition's hosts know its size.
 import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { KafkaContext } from '../context.ts'
 import type { KafkaTopic } from '../topic/topic.ts'

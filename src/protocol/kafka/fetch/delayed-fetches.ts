@@ -14,12 +14,12 @@ export const awaitedLogOf = (topic: KafkaTopic, log: LogId | undefined): Awaited
   log ?? (topic.filter === undefined ? topic.id : LATE_STRIPE)
 
 export class DelayedFetches {
-  readonly #partitions: Pick<PartitionClient, 'watch'>
+  readonly #partitions: Pick<PartitionClient, 'watch' | 'expectGrowth'>
   readonly #store: Pick<EngineClient, 'describe'>
   readonly #waiters = new Map<AwaitedLog, Set<() => void>>()
   #isWatching = false
 
-  constructor(partitions: Pick<PartitionClient, 'watch'>, store: Pick<EngineClient, 'describe'>) {
+  constructor(partitions: Pick<PartitionClient, 'watch' | 'expectGrowth'>, store: Pick<EngineClient, 'describe'>) {
     this.#partitions = partitions
     this.#store = store
   }
@@ -29,7 +29,10 @@ export class DelayedFetches {
     // Subscribe lazily, so that nodes without Kafka consumers pay nothing.
     if (!this.#isWatching) this.#partitions.watch((log) => this.#onAppend(log))
     this.#isWatching = true
-    for (const log of logs) this.#waiters.set(log, (this.#waiters.get(log) ?? new Set<() => void>()).add(wake))
+    for (const log of logs) {
+      this.#waiters.set(log, (this.#waiters.get(log) ?? new Set<() => void>()).add(wake))
+      if (typeof log === 'number') this.#partitions.expectGrowth(log)
+    }
     return () => {
       for (const log of logs) {
         const waiters = this.#waiters.get(log)

@@ -42,6 +42,7 @@ const CLOSING_FETCH = { sessionEpoch: -1, fromVersion: 13 } as const
 const HELD_BYTES_MAX = 128 * 1024 * 1024
 /** A response is limited to `max` and to a share of the free budget, but may always hold `min` bytes or one batch. */
 const RESPONSE_BYTES = { min: 64 * 1024, max: 16 * 1024 * 1024, shareOfFree: 0.25 } as const
+const CONCURRENT_READS_MAX = 16
 const READ_COMMITTED = 1
 /** Earlier versions lack KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_FROM = 6
@@ -149,15 +150,11 @@ export class FetchService {
     budget.bytesMax = Math.min(bytesMax, RESPONSE_BYTES.max, Math.max(RESPONSE_BYTES.min, Math.floor(share)))
     const reserved = Math.max(0, budget.bytesMax - before)
     this.#heldBytes += reserved
-    for (const fetch of fetches) {
-      if (fetch.error !== KAFKA_ERROR.none || caller.isClosed) continue
-      try {
-        if (fetch.isBehind && !fetch.isBeforeFirst) await fetch.read(budget, untilMs)
-        if (fetch.bytes === 0 && fetch.isBeforeFirst) fetch.error = KAFKA_ERROR.offsetOutOfRange
-        else if (fetch.isBeforeFirst) fetch.isFull = true
-      } catch (error) {
-        fetch.error = codeOfFailure(error, caller)
-      }
+    const due = fetches.filter((fetch) => fetch.error === KAFKA_ERROR.none && (fetch.isBehind || fetch.isBeforeFirst))
+    for (let at = 0; at < due.length && !caller.isClosed; ) {
+      const round = nextRound(due.slice(at, at + CONCURRENT_READS_MAX), budget)
+      await Promise.all(round.map((fetch) => readPartition(fetch, budget, caller, untilMs)))
+      at += round.length
     }
     this.#heldBytes += budget.takenBytes - before - reserved
   }
@@ -218,6 +215,31 @@ export class FetchService {
       aborted,
       records: fetch.pieces(),
     }
+  }
+}
+
+/**
+ * The leading partitions that can be read concurrently, which saves round trips to their hosts. They must not compete: their limits fit
+ * in the budget together, and the first batch, which may exceed all limits, is already taken. Views are converted one at a time.
+ */
+function nextRound(fetches: readonly PartitionFetch[], { takenBytes, bytesMax }: ResponseBudget): readonly PartitionFetch[] {
+  let count = 0
+  let freeBytes = bytesMax - takenBytes
+  for (const fetch of fetches) {
+    freeBytes -= Math.max(0, fetch.freeBytes)
+    if (takenBytes === 0 || freeBytes < 0 || fetch.topic.filter !== undefined) break
+    count++
+  }
+  return fetches.slice(0, Math.max(1, count))
+}
+
+async function readPartition(fetch: PartitionFetch, budget: ResponseBudget, caller: Caller, untilMs: number): Promise<void> {
+  try {
+    if (!fetch.isBeforeFirst) await fetch.read(budget, untilMs)
+    if (fetch.bytes === 0 && fetch.isBeforeFirst) fetch.error = KAFKA_ERROR.offsetOutOfRange
+    else if (fetch.isBeforeFirst) fetch.isFull = true
+  } catch (error) {
+    fetch.error = codeOfFailure(error, caller)
   }
 }
 

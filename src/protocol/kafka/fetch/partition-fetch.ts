@@ -66,6 +66,11 @@ export class PartitionFetch {
     return !this.isFull && this.#next < this.#extent.end
   }
 
+  /** What is left of the partition's own limit. */
+  get freeBytes(): number {
+    return this.#bytesMax - this.bytes
+  }
+
   get isBeyondEnd(): boolean {
     return this.offset > this.#extent.end
   }
@@ -89,7 +94,7 @@ export class PartitionFetch {
     if (log === undefined) return
     if (this.#next === offset) this.#next = reader.startOf(topic, log, offset)
     while (this.isBehind) {
-      const bytesMax = Math.min(this.#bytesMax - this.bytes, budget.bytesMax - budget.takenBytes)
+      const bytesMax = Math.min(this.freeBytes, budget.bytesMax - budget.takenBytes)
       this.isFull = bytesMax <= 0 && budget.takenBytes > 0
       if (this.isFull) return
       await share.enter()

@@ -20,7 +20,7 @@ const SKIPS_MAX = 10_000
 
 export class PartitionReader {
   readonly #clock: Pick<Clock, 'realtime'>
-  readonly #store: Pick<EngineClient, 'read'>
+  readonly #store: Pick<EngineClient, 'read' | 'refreshExtents'>
   readonly #views: ViewBatches
   readonly #cursor = new RecordCursor()
   /**
@@ -29,7 +29,7 @@ export class PartitionReader {
    */
   readonly #skips = new Map<string, Position>()
 
-  constructor(clock: Pick<Clock, 'realtime'>, store: Pick<EngineClient, 'read'>, views: ViewBatches) {
+  constructor(clock: Pick<Clock, 'realtime'>, store: Pick<EngineClient, 'read' | 'refreshExtents'>, views: ViewBatches) {
     this.#clock = clock
     this.#store = store
     this.#views = views
@@ -38,8 +38,10 @@ export class PartitionReader {
   /** Reads `bytesMax` plus at most one batch. A page may be empty before the log end. Rejects if the log read fails. */
   async read({ id, name, filter }: KafkaTopic, log: LogId, from: Position, bytesMax: number): Promise<Page> {
     if (filter === undefined) {
-      const { batches, next } = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: true })
-      return { batches: this.#payloadsOf(batches), next }
+      const page = await this.#store.read({ log, from, filters: [name], bytesMax, asStored: true })
+      // The log's host has deleted records. Callers detect that by the log start offset, which may not have reached this node yet.
+      if (page.from > from) await this.#store.refreshExtents?.([log])
+      return { batches: this.#payloadsOf(page.batches), next: page.next }
     }
     const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }
     const { batches, next } = await this.#store.read(request)

@@ -56,7 +56,8 @@ export function describeProducersService({ context, topics }: TopicDeps): Servic
       if (count >= PRODUCERS_MAX) return TOO_MANY
       await share.enter()
       const log = topic.filter === undefined ? topics.logOf(topic, index) : undefined
-      const found = log === undefined ? [] : context.partitions.producersOf(log)
+      const found = log === undefined ? [] : await orTimeout(context.partitions.producersOf(log))
+      if (found instanceof Refusal) return found
       count += found.length
       // Logs know a producer by Kafka's id plus one.
       return found.map(({ producer, epoch, sequence, appendTimeMs }) => ({

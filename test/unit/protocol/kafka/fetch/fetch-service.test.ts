@@ -6,6 +6,7 @@ import { LoopShare } from '#base/async/loop-share'
 import { Slicer } from '#base/async/slicer'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { ReadRequest } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { ATTRIBUTE } from '#contract/record/record-batch'
@@ -306,4 +307,39 @@ test('a partition that ends in a gap, as after a restore, ends for consumers wit
   produce(0, 'c')
   const later = await begin([2])()
   assert.deepEqual([offsetsOf(later), later?.[0]?.highWatermark], [[[5]], 6])
+})
+
+test('a waiting fetch asks the host of its log for prompt notice, again after each wake-up', async () => {
+  const { logs, begin, produce } = rig()
+  produce(0, 'a')
+  const result = begin([1], { bytesMin: KIB })
+  assert.deepEqual([await result(), logs.expected], [undefined, [0]])
+  produce(0, 'b')
+  assert.deepEqual([await result(), logs.expected], [undefined, [0, 0]])
+})
+
+test('records that the host has deleted are out of range, even before this node knows the new start', async () => {
+  const { logs, begin, produce } = rig()
+  for (const value of 'abc') produce(0, value)
+  const { read } = logs
+  Object.assign(logs, {
+    read: (request: ReadRequest) => read({ ...request, from: Math.max(2, request.from) }),
+    refreshExtents: async () => Object.assign(logs.logs.get(0) ?? {}, { first: 2 }),
+  })
+  assert.deepEqual(errorsOf(await begin([0])()), [KAFKA_ERROR.offsetOutOfRange])
+})
+
+test('partitions are read concurrently once the first batch is taken, if their limits fit in the response', async () => {
+  for (const [bytesMax, order] of [
+    [3 * KIB, [0, 0, 1, 2, 1, 2]],
+    [2 * KIB, [0, 0, 1, 1, 2, 2]],
+  ] as const) {
+    const { logs, begin, produce } = rig()
+    for (const log of order) produce(log, 'a')
+    assert.deepEqual(offsetsOf(await begin([0, 0, 0], { bytesMax, partitionBytesMax: KIB })())?.flat(), [0, 1, 0, 1, 0, 1])
+    assert.deepEqual(
+      logs.reads.map(({ log }) => log),
+      order,
+    )
+  }
 })

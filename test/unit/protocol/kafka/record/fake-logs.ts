@@ -64,6 +64,7 @@ export class FakeLogs {
   topic: KafkaTopic | undefined
   readonly logs = new Map<LogId, { first: number; end: number; batches: RecordBatch[] }>()
   readonly reads: ReadRequest[] = []
+  readonly expected: LogId[] = []
   onRead = (): void => {}
   #grown: (log: LogId) => void = () => {}
 
@@ -89,6 +90,8 @@ export class FakeLogs {
   readonly watch = (grown: (log: LogId) => void): void => {
     this.#grown = grown
   }
+
+  readonly expectGrowth = (log: LogId): void => void this.expected.push(log)
 
   /** One batch at a time, as an engine may. */
   readonly read = async (request: ReadRequest): Promise<ReadResult> => {

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// What one replica's dictionary says about its topics. Results are JSON, because nodes that do not host the log ask for them.
+import { matches } from '#base/topic-filter'
+import type { StoredTopic, TopicSize } from '#contract/client/directory/topic-directory'
+import type { Stripe } from '../log/stripe.ts'
+import type { StripeMachine } from '../log/stripe-machine.ts'
+import type { TopicRow } from '../log/topic/topic.ts'
+import type { TopicDictionary } from '../log/topic/topic-dictionary.ts'
+import { sizeOfTopic } from '../log/topic/topic-size.ts'
+
+/** Ids looked up together. */
+const IDS_STEP = 1000
+
+export type TopicInLog = Omit<StoredTopic, 'log'>
+
+export interface LogTopicPage {
+  readonly topics: readonly TopicInLog[]
+  /** The first id that was not scanned. */
+  readonly nextId: number
+  readonly hasMore: boolean
+}
+
+/** At most `limit` matching topics with ids in [fromId, toId). */
+export async function listTopics({ machine }: Stripe, filter: string, fromId: number, toId: number, limit: number): Promise<LogTopicPage> {
+  const endId = (await machine.readTopics(async ({ nextId }) => nextId)) ?? 0
+  const stopId = Math.min(toId, endId)
+  const topics: TopicInLog[] = []
+  let nextId = fromId
+  while (nextId < stopId && topics.length < limit) {
+    const ids = Array.from({ length: Math.min(IDS_STEP, stopId - nextId) }, (_, at) => nextId + at)
+    const found = (await machine.readTopics((dictionary) => matchingOf(dictionary, ids, filter))) ?? []
+    const taken = found.filter((row) => hasRecords(machine, row)).slice(0, limit - topics.length)
+    topics.push(...taken.map(topicOf))
+    nextId = topics.length === limit ? (taken.at(-1) as TopicRow).id + 1 : nextId + ids.length
+  }
+  return { topics, nextId, hasMore: nextId < endId }
+}
+
+export async function findTopic({ machine }: Stripe, name: string): Promise<TopicInLog | undefined> {
+  const row = await machine.findTopic(name)
+  return row !== undefined && hasRecords(machine, row) ? topicOf(row) : undefined
+}
+
+/** Rejects with notReady if the replica is partial. */
+export async function measureTopic({ machine }: Stripe, name: string): Promise<(TopicInLog & { readonly size: TopicSize }) | undefined> {
+  const { stored } = machine
+  const row = await machine.findTopic(name)
+  if (stored === undefined || row === undefined || !hasRecords(machine, row)) return undefined
+  machine.requireLocal(machine.start)
+  return { ...topicOf(row), size: await sizeOfTopic(machine, stored, row) }
+}
+
+/** Undefined if the topic is neither in the dictionary nor covered by an archive. A fully archived topic has left the dictionary. */
+export async function locateTopic(stripe: Stripe, name: string): Promise<{ readonly isStored: boolean } | undefined> {
+  const isStored = (await findTopic(stripe, name)) !== undefined
+  return isStored || stripe.machine.archive.includes(name) ? { isStored } : undefined
+}
+
+/** The topics with these ids that match a filter, by ascending id. */
+async function matchingOf(dictionary: TopicDictionary, ids: readonly number[], filter: string): Promise<readonly TopicRow[]> {
+  const names = await dictionary.namesOf(ids)
+  const topics = await dictionary.findAll([...names.values()].filter((name) => matches(filter, name)))
+  return [...topics.values()].filter(({ id }) => names.has(id)).sort((a, b) => a.id - b.id)
+}
+
+/** An expired or deleted topic keeps its row until a later retention round. */
+const hasRecords = ({ start, tables }: StripeMachine, { name, last }: TopicRow): boolean =>
+  last >= Math.max(start, tables.topicDeletions.pending.get(name) ?? 0)
+
+const topicOf = ({ name, last }: TopicRow): TopicInLog => ({ topic: name, lastOffset: last })
