@@ -10,7 +10,7 @@ import type { Founders, GroupRoutes, ReplicaStart } from '#contract/client/clust
 import { PLACEMENT_SINCE } from '../../program-version.ts'
 
 /** Whether broker-only nodes are clients of the logs. */
-const PLACES_LOGS: boolean = false
+const PLACES_LOGS: boolean = true
 
 const ROUND_MS = 100
 
