@@ -6,6 +6,9 @@ import { COMMAND } from './command/command.ts'
 /** Increment once per release that adds a command or snapshot format. */
 export const PROGRAM_VERSION = 7
 
+/** Earlier versions would close a Raft stream at the first node heartbeat. */
+export const NODE_HEARTBEATS_SINCE = 7
+
 /** Earlier versions would mistake engines with assigned ids for brokers and evict them. */
 export const ASSIGNED_ENGINES_SINCE = 6
 

@@ -8,13 +8,24 @@ interface Watcher {
 }
 
 export class Conditions {
+  readonly #onWait: () => void
   #watchers: Watcher[] = []
+
+  /** `onWait` is called when a predicate is not true at once. */
+  constructor(onWait: () => void = () => {}) {
+    this.#onWait = onWait
+  }
+
+  get isEmpty(): boolean {
+    return this.#watchers.length === 0
+  }
 
   /** Resolves at the first `check` that finds the predicate true. */
   until(isDue: () => boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#watchers.push({ isDue, resolve, reject })
       this.check()
+      if (!this.isEmpty) this.#onWait()
     })
   }
 

@@ -63,19 +63,13 @@ export interface DynamicGroupsHost {
   readonly detach: (id: GroupId) => boolean
   /** Removes a snapshot whose installation a crash interrupted. */
   readonly discardInstallation: (id: GroupId) => Promise<void>
-  /** Restarts the tick timer, which a standalone node stops once all its groups lead. */
-  readonly resumeTicks: () => void
+  /** Ticks a local group until it leads. */
+  readonly tickLocal: (group: GroupDriver) => void
 }
 
 /** How long a stopping group waits for pending requests. */
 const SHUTDOWN_TICKS = 1
 
-/**
- * Idle groups lengthen their heartbeat interval by one step per this many groups, but keep a minimum of heartbeats per election
- * timeout (D-817).
- */
-const GROUPS_PER_HEARTBEAT_STEP = 128
-const HEARTBEATS_PER_TIMEOUT_MIN = 2.5
 /** Votes of many groups queue for the disk, so the election backoff limit grows by one timeout per this many groups (D-818). */
 const GROUPS_PER_BACKOFF_STEP = 16
 const BACKOFF_MAX = 32
@@ -122,13 +116,7 @@ export class DynamicGroups {
 
   /** The timing of replicated dynamic groups, of which there may be thousands. */
   timingOf(usual: RaftTiming): RaftTiming {
-    const { heartbeatTicks, electionTicks } = usual
-    const ticksMax = Math.max(heartbeatTicks, Math.floor(electionTicks / HEARTBEATS_PER_TIMEOUT_MIN))
-    return {
-      ...usual,
-      idleHeartbeatTicks: () => Math.min(ticksMax, heartbeatTicks * Math.ceil(this.#replicated.size / GROUPS_PER_HEARTBEAT_STEP)),
-      backoffMax: () => Math.min(BACKOFF_MAX, Math.ceil(this.#replicated.size / GROUPS_PER_BACKOFF_STEP)),
-    }
+    return { ...usual, backoffMax: () => Math.min(BACKOFF_MAX, Math.ceil(this.#replicated.size / GROUPS_PER_BACKOFF_STEP)) }
   }
 
   /** A group that is being added or removed is briefly leaderless, which must not make the node unready. */
@@ -164,7 +152,7 @@ export class DynamicGroups {
     }
     // A sole voter leads after its first tick. One restored from a cluster's backup must first apply the removal of the other members.
     group.tick()
-    if (group.needsTicks) this.#host.resumeTicks()
+    if (group.needsTicks) this.#host.tickLocal(group)
     await group.serving()
   }
 

@@ -34,6 +34,7 @@ import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, Thr
 import { isLoss, recordLoss } from './member/lost-log-marker.ts'
 import { PeerHub } from './peer/peer-hub.ts'
 import { RejectionReport } from './peer/rejection-report.ts'
+import type { QuiescencePolicy } from './quiescence/group-ticker.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { bootstrapWrite, checkLogMatchesState, newGroup, newReplicatedGroup, startLogAt } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
@@ -70,6 +71,8 @@ export class RaftHost implements Component {
   readonly #hub: PeerHub | undefined
   readonly #tickMs: number
   readonly #timing: RaftTiming
+  /** The local groups that do not lead yet. */
+  readonly #electing = new Set<GroupDriver>()
   #tickCount = 0
   #phase: 'new' | 'starting' | 'running' | 'stopped' | 'crashed' = 'new'
   #ticks: Timer | undefined
@@ -80,7 +83,8 @@ export class RaftHost implements Component {
     this.#nodeId = options.nodeId
     this.#tickMs = options.tickMs ?? TICK_MS
     this.#timing = options.timing ?? TIMING
-    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, diskQuota: options.diskQuota })
+    const { electionTicks } = this.#timing
+    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, electionTicks, diskQuota: options.diskQuota })
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
     this.#dynamicGroupsFrom = options.dynamicGroupsFrom ?? Number.POSITIVE_INFINITY
@@ -100,7 +104,8 @@ export class RaftHost implements Component {
       attach: (group) => this.#attach(group),
       discardInstallation: async (id) => this.#hub?.discardInstallation(id),
       findLog: (group, lane) => this.locations.find(group, lane),
-      resumeTicks: () => {
+      tickLocal: (group) => {
+        this.#electing.add(group)
         if (this.#ticks === undefined && this.#phase !== 'crashed') this.#tick()
       },
       detach: (id) => {
@@ -112,6 +117,8 @@ export class RaftHost implements Component {
     this.#rejections = new RejectionReport(this.#ports, options.alarms)
     this.#refused = ports.metrics.counter('robustmq_raft_proposals_refused_total', 'Proposals that were refused, for whatever reason.')
     ports.metrics.gauge('robustmq_raft_groups', 'Raft groups of this node.', () => this.#groups().length)
+    const awake = (): number => this.#hub?.ticker.awake.size ?? 0
+    ports.metrics.gauge('robustmq_raft_groups_awake', 'Replicated Raft groups of this node that are not quiescent.', awake)
     registerLogGauges(ports.metrics, () => this.#lanes)
   }
 
@@ -129,6 +136,11 @@ export class RaftHost implements Component {
       this.#registerGauges(id)
     }
     return group
+  }
+
+  /** Lets idle groups that this node leads share one heartbeat per peer. */
+  allowQuiescence(policy: QuiescencePolicy): void {
+    must(this.#hub, 'only replicated groups have heartbeats').ticker.policy = policy
   }
 
   /** Creates or restores a group while the host runs. */
@@ -217,6 +229,7 @@ export class RaftHost implements Component {
     await this.locations.findAll()
     for (const lane of this.#lanes) await this.#restore(lane, installed)
     await this.#hub?.start()
+    for (const group of this.#groups()) if (group.needsTicks) this.#electing.add(group)
     this.#tick()
     await Promise.all(this.#requiredGroups().map((group) => group.serving()))
     this.#phase = 'running'
@@ -404,17 +417,20 @@ export class RaftHost implements Component {
   }
 
   /**
-   * Ticks every group once, however late the timer fired, and only after pending messages are handled: a local pause must not look
-   * like a leader failure. The timer runs while any group needs ticks.
+   * Ticks the groups once, however late the timer fired, and only after pending messages are handled: a local pause must not look
+   * like a leader failure. A standalone node stops the timer once all its groups lead.
    */
   #tick(): void {
-    const groups = this.#groups()
     this.#tickCount++
-    for (const group of groups) group.tick()
-    this.#rejections.tick(groups)
-    if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#logWaiting(groups)
+    for (const group of this.#electing) {
+      group.tick()
+      if (!group.needsTicks) this.#electing.delete(group)
+    }
+    this.#hub?.ticker.tick()
+    if (this.divergence !== undefined) this.#rejections.tick(this.#groups())
+    if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#logWaiting(this.#groups())
     const again = (): void => this.#ports.clock.endOfTurn(() => this.#ticks !== undefined && this.#tick())
-    this.#ticks = groups.some((group) => group.needsTicks) ? this.#ports.clock.after(this.#tickMs, again) : undefined
+    this.#ticks = this.#hub !== undefined || this.#electing.size > 0 ? this.#ports.clock.after(this.#tickMs, again) : undefined
   }
 
   /** A node that reaches no peers waits; it never forms a cluster of its own. */

@@ -33,6 +33,7 @@ import {
   ARCHIVES_SINCE,
   FORWARDING_PROBES_SINCE,
   LOG_FENCES_SINCE,
+  NODE_HEARTBEATS_SINCE,
   PARTIAL_REPLICAS_SINCE,
   PARTITIONS_SINCE,
   type ProgramVersion,
@@ -191,6 +192,10 @@ export class MetaService implements MetaClient, Component {
   /** The `supports…` getters report whether every member runs a version with the feature. */
   get supportsPartialReplicas(): boolean {
     return this.#gate.clusterVersion >= PARTIAL_REPLICAS_SINCE
+  }
+
+  get supportsNodeHeartbeats(): boolean {
+    return this.#gate.clusterVersion >= NODE_HEARTBEATS_SINCE
   }
 
   get supportsPartitions(): boolean {

@@ -22,8 +22,6 @@ export interface RaftTiming {
   /** The election timeout is random in [electionTicks, 2 * electionTicks). A leader steps down after this long without a quorum. */
   readonly electionTicks: number
   readonly heartbeatTicks: number
-  /** The heartbeat interval of an idle group; must be well below `electionTicks`. Read at every tick. */
-  readonly idleHeartbeatTicks?: () => number
   /** Each further leaderless term doubles the election timeout, up to this factor (default 1). Read at every tick. */
   readonly backoffMax?: () => number
 }

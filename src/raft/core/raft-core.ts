@@ -186,6 +186,27 @@ export class RaftCore {
     else if (!this.#leadership.tick()) this.#resign()
   }
 
+  /** Whether this replica leads, has applied its whole log, and has no transfer or membership change to finish. */
+  get isIdleLeader(): boolean {
+    return this.servesTerm && this.applied === this.lastIndex && !this.isTransferring && !this.#membership.isJoint
+  }
+
+  /**
+   * Returns whether an idle leader can do without ticks: the members that are not `down` form a quorum and have the whole log. That
+   * counts as a passed quorum check.
+   */
+  quiesce(down: readonly NodeId[]): boolean {
+    if (!this.#replication.quiesce(down)) return false
+    this.#election.resetTimer()
+    this.#keepTrailing()
+    return true
+  }
+
+  /** Tells a follower that was not ticked that `leader` will have been silent for the shortest election timeout at its next tick. */
+  leaderSilent(leader: NodeId): void {
+    if (this.role === 'follower' && this.leader === leader) this.#election.advanceTo(this.#timing.electionTicks - 1)
+  }
+
   /** Starts an election without a pre-vote. Ignored on a leader, a candidate and a non-voter. */
   campaign(): void {
     if (!this.#isQuarantined) this.#candidacy.campaign(false)

@@ -25,22 +25,23 @@ import type { GroupPeers } from '../peer/group-peers.ts'
 import { Installation } from '../peer/installation.ts'
 import type { SnapshotGroup } from '../peer/snapshot-exchange.ts'
 import type { ProposalWaiter } from '../pending-proposals.ts'
+import type { TickedGroup } from '../quiescence/group-ticker.ts'
 import { type GroupStatus, INITIAL_STATUS, type RaftGroup } from '../raft-group.ts'
 import type { StateMachine } from '../state-machine.ts'
-import type { PeerMessage } from '../wire/peer-message.ts'
+import type { PeerMessage, StandingHeartbeat } from '../wire/peer-message.ts'
 import { EntryLoads } from './entry-loads.ts'
 import type { GroupOptions } from './options.ts'
 import { Pause } from './pause.ts'
 import { GroupRequests } from './requests.ts'
 
-export class GroupDriver implements RaftGroup, SnapshotGroup {
+export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   readonly pause: Pause
   readonly #machine: StateMachine
   readonly #store: ReadLog
   readonly #options: GroupOptions
   readonly #applier: Applier
   readonly #loads: EntryLoads
-  readonly #conditions = new Conditions()
+  readonly #conditions = new Conditions(() => this.#wake())
   readonly #requests: GroupRequests
   /** Undefined on a standalone node. */
   readonly #peers: GroupPeers | undefined
@@ -54,6 +55,9 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   #announcedTerm: Term = TERM_NONE
   /** The start of the log in the store. */
   #durableStart: LogIndex = 0
+  #appliedAtTick: LogIndex = 0
+  /** The ticker may have stopped ticking this group, and must be told of the next input. */
+  #isQuiescent = false
 
   constructor(machine: StateMachine, store: ReadLog, options: GroupOptions) {
     this.#machine = machine
@@ -119,9 +123,23 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return this.#core?.isDiverged ?? false
   }
 
-  /** In a cluster even a sole voter is ticked, because members may be added at any time. */
+  /** Whether a local group has yet to elect itself. The ticker decides for replicated groups. */
   get needsTicks(): boolean {
-    return this.#peers !== undefined || (this.#core?.needsTicks ?? false)
+    return this.#peers === undefined && (this.#core?.needsTicks ?? false)
+  }
+
+  get peers(): readonly NodeId[] {
+    return membersOf(this.#restored().conf).filter((node) => node !== this.#options.node)
+  }
+
+  get isIdleLeader(): boolean {
+    const core = this.#restored()
+    return core.lastIndex === this.#appliedAtTick && core.isIdleLeader && this.#isIdle
+  }
+
+  /** Nothing waits for a timeout. */
+  get #isIdle(): boolean {
+    return this.#requests.isIdle && this.#conditions.isEmpty
   }
 
   status(): GroupStatus {
@@ -134,10 +152,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
   }
 
   propose(data: Buffer, waiter: ProposalWaiter): void {
+    this.#wake()
     this.#requests.propose(data, waiter)
   }
 
   readIndex(): Promise<void> {
+    this.#wake()
     return this.#requests.readIndex()
   }
 
@@ -181,14 +201,32 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
 
   tick(): void {
     const core = this.#restored()
+    this.#appliedAtTick = core.applied
     core.tick()
     this.#peers?.tick()
     if (core.role === 'leader') {
-      const others = membersOf(core.conf).filter((node) => node !== this.#options.node)
-      this.#peers?.sendHash(core.applied, others)
+      this.#peers?.sendHash(core.applied, this.peers)
       for (const node of core.takeLostLogPeers()) this.#options.onPeerLogLost(node)
     }
     this.#onProgress(core)
+  }
+
+  quiesceLeader(down: readonly NodeId[]): StandingHeartbeat | undefined {
+    const core = this.#restored()
+    this.#isQuiescent = core.quiesce(down)
+    return this.#isQuiescent ? { group: this.id, term: core.term, commit: core.commit } : undefined
+  }
+
+  quiesceFollower(leader: NodeId, { group, term, commit }: StandingHeartbeat): boolean {
+    // Round 0 precedes every read, so the response confirms none.
+    const message: Message = { kind: 'heartbeatRequest', from: leader, to: this.#options.node, term, commit, commitTerm: term, readRound: 0 }
+    this.onMessage(leader, { kind: 'consensus', group, message })
+    this.#isQuiescent = this.leader === leader && this.term === term && this.#isIdle
+    return this.#isQuiescent
+  }
+
+  leaderSilent(leader: NodeId): void {
+    this.#core?.leaderSilent(leader)
   }
 
   /** Handles a message from this group's driver on another node. */
@@ -196,6 +234,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     const core = this.#core
     const peers = this.#peers
     if (core === undefined || peers === undefined || this.#applier.isHalted) return
+    this.#wake()
     if (message.kind === 'consensus') this.#onConsensus(core, message.message)
     else if (message.kind !== 'stateHash') this.#orCrash(() => peers.onMessage(from, message, core.applied, this.#requests))
     else if (from === core.leader) {
@@ -368,6 +407,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     return must(this.#core, 'a group is driven only after it was restored')
   }
 
+  #wake(): void {
+    if (!this.#isQuiescent) return
+    this.#isQuiescent = false
+    this.#peers?.link.wake()
+  }
+
   #onConsensus(core: RaftCore, message: Message): void {
     // An offer is valid only at the head of a snapshot stream: here there would be nothing to install.
     if (message.kind === 'snapshotOffer') this.#options.onRejected(message.from, 'malformed')
@@ -391,6 +436,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup {
     if (core.hasReady() || core.hasEntriesAhead) this.#options.schedule(this)
     this.#requests.settleReads(core)
     if (this.#peers === undefined) return
+    this.#wake()
     if (core.hasOutput()) this.#peers.link.schedule()
     this.#announce(core)
     if (core.leader !== this.#knownLeader) {

@@ -25,6 +25,8 @@ import { StateHashes } from './state-hashes.ts'
 export interface PeerLink {
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
+  /** The group needs ticks again. */
+  wake(): void
   send(to: NodeId, message: PeerMessage): void
   /** Sends a non-urgent message with the next frame to that node, or after a few milliseconds. */
   sendSoon(to: NodeId, message: PeerMessage): void

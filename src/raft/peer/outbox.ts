@@ -5,7 +5,7 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { PeerTransport, TrafficClass } from '#base/port/peer-transport'
 import type { NodeId } from '../core/message.ts'
 import { encodeFrame } from '../wire/message-codec.ts'
-import type { PeerMessage } from '../wire/peer-message.ts'
+import type { FrameMessage } from '../wire/peer-message.ts'
 
 /** Approximate frame size limit, so that no frame blocks its receiver for long. */
 const FRAME_BYTES = 1 << 20
@@ -16,7 +16,7 @@ const HELD_MS_MAX = 20
 const HELD_MAX = 32
 
 interface Envelope {
-  messages: PeerMessage[]
+  messages: FrameMessage[]
   bytes: number
 }
 
@@ -25,7 +25,7 @@ export class Outbox {
   readonly #control = new Map<NodeId, Envelope>()
   readonly #append = new Map<NodeId, Envelope>()
   readonly #clock: Clock
-  readonly #held = new Map<NodeId, PeerMessage[]>()
+  readonly #held = new Map<NodeId, FrameMessage[]>()
   #timer: Timer | undefined
 
   constructor(transport: PeerTransport, clock: Clock) {
@@ -34,7 +34,7 @@ export class Outbox {
   }
 
   /** Delays a control message until the next frame. Order within the class is preserved. */
-  hold(to: NodeId, message: PeerMessage): void {
+  hold(to: NodeId, message: FrameMessage): void {
     const held = this.#held.get(to)
     if (this.#control.has(to) || (held?.length ?? 0) >= HELD_MAX) this.push(to, message)
     else if (held !== undefined) held.push(message)
@@ -51,7 +51,7 @@ export class Outbox {
     this.#held.clear()
   }
 
-  push(to: NodeId, message: PeerMessage): void {
+  push(to: NodeId, message: FrameMessage): void {
     const bytes = bulkBytes(message)
     const traffic = bytes === 0 ? 'control' : 'append'
     const envelopes = traffic === 'control' ? this.#control : this.#append
@@ -74,7 +74,7 @@ export class Outbox {
     this.#flush('append', this.#append)
   }
 
-  #takeHeld(to: NodeId): PeerMessage[] {
+  #takeHeld(to: NodeId): FrameMessage[] {
     const held = this.#held.get(to) ?? []
     this.#held.delete(to)
     return held
@@ -96,7 +96,7 @@ export class Outbox {
 }
 
 /** Positive for appends and proposals, which use a separate traffic class so that they cannot delay elections and reads. */
-function bulkBytes(message: PeerMessage): number {
+function bulkBytes(message: FrameMessage): number {
   switch (message.kind) {
     case 'proposeRequest':
       return message.data.length + 1
@@ -110,6 +110,8 @@ function bulkBytes(message: PeerMessage): number {
     case 'readRequest':
     case 'readResponse':
     case 'stateHash':
+    case 'nodeHeartbeat':
+    case 'nodeHeartbeatResponse':
       return 0
     default:
       return assertNever(message)

@@ -8,11 +8,13 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport, TransportHandler } from '#base/port/peer-transport'
+import type { Random } from '#base/port/random'
 import type { GroupId, LogStart, NodeId } from '../core/message.ts'
 import { refuseLostLog } from '../member/lost-log-marker.ts'
+import { GroupTicker, type TickedGroup } from '../quiescence/group-ticker.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { decodeFrame } from '../wire/message-codec.ts'
-import type { PeerMessage } from '../wire/peer-message.ts'
+import { type FrameMessage, isNodeMessage, type PeerMessage } from '../wire/peer-message.ts'
 import { CatchUpThrottle } from './catch-up-throttle.ts'
 import { DiskAdmission, type DiskQuota } from './disk-admission.ts'
 import type { PeerLink } from './group-peers.ts'
@@ -20,7 +22,7 @@ import { Outbox } from './outbox.ts'
 import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 
 /** A group as the hub sees it. */
-export interface PeerGroup extends SnapshotGroup {
+export interface PeerGroup extends SnapshotGroup, TickedGroup {
   onMessage(from: NodeId, message: PeerMessage): void
   unreachable(node: NodeId): void
   /** The node's process has exited. */
@@ -35,15 +37,19 @@ export interface PeerHubPorts {
   readonly clock: Clock
   readonly disk: Disk
   readonly logger: Logger
+  readonly random: Random
+  readonly electionTicks: number
   /** Without a quota, all replicated entries are accepted. */
   readonly diskQuota?: DiskQuota | undefined
 }
 
 /** Maximum groups in `#early`. */
 const EARLY_GROUPS_MAX = 10_000
+const SESSION_MAX = 2 ** 47
 
 export class PeerHub implements TransportHandler {
   readonly throttle: CatchUpThrottle
+  readonly ticker: GroupTicker<PeerGroup>
   readonly #ports: PeerHubPorts
   readonly #outbox: Outbox
   readonly #snapshots: SnapshotExchange
@@ -61,6 +67,13 @@ export class PeerHub implements TransportHandler {
     this.#ports = ports
     this.#outbox = new Outbox(ports.transport, ports.clock)
     this.throttle = new CatchUpThrottle(ports.clock)
+    const random = ports.random.stream('node heartbeats')
+    this.ticker = new GroupTicker({
+      electionTicks: ports.electionTicks,
+      group: (id) => this.#groups.get(id),
+      send: this.#send,
+      newSession: () => random.range(1, SESSION_MAX),
+    })
     this.#admission = ports.diskQuota && new DiskAdmission(ports.clock, ports.logger, ports.diskQuota)
     this.#snapshots = new SnapshotExchange({ ...ports, throttle: this.throttle }, (id) => this.#groups.get(id), this.#admission)
   }
@@ -68,12 +81,15 @@ export class PeerHub implements TransportHandler {
   /** Once the hub runs, only restored groups may be added. */
   add(group: PeerGroup): void {
     this.#groups.set(group.id, group)
+    this.ticker.wake(group.id)
     const early = this.#early.get(group.id)
     this.#early.delete(group.id)
     if (early !== undefined) for (const [from, message] of early) group.onMessage(from, message)
   }
 
   remove(id: GroupId): void {
+    const group = this.#groups.get(id)
+    if (group !== undefined) this.ticker.remove(group)
     this.#groups.delete(id)
     this.#admission?.forget(id)
   }
@@ -86,10 +102,8 @@ export class PeerHub implements TransportHandler {
         if (group !== undefined) this.#dirty.add(group)
         this.#schedule()
       },
-      send: (to, message) => {
-        this.#outbox.push(to, message)
-        this.#schedule()
-      },
+      wake: () => this.ticker.wake(id),
+      send: this.#send,
       sendSoon: (to, message) => {
         if (!this.#started) return
         this.#outbox.hold(to, message)
@@ -154,6 +168,10 @@ export class PeerHub implements TransportHandler {
 
   onFrame(from: NodeId, frame: Buffer): void {
     for (const message of decodeFrame(frame, from, this.#ports.nodeId)) {
+      if (isNodeMessage(message)) {
+        this.ticker.onMessage(from, message)
+        continue
+      }
       const group = this.#groups.get(message.group)
       const request = message.kind === 'consensus' ? message.message : undefined
       if (group === undefined) {
@@ -162,12 +180,14 @@ export class PeerHub implements TransportHandler {
     }
   }
 
+  /** Quiescent groups have no message in flight. */
   onUnreachable(node: NodeId): void {
-    for (const group of this.#groups.values()) group.unreachable(node)
+    for (const group of this.ticker.awake) group.unreachable(node)
   }
 
   onGone(node: NodeId): void {
-    for (const group of this.#groups.values()) group.gone(node)
+    this.ticker.onGone(node)
+    for (const group of this.ticker.awake) group.gone(node)
   }
 
   async onSnapshot(from: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
@@ -190,6 +210,11 @@ export class PeerHub implements TransportHandler {
       }
     }
     ofGroup.set(from, message)
+  }
+
+  readonly #send = (to: NodeId, message: FrameMessage): void => {
+    this.#outbox.push(to, message)
+    this.#schedule()
   }
 
   #schedule(): void {

@@ -3,6 +3,7 @@
 //
 // frame    := version u8 | message*
 // message  := kind u8 | group uint | fields of the kind, in the order in which they are written below
+//             (a node heartbeat and its response have their session in place of the group)
 // snapshot := version u8 | group uint | offer
 // Kind numbers are never reused. Adding or reordering fields needs a new version.
 
@@ -12,7 +13,7 @@ import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendResponse, ConfState, Entry, EntryKind, Message, NodeId, SnapshotOffer } from '../core/message.ts'
-import type { ConsensusMessage, PeerMessage, PeerRefusal, ProposeResponse, ReadResponse, SnapshotHeader } from './peer-message.ts'
+import { type ConsensusMessage, type FrameMessage, isNodeMessage, type NodeHeartbeat, type PeerRefusal, type ProposeResponse, type ReadResponse, type SnapshotHeader } from './peer-message.ts'
 import { WireCounter, type WireSink, WireWriter } from './wire-bytes.ts'
 
 const VERSION = 1
@@ -34,7 +35,9 @@ const KIND = Object.freeze({
   readRequest: 34,
   readResponse: 35,
   stateHash: 36,
-} satisfies Record<Message['kind'] | Exclude<PeerMessage['kind'], 'consensus'>, number>)
+  nodeHeartbeat: 37,
+  nodeHeartbeatResponse: 38,
+} satisfies Record<Message['kind'] | Exclude<FrameMessage['kind'], 'consensus'>, number>)
 
 /** Indexed by their wire value. */
 const ENTRY_KINDS: readonly EntryKind[] = ['empty', 'normal', 'conf']
@@ -43,7 +46,7 @@ const REFUSALS: readonly PeerRefusal[] = ['notLeader', 'overLimit', 'stopping']
 /** The wire value of success. Refusals start at 1. */
 const DONE = 0
 
-export function encodeFrame(messages: readonly PeerMessage[]): Gathered {
+export function encodeFrame(messages: readonly FrameMessage[]): Gathered {
   return encode((sink) => {
     sink.uint8(VERSION)
     for (const message of messages) putPeerMessage(sink, message)
@@ -51,9 +54,9 @@ export function encodeFrame(messages: readonly PeerMessage[]): Gathered {
 }
 
 /** Throws `invalid` for a malformed frame and `dataVersion` for a newer one. Entry data are slices of the frame. */
-export function decodeFrame(frame: Buffer, from: NodeId, to: NodeId): readonly PeerMessage[] {
+export function decodeFrame(frame: Buffer, from: NodeId, to: NodeId): readonly FrameMessage[] {
   const reader = openFrame(frame)
-  const messages: PeerMessage[] = []
+  const messages: FrameMessage[] = []
   while (reader.remaining > 0) messages.push(takePeerMessage(reader, from, to))
   return messages
 }
@@ -94,9 +97,9 @@ function openFrame(frame: Buffer): ByteReader {
   })
 }
 
-function putPeerMessage(sink: WireSink, peerMessage: PeerMessage): void {
+function putPeerMessage(sink: WireSink, peerMessage: FrameMessage): void {
   sink.uint8(peerMessage.kind === 'consensus' ? KIND[peerMessage.message.kind] : KIND[peerMessage.kind])
-  sink.varint(peerMessage.group)
+  sink.varint(isNodeMessage(peerMessage) ? peerMessage.session : peerMessage.group)
   switch (peerMessage.kind) {
     case 'consensus':
       putMessage(sink, peerMessage.message)
@@ -120,13 +123,21 @@ function putPeerMessage(sink: WireSink, peerMessage: PeerMessage): void {
       sink.varint(peerMessage.index)
       sink.uint32(peerMessage.hash)
       return
+    case 'nodeHeartbeat':
+      putNodeHeartbeat(sink, peerMessage)
+      return
+    case 'nodeHeartbeatResponse':
+      sink.varint(peerMessage.version)
+      return
     default:
       assertNever(peerMessage)
   }
 }
 
-function takePeerMessage(reader: ByteReader, from: NodeId, to: NodeId): PeerMessage {
+function takePeerMessage(reader: ByteReader, from: NodeId, to: NodeId): FrameMessage {
   const kind = reader.uint8()
+  if (kind === KIND.nodeHeartbeat) return takeNodeHeartbeat(reader)
+  if (kind === KIND.nodeHeartbeatResponse) return { kind: 'nodeHeartbeatResponse', session: reader.varint(), version: reader.varint() }
   const group = reader.varint()
   switch (kind) {
     case KIND.proposeRequest:
@@ -147,6 +158,28 @@ function takePeerMessage(reader: ByteReader, from: NodeId, to: NodeId): PeerMess
       } satisfies ConsensusMessage
   }
 }
+
+function putNodeHeartbeat(sink: WireSink, { base, version, added, removed }: NodeHeartbeat): void {
+  sink.varint(base)
+  sink.varint(version)
+  sink.varint(added.length)
+  for (const { group, term, commit } of added) {
+    sink.varint(group)
+    sink.varint(term)
+    sink.varint(commit)
+  }
+  sink.varint(removed.length)
+  for (const group of removed) sink.varint(group)
+}
+
+const takeNodeHeartbeat = (reader: ByteReader): NodeHeartbeat => ({
+  kind: 'nodeHeartbeat',
+  session: reader.varint(),
+  base: reader.varint(),
+  version: reader.varint(),
+  added: reader.list(reader.varint(), () => ({ group: reader.varint(), term: reader.varint(), commit: reader.varint() })),
+  removed: reader.list(reader.varint(), () => reader.varint()),
+})
 
 function putMessage(sink: WireSink, message: Message): void {
   sink.varint(message.term)

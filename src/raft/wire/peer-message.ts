@@ -58,6 +58,42 @@ export type PeerRefusal = 'notLeader' | 'overLimit' | 'stopping'
 
 export type PeerMessage = ConsensusMessage | ProposeRequest | ProposeResponse | ReadRequest | ReadResponse | StateHashMessage
 
+/** The heartbeat of a quiescent leader, valid until it is withdrawn. Its last entry is `commit`, which is of `term`. */
+export interface StandingHeartbeat {
+  readonly group: GroupId
+  readonly term: Term
+  readonly commit: LogIndex
+}
+
+/** The version of the empty set of standing heartbeats with which a session begins. */
+export const VERSION_NONE: number = 0
+
+/** Confirms all standing heartbeats of the sender. Lists the changes from version `base` of that set to `version`. */
+export interface NodeHeartbeat {
+  readonly kind: 'nodeHeartbeat'
+  /** Random. Versions are comparable only within a session. */
+  readonly session: number
+  readonly base: number
+  readonly version: number
+  readonly added: readonly StandingHeartbeat[]
+  readonly removed: readonly GroupId[]
+}
+
+export interface NodeHeartbeatResponse {
+  readonly kind: 'nodeHeartbeatResponse'
+  readonly session: number
+  /** The version of the receiver's copy. VERSION_NONE requests the whole set. */
+  readonly version: number
+}
+
+/** A message that belongs to no single group. */
+export type NodeMessage = NodeHeartbeat | NodeHeartbeatResponse
+
+export type FrameMessage = PeerMessage | NodeMessage
+
+export const isNodeMessage = (message: FrameMessage): message is NodeMessage =>
+  message.kind === 'nodeHeartbeat' || message.kind === 'nodeHeartbeatResponse'
+
 /** Precedes a snapshot's chunks. The offer is stepped into the core once they are durable. */
 export interface SnapshotHeader {
   readonly group: GroupId

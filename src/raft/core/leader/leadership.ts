@@ -30,8 +30,6 @@ export class Leadership {
   readonly reads = new ReadQueue()
   readonly #transfer = new Transfer()
   #heartbeatElapsedTicks = 0
-  /** The last log index at the previous periodic heartbeat. */
-  #lastIndexAtHeartbeat: LogIndex = 0
 
   constructor(options: LeadershipOptions) {
     this.#options = options
@@ -71,9 +69,8 @@ export class Leadership {
       election.resetTimer()
       if (!replication.checkQuorum()) return false
     }
-    if (++this.#heartbeatElapsedTicks >= this.#heartbeatTicks) {
+    if (++this.#heartbeatElapsedTicks >= timing.heartbeatTicks) {
       this.#heartbeatElapsedTicks = 0
-      this.#lastIndexAtHeartbeat = this.#options.log.lastIndex
       replication.heartbeat(this.reads.round)
     }
     this.leaveJoint()
@@ -165,13 +162,6 @@ export class Leadership {
 
   get hasOutput(): boolean {
     return this.#options.replication.isDirty || this.reads.needsRound
-  }
-
-  /** Heartbeats also trigger retransmission, so only an idle group sends them less often. */
-  get #heartbeatTicks(): number {
-    const { log, timing } = this.#options
-    const isIdle = log.commit === log.lastIndex && log.lastIndex === this.#lastIndexAtHeartbeat && !this.reads.hasUnconfirmed
-    return (isIdle && !this.isTransferring ? timing.idleHeartbeatTicks?.() : undefined) ?? timing.heartbeatTicks
   }
 
   #committed(): void {

@@ -178,6 +178,20 @@ export class Replication {
     return result === 'won'
   }
 
+  /** See `RaftCore.quiesce`. */
+  quiesce(down: readonly NodeId[]): boolean {
+    const { node, log, membership } = this.#options
+    for (const [member, { state, quorumMatch }] of this.#progress)
+      if (member !== node && !down.includes(member) && (state !== 'replicate' || quorumMatch < log.lastIndex)) return false
+    if (voteResult(membership.voters, (voter) => !down.includes(voter)) !== 'won') return false
+    for (const [member, progress] of this.#progress) {
+      progress.recentlyActive = false
+      if (down.includes(member) && progress.state === 'replicate') progress.probe()
+    }
+    this.#laggingPeers = down
+    return true
+  }
+
   #updateLaggingPeers(): void {
     const { node, log } = this.#options
     let laggingPeers = NO_NODES

@@ -68,6 +68,10 @@ export class Election {
     this.#elapsedTicks++
   }
 
+  advanceTo(elapsedTicks: number): void {
+    this.#elapsedTicks = Math.max(this.#elapsedTicks, elapsedTicks)
+  }
+
   resetTimer(): void {
     this.#elapsedTicks = 0
   }

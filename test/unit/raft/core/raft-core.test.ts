@@ -156,21 +156,3 @@ test('random interleavings of work, crashes and later terms lose nothing that wa
     { numRuns: 500, seed: 20_240_601 },
   )
 })
-
-test('a leader at rest sends fewer heartbeats, and all of them again while an entry is not committed', () => {
-  const conf = { ...ONE_VOTER, learners: [2] }
-  const core = coreOf(conf, { timing: { electionTicks: 100, heartbeatTicks: 1, idleHeartbeatTicks: () => 4 } })
-  const heartbeatsIn = (ticks: number): number => {
-    for (let tick = 0; tick < ticks; tick++) core.tick()
-    return core.takeOutput().messages.filter(({ kind }) => kind === 'heartbeatRequest').length
-  }
-  core.campaign()
-  while (core.hasReady()) {
-    core.ready()
-    core.advance()
-  }
-  assert.equal(core.role, 'leader')
-  assert.deepEqual([heartbeatsIn(1), heartbeatsIn(12)], [1, 3])
-  core.propose(Buffer.from('x'))
-  assert.equal(heartbeatsIn(12), 12)
-})
