@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates and removes the Raft groups of logs at runtime. A segment log dedicated to one topic has its own log store under data_path.
+// A partition starts in the write-ahead log, and gets such a store when the engine asks for it.
 
 import { Semaphore } from '#base/async/semaphore'
 import type { Clock } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { StorageType } from '#contract/client/engine-client'
 import { checksumOfEntry } from '#contract/record/packed-batch'
-import { type EntryReader, type LogGroups, MemoryProposer, type OpenedGroup, type ReplicatedGroup, type SegmentPressure } from '#engine'
+import { type LogGroups, MemoryProposer, type OpenedGroup, type ReplicatedGroup, type SegmentPressure, type SegmentStore } from '#engine'
 import {
   BoundedDisk,
   type EntryCopies,
   FileLogStore,
+  type LaterStore,
   type LogPressure,
-  type LogStore,
   type RaftHost,
   type StateMachine,
   type StoreKind,
@@ -50,11 +51,7 @@ export interface IndependentGroupsOptions {
   readonly keepsRecords: boolean
 }
 
-/** A segment log reads its records directly from its Raft entries. */
-const entriesOf = (store: LogStore, group: number): EntryReader => ({
-  read: (from, to, bytesMax) => store.read(group, from, to, bytesMax),
-  readPieces: (pieces) => store.readPieces(group, pieces),
-})
+const NO_PRESSURE: LogPressure = { bytes: 0, freedBytes: 0, holders: [] }
 
 /** Translates Raft group ids into the engine's log numbers. `firstGroup` is the group of log 0. */
 export const segmentPressure = ({ holders, ...held }: LogPressure, firstGroup: number): SegmentPressure => ({
@@ -71,6 +68,8 @@ export class IndependentGroups implements LogGroups {
   readonly #clock: Clock
   readonly #crash: Ports['crash']
   readonly #options: IndependentGroupsOptions
+  /** How many times the write-ahead log has been erased. */
+  #erasures = 0
 
   constructor(host: RaftHost, { disk, clock, crash }: Pick<Ports, 'disk' | 'clock' | 'crash'>, options: IndependentGroupsOptions) {
     this.#host = host
@@ -80,7 +79,7 @@ export class IndependentGroups implements LogGroups {
     this.#options = options
   }
 
-  open(log: number, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup): OpenedGroup {
+  open(log: number, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, isPartition = false): OpenedGroup {
     if (storage === 'memory') {
       const proposer = new MemoryProposer(machine, this.#crash, this.#clock.fastPath)
       return { proposer, leading: machine.open().then(() => proposer.lead()) }
@@ -93,26 +92,52 @@ export class IndependentGroups implements LogGroups {
       const entries = kind === 'retained' && { entries: this.#host.locations.reader(group) }
       return { proposer: group, ...(shared && { replica: group }), leading: serving, ...entries }
     }
-    const segmentBytes = Math.min(this.#options.segmentBytes, SEGMENT_BYTES_MAX)
-    const { copies } = this.#options
-    const options = {
-      directory: directoryOf(log),
-      segmentBytes,
-      slots: this.#slots,
-      checksumOf: checksumOfEntry,
-      ...(copies && { copies }),
+    let store: FileLogStore | undefined
+    const laterStore: LaterStore = {
+      exists: () => this.#disk.exists(directoryOf(log)),
+      remove: () => this.#removals.run(() => this.#removeFiles(directoryOf(log))),
+      create: () => {
+        store = this.#createStore(log)
+        return store
+      },
     }
-    const store = new FileLogStore(this.#disk, this.#clock, options)
-    const { group, serving } = this.#host.addGroup({ id, machine, store, ...members })
+    const location = isPartition ? ({ store: 'durable', laterStore } as const) : { store: laterStore.create() }
+    const { group, serving } = this.#host.addGroup({ id, machine, ...location, ...members })
+    const entries = this.#host.locations.reader(group)
+    const files = (): FileLogStore | undefined => (entries.isProvisional() ? undefined : store)
+    const segments: SegmentStore = {
+      pressure: (wanted) => segmentPressure(files()?.pressure(wanted) ?? NO_PRESSURE, this.#options.firstGroup),
+      reclaim: async () => files() && (await this.#host.reclaimDedicated(id)),
+      beginFile: async () => files()?.rollSegment(),
+      ...(isPartition && { wal: this.#walResidence(id, laterStore, entries.isProvisional) }),
+    }
+    return { proposer: group, ...(shared && { replica: group }), leading: serving, entries, segments }
+  }
+
+  get #fileBytes(): number {
+    return Math.min(this.#options.segmentBytes, SEGMENT_BYTES_MAX)
+  }
+
+  #createStore(log: number): FileLogStore {
+    const { copies } = this.#options
+    const options = { directory: directoryOf(log), segmentBytes: this.#fileBytes, slots: this.#slots, checksumOf: checksumOfEntry }
+    return new FileLogStore(this.#disk, this.#clock, { ...options, ...(copies && { copies }) })
+  }
+
+  #walResidence(id: number, laterStore: LaterStore, isInWal: () => boolean): NonNullable<SegmentStore['wal']> {
+    // A log that left before the process started may have entries there too.
+    let erasuresAtExit = 0
     return {
-      proposer: group,
-      ...(shared && { replica: group }),
-      leading: serving,
-      entries: entriesOf(store, id),
-      segments: {
-        pressure: (wanted) => segmentPressure(store.pressure(wanted), this.#options.firstGroup),
-        reclaim: () => this.#host.reclaimDedicated(id),
-        beginFile: () => store.rollSegment(),
+      fileBytes: this.#fileBytes,
+      leave: async () => {
+        if (!isInWal()) return
+        await this.#host.dedicate(id, laterStore)
+        erasuresAtExit = this.#erasures
+      },
+      erase: async () => {
+        if (this.#erasures > erasuresAtExit) return
+        this.#erasures++
+        await this.#host.eraseDurable()
       },
     }
   }

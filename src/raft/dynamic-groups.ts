@@ -4,10 +4,13 @@
 import { assert, must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Probe } from '#base/port/probe'
 import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import type { GroupDriver } from './group/driver.ts'
 import type { Lane } from './lane.ts'
+import type { LogLocation } from './location/log-location.ts'
+import { moveLog } from './location/log-move.ts'
 import type { LogStore, RecoveredGroup } from './log-store.ts'
 import type { RaftGroup } from './raft-group.ts'
 import { bootstrapWrite, checkLogMatchesState } from './restore.ts'
@@ -18,6 +21,8 @@ export interface AddGroupOptions {
   readonly machine: StateMachine
   /** A `LogStore` is dedicated: it is opened and closed with the group. */
   readonly store: 'durable' | 'retained' | 'ephemeral' | LogStore
+  /** For a group that starts in the 'durable' store and may move to a dedicated one, or has already. */
+  readonly laterStore?: LaterStore
   /** Absent for a local group. */
   readonly members?: GroupMembers & {
     /** For a node that may have deleted an earlier replica: it neither votes nor campaigns before it has this index. */
@@ -25,6 +30,15 @@ export interface AddGroupOptions {
   }
   /** One of the few groups that are created with the cluster. It has its own gauges, the usual timing and an ordinary first election. */
   readonly isInitial?: boolean
+}
+
+/** The files of a dedicated store that a group gets only when it needs one. */
+export interface LaterStore {
+  exists(): Promise<boolean>
+  /** Durably removes the files, if there are any. */
+  remove(): Promise<void>
+  /** Returns the store, unopened. */
+  create(): LogStore
 }
 
 /** The initial configuration of a group. It must be identical on all nodes, so it comes from committed metadata. */
@@ -47,6 +61,7 @@ export interface AddedGroup {
 /** The host's services for dynamic groups. */
 export interface DynamicGroupsHost {
   readonly node: NodeId
+  readonly probe: Probe
   readonly isRunning: () => boolean
   /** The initial state of a group that no log store knows. */
   readonly newGroup: (id: GroupId, members: GroupMembers | undefined) => RecoveredGroup
@@ -57,6 +72,8 @@ export interface DynamicGroupsHost {
   readonly finishInstallation: (lane: Lane, recovered: RecoveredGroup, machine: StateMachine) => Promise<RecoveredGroup>
   /** The lane that has the log of the group: it may have moved from the one given. */
   readonly findLog: (group: GroupDriver, lane: Lane) => Promise<Lane>
+  readonly locationOf: (group: GroupDriver) => LogLocation
+  readonly crash: (reason: Error) => void
   /** Connects the group to its peers; `detach` disconnects it. */
   readonly attach: (group: GroupDriver) => void
   /** Returns false for a local group. */
@@ -82,6 +99,8 @@ export class DynamicGroups {
   readonly #replicated = new Set<GroupId>()
   /** Additions and removals in progress. The promises never reject. */
   readonly #changes = new Map<GroupId, Promise<void>>()
+  /** Moves to a dedicated store in progress. The promises never reject. */
+  readonly #moves = new Map<GroupId, Promise<void>>()
 
   constructor(lanes: Lane[], host: DynamicGroupsHost) {
     this.#lanes = lanes
@@ -95,7 +114,8 @@ export class DynamicGroups {
     if (members !== undefined && !isInitial) this.#replicated.add(id)
     const group = this.#host.createDriver(lane, options)
     const serving = this.#bringUp(lane, group, options).catch(async (error: unknown) => {
-      if (this.#dedicated.has(lane)) await this.#close(lane)
+      const { lane: found } = this.#host.locationOf(group)
+      if (this.#dedicated.has(found)) await this.#close(found)
       throw error
     })
     this.#track(id, serving)
@@ -107,6 +127,21 @@ export class DynamicGroups {
     const removed = this.#remove(id)
     this.#track(id, removed)
     return removed
+  }
+
+  /** See `RaftHost.dedicate`. */
+  async dedicate(id: GroupId, store: LaterStore): Promise<void> {
+    const group = this.#laneOf('durable').groups.get(id)
+    if (group !== undefined && !this.#moves.has(id) && !this.#changes.has(id) && this.#host.isRunning()) {
+      this.#host.probe.reached('raft.log.move')
+      const lane = this.#dedicatedLane(store.create())
+      const move = lane.open().then(() => moveLog(group, this.#host.locationOf(group), lane))
+      this.#moves.set(
+        id,
+        move.then(() => void this.#moves.delete(id), this.#host.crash),
+      )
+    }
+    await this.#moves.get(id)
   }
 
   /** Reclaims the log of a group with a dedicated store. */
@@ -124,16 +159,16 @@ export class DynamicGroups {
     return this.#changes.has(id)
   }
 
-  /** Resolves when no group is being added or removed. */
+  /** Resolves when no group is being added, moved or removed. */
   async settled(): Promise<void> {
-    await Promise.all(this.#changes.values())
+    await Promise.all([...this.#changes.values(), ...this.#moves.values()])
   }
 
-  async #bringUp(given: Lane, group: GroupDriver, { members, isInitial = false }: AddGroupOptions): Promise<void> {
+  async #bringUp(given: Lane, group: GroupDriver, { members, laterStore, isInitial = false }: AddGroupOptions): Promise<void> {
     const { id, machine } = group
     const { node } = this.#host
-    if (this.#dedicated.has(given)) await given.open()
-    const lane = this.#dedicated.has(given) ? given : await this.#host.findLog(group, given)
+    const lane = await this.#findLog(given, group, laterStore)
+    if (this.#dedicated.has(lane)) await lane.open()
     const known = lane.unclaimed.get(id)
     let recovered = known ?? this.#host.newGroup(id, members)
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
@@ -156,7 +191,18 @@ export class DynamicGroups {
     await group.serving()
   }
 
+  /** A move to a later store is complete when the shared store has dropped the group. Until then the new files may be incomplete. */
+  async #findLog(given: Lane, group: GroupDriver, laterStore: LaterStore | undefined): Promise<Lane> {
+    if (laterStore === undefined) return this.#dedicated.has(given) ? given : await this.#host.findLog(group, given)
+    const location = this.#host.locationOf(group)
+    if (given.unclaimed.has(group.id)) await laterStore.remove()
+    else if (await laterStore.exists()) location.lane = this.#dedicatedLane(laterStore.create())
+    location.isProvisional = location.lane === given
+    return location.lane
+  }
+
   async #remove(id: GroupId): Promise<void> {
+    if (this.#moves.has(id)) await this.#moves.get(id)
     const lane = this.#lanes.find(({ groups, unclaimed }) => groups.has(id) || unclaimed.has(id))
     if (lane === undefined) return await this.#host.discardInstallation(id)
     const group = lane.groups.get(id)

@@ -13,7 +13,7 @@ import { copyConsistently, type NodeCopy } from './consistent-copy.ts'
 import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
-import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers } from './dynamic-groups.ts'
+import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers, type LaterStore } from './dynamic-groups.ts'
 import { GroupDriver } from './group/driver.ts'
 import {
   type CreateGroupOptions,
@@ -96,6 +96,7 @@ export class RaftHost implements Component {
     this.locations = new LogLocations(lanes)
     this.#dynamic = new DynamicGroups(lanes, {
       node: this.#nodeId,
+      probe: ports.probe,
       isRunning: () => this.#phase === 'running',
       newGroup: (id, members) => this.#newGroup(id, members),
       createLane: (store) => this.#lane(DEDICATED_LANE, store, Number.POSITIVE_INFINITY),
@@ -104,6 +105,8 @@ export class RaftHost implements Component {
       attach: (group) => this.#attach(group),
       discardInstallation: async (id) => this.#hub?.discardInstallation(id),
       findLog: (group, lane) => this.locations.find(group, lane),
+      locationOf: (group) => this.locations.of(group),
+      crash: (reason) => this.#crash(reason),
       tickLocal: (group) => {
         this.#electing.add(group)
         if (this.#ticks === undefined && this.#phase !== 'crashed') this.#tick()
@@ -117,7 +120,7 @@ export class RaftHost implements Component {
     this.#rejections = new RejectionReport(this.#ports, options.alarms)
     this.#refused = ports.metrics.counter('robustmq_raft_proposals_refused_total', 'Proposals that were refused, for whatever reason.')
     ports.metrics.gauge('robustmq_raft_groups', 'Raft groups of this node.', () => this.#groups().length)
-    const awake = (): number => this.#hub?.ticker.awake.size ?? 0
+    const awake = (): number => this.awakeGroups().length
     ports.metrics.gauge('robustmq_raft_groups_awake', 'Replicated Raft groups of this node that are not quiescent.', awake)
     registerLogGauges(ports.metrics, () => this.#lanes)
   }
@@ -141,6 +144,11 @@ export class RaftHost implements Component {
   /** Lets idle groups that this node leads share one heartbeat per peer. */
   allowQuiescence(policy: QuiescencePolicy): void {
     must(this.#hub, 'only replicated groups have heartbeats').ticker.policy = policy
+  }
+
+  /** The replicated groups that are not quiescent. */
+  awakeGroups(): readonly GroupId[] {
+    return Array.from(this.#hub?.ticker.awake ?? [], ({ id }) => id)
   }
 
   /** Creates or restores a group while the host runs. */
@@ -251,6 +259,22 @@ export class RaftHost implements Component {
     await this.#lanes.find(({ name }) => name === 'durable')?.reclaimer.reclaim()
   }
 
+  /** Deletes all present files of the write-ahead log, as far as their entries are applied. */
+  async eraseDurable(): Promise<void> {
+    const { store, reclaimer } = this.#laneOf('durable')
+    await store.rollSegment?.()
+    await reclaimer.reclaim()
+    await store.reclaim()
+  }
+
+  /**
+   * Durably moves the log of a group that was added with `laterStore` to that store. Does nothing if it has moved, is being added or
+   * removed, or the host is stopping. A failure ends the process.
+   */
+  dedicate(id: GroupId, store: LaterStore): Promise<void> {
+    return this.#dynamic.dedicate(id, store)
+  }
+
   /** Reclaims the log of a group with a dedicated store. */
   async reclaimDedicated(id: GroupId): Promise<void> {
     await this.#dynamic.reclaim(id)
@@ -258,9 +282,7 @@ export class RaftHost implements Component {
 
   /** The members of a group according to the local configuration. */
   replicasOf(id: GroupId): readonly NodeId[] {
-    const conf = this.#groups()
-      .find((group) => group.id === id)
-      ?.status().conf
+    const conf = this.#replicas.get(id)?.status().conf
     return conf === undefined ? [] : membersOf(conf)
   }
 

@@ -5,13 +5,13 @@ import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { Probe } from '#base/port/probe'
-import type { GroupId } from './core/message.ts'
+import type { GroupId, LogIndex } from './core/message.ts'
 import type { LogStore } from './log-store.ts'
 
 /** A group as its reclaimer sees it. */
 export interface CompactingGroup {
-  /** Makes the state durable and drops the log up to it; resolves when the store knows the new start. */
-  compact(): Promise<void>
+  /** Makes the state durable and drops the log up to it; resolves when the store knows the new start. Entries after `required` may stay. */
+  compact(required?: LogIndex): Promise<void>
 }
 
 export interface LogReclaimerOptions {
@@ -53,7 +53,7 @@ export class LogReclaimer {
     const pressure = this.#store.pressure()
     if (pressure.bytes <= this.#options.bytesMax) return
     this.#probe.reached('raft.log.reclaim')
-    this.#begin(this.#reclaim())
+    this.#begin(this.#reclaim('oldest'))
   }
 
   /** Reclaims as much as possible, regardless of the store's size. */
@@ -89,14 +89,15 @@ export class LogReclaimer {
       const { freedBytes } = this.#store.pressure()
       if (freedBytes <= before) return
       before = freedBytes
-      await this.#reclaim()
+      await this.#reclaim('all')
     }
   }
 
-  async #reclaim(): Promise<void> {
+  async #reclaim(extent: 'oldest' | 'all'): Promise<void> {
     const { bytes: before, holders } = this.#store.pressure()
     // A group that is not running keeps its log: data is dropped only by an explicit deletion.
-    for (const { group } of holders) await this.#options.group(group)?.compact()
+    // The others compact together, so that thousands of them share their fsyncs.
+    await Promise.all(holders.map(({ group, compactTo }) => this.#options.group(group)?.compact(extent === 'all' ? undefined : compactTo)))
     await this.#store.reclaim()
     this.#logger.log('debug', 'reclaimed log', { groups: holders.length, bytesBefore: before, bytesAfter: this.#store.pressure().bytes })
   }

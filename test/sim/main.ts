@@ -11,6 +11,7 @@ import { composeProduction } from './composition.ts'
 import { runEngines } from './engine/engine-main.ts'
 import { explain, kindOf, messageOf } from './failure.ts'
 import { huntMutants, MUTANTS, sampleMutants } from './mutants/mutant-hunt.ts'
+import { runPartitions } from './partition/partition-main.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
@@ -25,7 +26,7 @@ const ENGINE_SHARE = 3
 const BROKERS_SHARE = 5
 /** Of so many seeds one is run on a cluster that an operator changes. */
 const SCALING_SHARE = 12
-/** Of so many seeds one is run on nodes with archives. */
+/** Of so many seeds one is run on nodes with archives, and one on nodes with partitions. */
 const ARCHIVE_SHARE = 12
 const FLAGS: readonly string[] = [
   '--hash',
@@ -42,6 +43,7 @@ const FLAGS: readonly string[] = [
   '--engine',
   '--archive',
   '--history',
+  '--partitions',
 ]
 
 interface Arguments {
@@ -67,6 +69,8 @@ interface Arguments {
   readonly archive: boolean
   /** Only a long history behind a small disk. */
   readonly history: boolean
+  /** Only nodes with Kafka partitions. */
+  readonly partitions: boolean
   /** Without clusters. */
   readonly single: boolean
   /** Of a failure only the seed and what has found it: for whoever hunts planted bugs. */
@@ -90,8 +94,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --archive | --history | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --archive | --history | --partitions | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive | --partitions] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -107,6 +111,7 @@ async function main(): Promise<number> {
   if (given.engine) return runEngines(given)
   if (given.archive) return runArchives(given)
   if (given.history) return runLongHistory(given)
+  if (given.partitions) return runPartitions(given)
   const exitCode = await runSingle(given)
   if (exitCode !== 0 || given.single) return exitCode
   return (
@@ -116,6 +121,7 @@ async function main(): Promise<number> {
     (await runMetaClusters({ ...given, count: Math.ceil(given.count / META_SHARE) })) ||
     (await runBrokerClusters({ ...given, count: Math.ceil(given.count / BROKERS_SHARE) })) ||
     (await runArchives({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runPartitions({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
   )
 }
@@ -206,6 +212,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     engine: flags.has('--engine'),
     archive: flags.has('--archive'),
     history: flags.has('--history'),
+    partitions: flags.has('--partitions'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,
     brief: flags.has('--brief'),
     tailLines: numbers.get('--tail') ?? TAIL_LINES_DEFAULT,

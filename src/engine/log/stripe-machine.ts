@@ -29,11 +29,10 @@ import { ephemeralLogId, RetainedView } from './retained-view.ts'
 import { decodeControl, decodePositionCommand, isBatch } from './state/control-record.ts'
 import type { CommandContext, SnapshotContent, WrittenEntry } from './state/replicated-table.ts'
 import { TableSet, type Tables, type TableTypes } from './state/table-set.ts'
-import type { ChunkWriter } from './store/chunk-builder.ts'
 import { EntryBatches } from './store/entry-batches.ts'
 import type { EntryCache } from './store/entry-cache.ts'
 import { EntryRecords } from './store/entry-records.ts'
-import { type BacklogBounds, StateWriter, type WriterSource } from './store/state-writer.ts'
+import { type BacklogBounds, type ChunkBuilders, StateWriter, type WriterSource } from './store/state-writer.ts'
 import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
@@ -67,14 +66,13 @@ export interface Proposals {
 }
 
 /** The dependencies that all logs of a storage type share. */
-export interface StripeDeps {
+export interface StripeDeps extends ChunkBuilders {
   readonly ports: StripePorts
   readonly meta: Pick<MetaClient, 'retain'>
   readonly listener: CommitListener
   readonly metrics: StripeMetrics
   readonly budget: TailBudget
   readonly topicBudget: TopicBudget
-  readonly chunkBuilder: ChunkWriter
   readonly entryCache: EntryCache
   readonly unpacker: Unpacker
   readonly backlog: BacklogBounds
@@ -150,7 +148,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
         this.entries === undefined
           ? new RunRecords(stored, start)
           : new EntryRecords(stored, dictionary, this.entries, () => this.#neededFrom)
-      const writer = new StateWriter(kv, clock, crash, stored.keys, deps.chunkBuilder, dictionary, this, deps.backlog)
+      const writer = new StateWriter(kv, clock, crash, stored.keys, deps, dictionary, this, deps.backlog)
       this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords() }
     }
     this.catchUp = new CatchUpReader(this, deps.metrics.plans, deps.unpacker)
@@ -331,9 +329,14 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.retained.stop()
   }
 
+  /** Whether new records of this segment log are copied to the store, because its Raft log is in the write-ahead log (D-1060). */
+  get storesInline(): boolean {
+    return this.entries?.isProvisional === true
+  }
+
   /** Raft must keep the entries from this index on, because they hold the log's records. */
   get neededFrom(): number {
-    return this.entries === undefined || this.#skipsRecords() ? Number.POSITIVE_INFINITY : this.#neededFrom
+    return this.entries === undefined || this.storesInline || this.#skipsRecords() ? Number.POSITIVE_INFINITY : this.#neededFrom
   }
 
   #skipsRecords(): boolean {

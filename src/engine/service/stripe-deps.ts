@@ -5,6 +5,7 @@ import type { StorageType } from '#contract/client/engine-client'
 import type { Unpacker } from '../log/read/unpacker.ts'
 import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
+import { InlineChunkBuilder } from '../log/store/inline-chunk-builder.ts'
 import { ReferenceBuilder } from '../log/store/reference-builder.ts'
 import type { CommitListener, StripeDeps } from '../log/stripe-machine.ts'
 import { TailBudget } from '../log/tail.ts'
@@ -31,6 +32,7 @@ export function createStripeDeps(
   const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
   const topicBudget = new TopicBudget(topicCacheBytes)
   ports.metrics.gauge('robustmq_engine_topic_cache_bytes', 'Estimated memory of the cached topics.', () => topicBudget.bytes)
+  const inlineChunkBuilder = new InlineChunkBuilder()
   const depsOf = (storage: StorageType, budgetBytes: number, chunkBuilder: ChunkWriter): StripeDeps => ({
     ports,
     meta,
@@ -39,6 +41,7 @@ export function createStripeDeps(
     budget: new TailBudget(budgetBytes, createEvictionCounter(ports.metrics, storage)),
     topicBudget,
     chunkBuilder,
+    inlineChunkBuilder,
     entryCache,
     unpacker,
     backlog: { bytesMax: BACKLOG_BYTES_MAX, lingerMs },

@@ -138,6 +138,11 @@ export class RaftCore {
     return this.#replication.laggingPeers
   }
 
+  /** On a leader, the first entry that some other member lacks. Otherwise Infinity. */
+  get firstUnacknowledged(): LogIndex {
+    return this.#replication.firstUnacknowledged
+  }
+
   /** A snapshot has replaced the log but is not yet in the state machine. */
   get isInstalling(): boolean {
     return this.#log.installing !== undefined

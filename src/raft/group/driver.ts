@@ -219,7 +219,15 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
 
   quiesceFollower(leader: NodeId, { group, term, commit }: StandingHeartbeat): boolean {
     // Round 0 precedes every read, so the response confirms none.
-    const message: Message = { kind: 'heartbeatRequest', from: leader, to: this.#options.node, term, commit, commitTerm: term, readRound: 0 }
+    const message: Message = {
+      kind: 'heartbeatRequest',
+      from: leader,
+      to: this.#options.node,
+      term,
+      commit,
+      commitTerm: term,
+      readRound: 0,
+    }
     this.onMessage(leader, { kind: 'consensus', group, message })
     this.#isQuiescent = this.leader === leader && this.term === term && this.#isIdle
     return this.#isQuiescent
@@ -265,12 +273,12 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
 
   collect(): Ready | undefined {
     const core = this.#restored()
-    if (this.pause.isActive) return undefined
+    // A pause waits for the installation, so it must not hold back that write.
     if (this.#installation?.isInProgress === true) {
       this.#inFlight = this.#installation.take()
       return this.#inFlight
     }
-    if (!core.hasReady()) return undefined
+    if (this.pause.isActive || !core.hasReady()) return undefined
     const ready = core.ready()
     if (ready.snapshot === undefined) this.#inFlight = ready
     else must(this.#installation, 'only a group with peers is sent snapshots').begin(ready)
@@ -313,11 +321,13 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     }
   }
 
-  async compact(): Promise<void> {
+  async compact(required = Number.POSITIVE_INFINITY): Promise<void> {
     const core = this.#restored()
     const covered = await this.#machine.persist()
+    // The snapshot of a provisional log has all its records, so entries that a follower lacks stay as long as possible.
+    const wanted = this.#store.isProvisional === true ? Math.max(required, core.firstUnacknowledged - 1) : core.applied
     // During an apply, the state machine may cover more than it has reported.
-    const index = Math.min(covered, core.applied, (this.#machine.neededFrom ?? Number.POSITIVE_INFINITY) - 1)
+    const index = Math.min(covered, core.applied, wanted, (this.#machine.neededFrom ?? Number.POSITIVE_INFINITY) - 1)
     if (!core.compact(index)) return
     this.#options.schedule(this)
     await this.#conditions.until(() => this.#durableStart >= index)

@@ -7,6 +7,11 @@ import type { WritingGroup } from '../write-pipeline.ts'
 
 export class LogLocation implements ReadLog {
   lane: Lane
+  /**
+   * The log is in the write-ahead log until it gets a dedicated store, so the state must not refer to its entries. Cleared only when
+   * that move is durable.
+   */
+  isProvisional = false
 
   constructor(lane: Lane) {
     this.lane = lane

@@ -11,6 +11,8 @@ import type { LogLocation } from './log-location.ts'
 import { laneOf, moveLog } from './log-move.ts'
 
 export interface GroupReader {
+  /** See `LogLocation.isProvisional`. */
+  isProvisional(): boolean
   read(from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]>
   readPieces(pieces: readonly EntryPiece[]): Promise<readonly Buffer[]>
 }
@@ -35,26 +37,28 @@ export class LogLocations {
 
   /** Returns a reader that follows the group's log across moves. */
   reader(group: RaftGroup): GroupReader {
-    const location = this.#locationOf(group)
+    const location = this.of(group)
     return {
+      isProvisional: () => location.isProvisional,
       read: (from, to, bytesMax) => location.read(group.id, from, to, bytesMax),
       readPieces: (pieces) => location.readPieces(group.id, pieces),
     }
   }
 
-  /** Durably moves a running group's log. Does nothing if the log is already there or has a dedicated store. */
+  /** Durably moves a running group's log. Does nothing if the log is already there or has or awaits a dedicated store. */
   async move(id: GroupId, to: SharedStore): Promise<void> {
     const from = this.#lanes.find(({ groups }) => groups.has(id))
     const target = this.#lanes.find(({ name }) => name === to)
     const group = from?.groups.get(id)
     if (from === undefined || group === undefined || target === undefined || !SHARED.includes(from.name)) return
-    await moveLog(group, this.#locationOf(group), target)
+    const location = this.of(group)
+    if (!location.isProvisional) await moveLog(group, location, target)
   }
 
   /** Finds the lane that has a group's log, which may have moved before the last restart. */
   async find(group: GroupDriver, initial: Lane): Promise<Lane> {
     const lane = await laneOf(group.id, initial, this.#lanes)
-    this.#locationOf(group).lane = lane
+    this.of(group).lane = lane
     return lane
   }
 
@@ -68,7 +72,7 @@ export class LogLocations {
       }
   }
 
-  #locationOf(group: RaftGroup): LogLocation {
+  of(group: RaftGroup): LogLocation {
     return must(this.#locations.get(group), 'the log of a group is somewhere')
   }
 }

@@ -8,12 +8,14 @@ import type { GroupWrite } from '../log-store.ts'
 import type { LogLocation } from './log-location.ts'
 
 const READ_BYTES = 1024 * 1024
+/** Applied entries that may move along for followers that are slightly behind, and would otherwise need a snapshot. */
+const TRAILING_ENTRIES_MAX = 64
 
 /** Compacts first, so only entries that the state machine needs are copied. Resolves when the move is durable. */
 export async function moveLog(group: GroupDriver, location: LogLocation, to: Lane): Promise<void> {
   const from = location.lane
   if (from === to) return
-  await group.compact()
+  await group.compact(group.applied - TRAILING_ENTRIES_MAX)
   await group.pause.begin()
   await to.pipeline.writeOnce(await copyOf(group.id, from))
   from.pipeline.forget(group)
@@ -21,6 +23,7 @@ export async function moveLog(group: GroupDriver, location: LogLocation, to: Lan
   to.groups.set(group.id, group)
   location.lane = to
   await from.pipeline.writeOnce({ group: group.id, entries: [], dropped: true })
+  location.isProvisional = false
   group.pause.end()
 }
 

@@ -13,7 +13,16 @@ import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AppendResponse, ConfState, Entry, EntryKind, Message, NodeId, SnapshotOffer } from '../core/message.ts'
-import { type ConsensusMessage, type FrameMessage, isNodeMessage, type NodeHeartbeat, type PeerRefusal, type ProposeResponse, type ReadResponse, type SnapshotHeader } from './peer-message.ts'
+import {
+  type ConsensusMessage,
+  type FrameMessage,
+  isNodeMessage,
+  type NodeHeartbeat,
+  type PeerRefusal,
+  type ProposeResponse,
+  type ReadResponse,
+  type SnapshotHeader,
+} from './peer-message.ts'
 import { WireCounter, type WireSink, WireWriter } from './wire-bytes.ts'
 
 const VERSION = 1

@@ -27,12 +27,14 @@ const MEASURE_MS = 500
 const POLL_MS = 500
 const PATIENCE_MS = 150_000
 
-/** Tells of the steps of archiving that have a probe. */
+/** Tells of the steps of archiving that have a probe, and of logs that start to move. */
 class StepProbe extends SimProbe {
   onStep: () => void = () => {}
+  onMove: () => void = () => {}
 
   override reached(name: string): void {
     super.reached(name)
+    if (name === 'raft.log.move') this.onMove()
     if (name.startsWith('engine.archive.') && !name.includes('read')) this.onStep()
   }
 }

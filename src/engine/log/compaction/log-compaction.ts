@@ -25,6 +25,8 @@ export interface CompactionDeps {
   readonly clock: Clock
   /** The files that belong to this log alone. */
   readonly files: SegmentStore
+  /** Called when a pass has removed values that must not remain anywhere on the disk. */
+  readonly onErased?: () => void
   /** The maximum number of keys per pass. */
   readonly keysMax?: number
 }
@@ -157,6 +159,7 @@ export class LogCompaction {
       // The store keeps overwritten values in its files. They are purged at once if the topic has a deadline, else when their tombstones expire.
       const mustPurge = (sum.leftStore > 0 && lagMaxMs < Number.MAX_SAFE_INTEGER) || tombstones.some(({ sinceMs }) => sinceMs <= expiredMs)
       if (mustPurge || sum.leftStore >= RECLAIM_BYTES) await this.#deps.kv.compact?.(keysOfLog(this.#machine.log))
+      if (mustPurge) this.#deps.onErased?.()
       return Math.max(0, sum.before - sum.kept)
     })
   }

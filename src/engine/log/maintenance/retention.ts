@@ -139,7 +139,7 @@ export class Retention {
 
   /** Lets Raft compact a segment log up to its first remaining record, once the new start is durable. */
   async #release(): Promise<void> {
-    if (this.#machine.entries === undefined) return
+    if (this.#machine.entries === undefined || this.#machine.storesInline) return
     const { writer, log } = this.#store
     const written = writer.writtenIndex
     // Limits the replay after a power loss to one round's worth of entries.

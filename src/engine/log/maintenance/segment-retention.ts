@@ -15,6 +15,18 @@ export interface SegmentStore {
   reclaim(): Promise<void>
   /** Rolls over to a new file, so that the current one can be deleted. */
   beginFile?(): Promise<void>
+  /** Set for a partition, whose store is empty until it has left the write-ahead log. */
+  readonly wal?: WalResidence
+}
+
+/** A log's stay in the write-ahead log. */
+export interface WalResidence {
+  /** The size of the files that the log gets when it leaves. */
+  readonly fileBytes: number
+  /** Moves the log to files of its own, unless it has them. Never rejects. */
+  leave(): Promise<void>
+  /** Deletes the write-ahead log files that may still hold entries of the log. One call serves all logs that have left before it. */
+  erase(): Promise<void>
 }
 
 export interface SegmentPressure {

@@ -5,19 +5,17 @@ import { must } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { LogId, Position, ReadResult } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../read/filter-set.ts'
 import { endOf, firstRecordOf, RecordSelection } from '../read/record-selection.ts'
 import type { PartialReplica } from '../state/holding-table.ts'
 import { ChunkBuilder } from '../store/chunk-builder.ts'
-import { decodeChunk, encodeChunk, isChunkKey, isRunKey, removalOf } from '../store/key-layout.ts'
+import { InlineChunkBuilder } from '../store/inline-chunk-builder.ts'
+import { removalOf } from '../store/key-layout.ts'
 import { addRecordKeys } from '../store/record-keys.ts'
-import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 
 const PAGE_BYTES = 1024 * 1024
-/** A placeholder entry index for backfilled chunks, which precede everything in the local Raft log. */
-const FIRST_ENTRY = 1
 /** Chunks removed in one write. */
 const CHUNKS_STEP = 256
 
@@ -31,7 +29,7 @@ export interface FullReplica {
 export class Backfill {
   readonly #machine: StripeMachine
   readonly #store: StripeStore
-  readonly #builder = new ChunkBuilder()
+  readonly #builder: ChunkBuilder
   readonly #selection = new RecordSelection()
   readonly #everything = new FilterSet('all')
   readonly #cursor = new RecordCursor()
@@ -42,6 +40,7 @@ export class Backfill {
 
   constructor(machine: StripeMachine) {
     this.#machine = machine
+    this.#builder = machine.entries === undefined ? new ChunkBuilder() : new InlineChunkBuilder()
     this.#store = must(machine.stored, 'only a log that is stored is filled')
   }
 
@@ -148,19 +147,6 @@ export class Backfill {
   }
 
   #close(operations: KvOperation[]): number {
-    const { keys } = this.#store.log
-    const chunk: KvOperation[] = []
-    const { bytes } = this.#builder.close(keys, chunk)
-    for (const { key, value } of chunk) operations.push({ key, value: value && this.#valueFor(key, value) })
-    return bytes
-  }
-
-  /** For a segment log, converts runs to inline references and gives chunks an empty extent. */
-  #valueFor(key: Buffer, value: Buffer): Buffer {
-    if (this.#machine.entries === undefined) return value
-    if (isRunKey(key)) return encodeInline(key, RecordBatch.parse(value).recordCount, value)
-    if (!isChunkKey(key)) return value
-    const { end, appendTimeMs, bytes, topicIds } = decodeChunk(key, value, false)
-    return encodeChunk(end, appendTimeMs, bytes, topicIds, { first: FIRST_ENTRY, count: 0, isTrimmed: true })
+    return this.#builder.close(this.#store.log.keys, operations).bytes
   }
 }

@@ -12,6 +12,8 @@ import type { CachedEntries, EntryCache } from './entry-cache.ts'
 
 /** Committed entries of one log, each verified against the checksum with which it was written. */
 export interface EntryReader {
+  /** Whether the entries are in the write-ahead log, which cannot keep them for readers. Once false, it stays false. */
+  isProvisional?(): boolean
   /** Entries [from, to), at least one and then at most `bytesMax` of data. Rejects with offsetOutOfRange when retention has removed them, and with dataDamaged. */
   read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>
   /** Reads byte ranges of entries, in ascending order and without verification. Also rejects with offsetOutOfRange. */
@@ -45,6 +47,11 @@ export class EntryBatches {
 
   connect(reader: EntryReader): void {
     this.#reader = reader
+  }
+
+  /** See `EntryReader.isProvisional`. */
+  get isProvisional(): boolean {
+    return this.#reader?.isProvisional?.() === true
   }
 
   /** Reads the entries at ascending indexes: always the first, then up to about `bytesMax`. */

@@ -19,7 +19,7 @@ import { addRecordKeys } from './record-keys.ts'
 const FLUSH_BYTES = 256 * 1024
 /** Bounds one write, and with it the time that encoding blocks the event loop. */
 const WRITE_BYTES_MAX = 256 * 1024
-/** The most that a packed batch counts towards a write. It stays in the Raft log, so only a reference is stored. */
+/** The most that a packed batch counts towards a write if it stays in the Raft log, so that only a reference is stored. */
 const PACKED_BYTES_MAX = 2048
 
 /** A change to the topic dictionary, which runs while its write is encoded. */
@@ -50,6 +50,7 @@ export interface WriterSource {
   readonly retainedUpTo: Position
   readonly missedBefore: Position
   readonly tablesIndex: number | undefined
+  readonly storesInline: boolean
   /** Adds the operations that the tables deferred for these entries. */
   writeTables(entries: readonly WrittenEntry[], operations: KvOperation[]): void
   /** Everything before `end` is in the store. */
@@ -62,6 +63,12 @@ export interface BacklogBounds {
   readonly bytesMax: number
   /** How long a write is delayed to collect more batches. */
   readonly lingerMs: number
+}
+
+export interface ChunkBuilders {
+  readonly chunkBuilder: ChunkWriter
+  /** For a segment log while it stores its records inline. */
+  readonly inlineChunkBuilder: ChunkWriter
 }
 
 interface WriteWaiter {
@@ -77,7 +84,7 @@ export class StateWriter {
   readonly #clock: Clock
   readonly #crash: (reason: Error) => void
   readonly #keys: LogKeys
-  readonly #chunk: ChunkWriter
+  readonly #builders: ChunkBuilders
   readonly #dictionary: TopicDictionary
   readonly #source: WriterSource
   readonly #backlog: BacklogBounds
@@ -100,7 +107,7 @@ export class StateWriter {
     clock: Clock,
     crash: (reason: Error) => void,
     keys: LogKeys,
-    chunk: ChunkWriter,
+    builders: ChunkBuilders,
     dictionary: TopicDictionary,
     source: WriterSource,
     backlog: BacklogBounds,
@@ -109,7 +116,7 @@ export class StateWriter {
     this.#clock = clock
     this.#crash = crash
     this.#keys = keys
-    this.#chunk = chunk
+    this.#builders = builders
     this.#dictionary = dictionary
     this.#source = source
     this.#backlog = backlog
@@ -215,6 +222,10 @@ export class StateWriter {
     })
   }
 
+  get #chunk(): ChunkWriter {
+    return this.#source.storesInline ? this.#builders.inlineChunkBuilder : this.#builders.chunkBuilder
+  }
+
   #schedule(): void {
     if (this.#writing) return
     if (this.#backlogBytes >= FLUSH_BYTES) this.#write()
@@ -264,7 +275,7 @@ export class StateWriter {
     let bytes = 0
     let count = 0
     for (const entry of this.#queue) {
-      bytes += entry.batch?.hasPacked === true ? Math.min(sizeOf(entry), PACKED_BYTES_MAX) : sizeOf(entry)
+      bytes += entry.batch?.hasPacked === true && !this.#source.storesInline ? Math.min(sizeOf(entry), PACKED_BYTES_MAX) : sizeOf(entry)
       if (count > 0 && bytes > WRITE_BYTES_MAX) break
       count++
     }

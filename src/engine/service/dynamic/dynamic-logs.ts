@@ -40,7 +40,7 @@ export interface DynamicLogs {
 /** Opens and removes Raft groups at run time. */
 export interface LogGroups {
   /** Opens or creates a log's group. May be retried after a failure. Pass `shared` for a replicated log. */
-  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup): OpenedGroup
+  open(log: LogId, storage: StorageType, machine: StateMachine, shared?: ReplicatedGroup, isPartition?: boolean): OpenedGroup
   /** Stops a log's group and durably deletes its Raft log. Idempotent. */
   remove(log: LogId): Promise<void>
   /** Logs that have files on disk but no running group. */

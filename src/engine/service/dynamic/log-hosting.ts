@@ -113,10 +113,10 @@ export class LogHosting {
     else if (start === undefined && stripe !== undefined) this.#run(log, this.#drop(stripe))
   }
 
-  #open({ id, storage, model }: LogDescription, members: ReplicaStart): void {
+  #open({ id, storage, model, partition }: LogDescription, members: ReplicaStart): void {
     const stripe = this.#lifecycle.create(id, storage)
     const shared = { members, isStripe: model === 'shared', isInitial: id < this.#table.firstDynamicId }
-    const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, shared)
+    const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, shared, partition !== undefined)
     stripe.connect(proposer, entries, true)
     if (replica !== undefined) this.#cluster.addReplica(id, replica)
     this.#table.setReplica(id, stripe)

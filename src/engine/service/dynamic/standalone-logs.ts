@@ -10,7 +10,7 @@ import type { LogId, PartitionName, StorageType } from '#contract/client/engine-
 import type { MetaClient } from '#contract/client/meta-client'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
-import { nameOfPartition } from '../partition/partition-name.ts'
+import { nameOfPartition, partitionNamed } from '../partition/partition-name.ts'
 import { DedicatedLogLimit, type DedicatedLogLimitPorts } from './dedicated-log-limit.ts'
 import type { DynamicLogs, LogGroups, LogLifecycle } from './dynamic-logs.ts'
 import { LogsOnDisk } from './logs-on-disk.ts'
@@ -181,7 +181,8 @@ export class StandaloneLogs implements DynamicLogs {
       log.isCatalogued = true
     }
     if (this.#stopping) throw new PlatformError(ERROR_CODES.stopping, `log ${entry.id} is not opened: this node is stopping`)
-    const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine)
+    const isPartition = partitionNamed(entry.topic) !== undefined
+    const { proposer, entries, segments, leading } = this.#groups.open(entry.id, entry.storage, stripe.machine, undefined, isPartition)
     stripe.connect(proposer, entries)
     await leading
     this.#lifecycle.opened(stripe, segments)

@@ -29,6 +29,9 @@ export const topicLimits = (topics: Config['topic']): readonly TopicLimits[] =>
 /** Blocked readers listed in a warning. */
 const READERS_SHOWN = 10
 
+/** Dedicated logs whose retention runs concurrently, so that they share the fsyncs of the store. */
+const CONCURRENT_ROUNDS = 64
+
 /** One round of the retention of whole logs. */
 export interface RetentionRound {
   run(nowMs: number, stopped: () => boolean): Promise<unknown>
@@ -122,7 +125,13 @@ export class Maintenance {
       await copies?.run(nowMs, stopped)
       // Topics come first, so that files they empty are freed in the same round.
       for (const { topics, round } of [...this.#logs.values()]) if (round === undefined) await topics.run(this.#limits, nowMs, stopped)
-      for (const { round } of [...this.#logs.values()]) await round?.run(nowMs, stopped)
+      const own = [...this.#logs.values()].flatMap(({ round }) => round ?? [])
+      for (let at = 0; at < own.length; at += CONCURRENT_ROUNDS) {
+        const rounds = own.slice(at, at + CONCURRENT_ROUNDS).map((round) => round.run(nowMs, stopped))
+        // A failure must not release the lock while other rounds run.
+        await Promise.allSettled(rounds)
+        await Promise.all(rounds)
+      }
       for (const round of this.#rounds) await round.run(nowMs, stopped)
     })
   }

@@ -61,6 +61,8 @@ export interface PurgeablePartition {
   readonly mayLose: boolean
   /** Its removable records are all archived. */
   readonly isArchived: boolean
+  /** Its oldest records are in the key-value store, so deleting a file would not free them. */
+  readonly isOldestInline: boolean
 }
 
 /** Logs whose space is reclaimed together. */
@@ -69,6 +71,7 @@ export interface PurgeGroup {
   readonly purgers: ReadonlyMap<LogId, Purger>
   /** Files of type segment; absent where the records are in the key-value store. */
   readonly segments?: SegmentStore
+  readonly partition?: PurgeablePartition
 }
 
 export interface DiskSpaceDeps {
@@ -94,7 +97,7 @@ export class SpaceReclaimer {
   readonly #holds: RetentionHoldCache
   readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
   readonly #rocksdbStripes = { purgers: new Map<LogId, Purger>() }
-  readonly #partitions = new Map<LogId, Required<PurgeGroup> & { readonly partition: PurgeablePartition }>()
+  readonly #partitions = new Map<LogId, Required<PurgeGroup>>()
   #freeMinBytes: number
   #bytesUntilCheck = CHECK_BYTES_MIN
   #sizeBytes = 0
@@ -240,7 +243,8 @@ export class SpaceReclaimer {
 
   /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
   #purge(group: PurgeGroup, holds: RetentionHoldTable, effort: Effort): Promise<number> {
-    return group.segments === undefined ? this.#purgeTables(group, holds, effort) : this.#purgeFiles(group, group.segments, holds, effort)
+    if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort)
+    return this.#purgeFiles(group, group.segments, holds, effort)
   }
 
   async #purgeFiles(group: PurgeGroup, segments: SegmentStore, holds: RetentionHoldTable, effort: Effort): Promise<number> {

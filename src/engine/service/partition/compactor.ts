@@ -4,6 +4,7 @@
 import { isPlatformError, messageOf } from '#base/error'
 import type { Counter } from '#base/port/metrics'
 import { LogCompaction } from '../../log/compaction/log-compaction.ts'
+import type { WalResidence } from '../../log/maintenance/segment-retention.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { EnginePorts } from '../engine-options.ts'
@@ -17,6 +18,8 @@ export class Compactor {
   readonly #unpacker: Unpacker
   readonly #compactions = new WeakMap<StripeMachine, LogCompaction>()
   readonly #bytes: Counter
+  /** The partitions whose erased values may remain in the write-ahead log. */
+  readonly #erased = new Set<WalResidence>()
   #isRunning = false
 
   constructor(ports: EnginePorts, registry: PartitionRegistry, maintenance: Maintenance, unpacker: Unpacker) {
@@ -46,7 +49,8 @@ export class Compactor {
     for (const { machine, files, policy } of this.#registry.all()) {
       const rules = policy()?.compaction
       if (rules === undefined) continue
-      const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, { kv, clock, files })
+      const onErased = (): void => void (files.wal && this.#erased.add(files.wal))
+      const compaction = this.#compactions.get(machine) ?? new LogCompaction(machine, { kv, clock, files, onErased })
       this.#compactions.set(machine, compaction)
       try {
         // Recheck the policy at each step, so that an operator can undo a mistake at once.
@@ -60,5 +64,13 @@ export class Compactor {
         if (!machine.isAbandoned) logger.log('warn', 'log compaction failed; will retry', { log: machine.log, reason: messageOf(error) })
       }
     }
+    await this.#eraseFromWal()
+  }
+
+  /** Erasing the write-ahead log compacts every group in it, so the partitions leave it first and never need that again. */
+  async #eraseFromWal(): Promise<void> {
+    for (const wal of this.#erased) await wal.leave()
+    for (const wal of this.#erased) await this.#maintenance.step(() => wal.erase())
+    this.#erased.clear()
   }
 }

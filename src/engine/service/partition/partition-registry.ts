@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retention and timestamp index of each partition that has files on this node.
+// The retention and timestamp index of each partition that is stored on this node.
 import type { Kv } from '#base/port/kv'
 import type { LogId, PartitionName } from '#contract/client/engine-client'
 import type { PartitionRetentionPolicy } from '#contract/client/partition-client'
@@ -10,6 +10,7 @@ import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import { PartitionRetention } from './partition-retention.ts'
+import { WalExit } from './wal-exit.ts'
 
 export interface LocalPartition {
   readonly machine: StripeMachine
@@ -18,6 +19,7 @@ export interface LocalPartition {
   readonly retention: PartitionRetention
   readonly times: TimestampIndex
   readonly files: SegmentStore
+  readonly walExit: WalExit | undefined
 }
 
 export class PartitionRegistry {
@@ -37,7 +39,8 @@ export class PartitionRegistry {
     const times = new TimestampIndex(stripe.machine, this.#kv)
     const policy = (): PartitionRetentionPolicy | undefined => this.#policy(partition)
     const retention = new PartitionRetention(stripe, { files, times, metrics, policy })
-    this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files })
+    const walExit = files.wal && new WalExit(stripe.machine, files.wal)
+    this.#partitions.set(stripe.machine.log, { machine: stripe.machine, policy, retention, times, files, walExit })
     return retention
   }
 
@@ -50,7 +53,10 @@ export class PartitionRegistry {
   }
 
   onCommitted(log: LogId, batch: RecordBatch): void {
-    if (batch.hasPacked) this.timesOf(log)?.add(batch)
+    if (!batch.hasPacked) return
+    const partition = this.#partitions.get(log)
+    partition?.times.add(batch)
+    partition?.walExit?.onCommitted(batch)
   }
 
   retentionOf(log: LogId): PartitionRetention | undefined {
@@ -65,7 +71,10 @@ export class PartitionRegistry {
     return this.#partitions.get(log)?.times
   }
 
+  /** The size of the partition's files, or of its records if the key-value store holds more of them. */
   bytesOf(log: LogId): number {
-    return this.#partitions.get(log)?.files.pressure().bytes ?? 0
+    const { files, machine } = this.#partitions.get(log) ?? {}
+    const { storedBytes = 0, backlogBytes = 0 } = machine?.stored?.writer ?? {}
+    return Math.max(files?.pressure().bytes ?? 0, storedBytes + backlogBytes)
   }
 }

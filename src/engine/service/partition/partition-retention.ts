@@ -18,6 +18,7 @@ import type { Purger } from '../maintenance/space-reclaimer.ts'
 /** While retention is removing records, a file is rolled at this fraction of the log's size, which bounds the disk overhead. */
 const ROLL_FRACTION = 1 / 4
 const FILE_BYTES_MIN = 1024 * 1024
+const CHUNKS_STEP = 1000
 
 export interface PartitionRetentionDeps {
   readonly files: SegmentStore
@@ -33,10 +34,10 @@ export class PartitionRetention implements RetentionRound {
   readonly #deps: PartitionRetentionDeps
   readonly #limits = { maxAgeMs: 0, maxBytes: 0 }
   readonly #retention: Retention
-  /** Cached append time of the oldest chunk, valid for this start position. */
-  #oldest: { readonly start: Position; readonly ms: number } | undefined
+  /** The oldest chunk's append time and location, cached for this start position. */
+  #oldest: { readonly start: Position; readonly ms: number; readonly isInline: boolean } | undefined
   /** The log's extent at the last completed round. */
-  #seen: { readonly start: Position; readonly end: Position } | undefined
+  #seen = { start: 0, end: 0 }
   /** Total bytes written when a file was last rolled. */
   #writtenAtClose = 0
 
@@ -64,19 +65,27 @@ export class PartitionRetention implements RetentionRound {
     return archive.series.some(({ progress, from }) => progress.isOpen && from <= start)
   }
 
+  /** Whether the oldest records were in the key-value store when `purger.oldestMs` was last called. */
+  get isOldestInline(): boolean {
+    return this.#oldest?.isInline === true
+  }
+
   /** Used by the disk space manager. Consumers are unknown, so unarchived records count as unread. */
   readonly purger: Purger = {
     oldestMs: async () =>
       (this.mayLose || this.isArchived) && !this.#stripe.machine.isPartial ? await this.#oldestMs() : Number.POSITIVE_INFINITY,
-    run: async (_holds: RetentionHolds, { through, dropsHeld }: PurgeGoal) => {
+    run: async (_holds: RetentionHolds, { through, bytes, dropsHeld }: PurgeGoal) => {
       const { machine } = this.#stripe
       const { start } = machine
       if (!(dropsHeld && this.mayLose) && !this.isArchived) return { bytes: 0, lost: 0 }
       const isLoss = !this.isArchived
       await this.#store.writer.persist()
       const { storedBytes } = this.#store.writer
-      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes: 0 })
-      await this.#retention.run(0, () => machine.isAbandoned, through)
+      // A goal in bytes concerns the key-value store, and one in entries a file.
+      const maxBytes = Number.isFinite(bytes) ? Math.max(1, storedBytes - (await this.#inlineBytes(bytes))) : 0
+      Object.assign(this.#limits, { maxAgeMs: 0, maxBytes })
+      await this.#retention.run(0, () => machine.isAbandoned, maxBytes === 0 ? through : 0)
+      await this.#store.writer.persist()
       return { bytes: Math.max(0, storedBytes - this.#store.writer.storedBytes), lost: isLoss ? machine.start - start : 0 }
     },
   }
@@ -89,16 +98,18 @@ export class PartitionRetention implements RetentionRound {
     await this.#retention.run(nowMs, stopped)
     if (machine.start > before) this.#replicateStart()
     await this.#deps.times.removeOld()
-    await this.#rollFile(machine.start > (this.#seen?.start ?? 0) || machine.isPartial)
+    await this.#rollFile(machine.start > this.#seen.start || machine.isPartial)
     await this.#deps.files.reclaim()
     this.#seen = { start: machine.start, end }
   }
 
-  /** Avoids store reads for idle partitions, of which there may be thousands. */
+  /** Avoids store reads and fsyncs for partitions with nothing to remove, of which there may be thousands. */
   async #isDue(nowMs: number): Promise<boolean> {
-    const { start, first, end, isPartial } = this.#stripe.machine
+    const { start, first, end, isPartial, storesInline } = this.#stripe.machine
     const { maxAgeMs, maxBytes } = this.#limits
-    if (this.#seen?.start !== start || this.#seen.end !== end || first > start || isPartial) return true
+    if (this.#seen.start !== start || first > start || isPartial) return true
+    // A round persists the state, which bounds the replay after a crash. The write-ahead log has its own bound.
+    if (this.#seen.end !== end && !storesInline) return true
     if (maxBytes > 0 && this.#store.writer.storedBytes > maxBytes) return true
     return maxAgeMs > 0 && (await this.#oldestMs()) < nowMs - maxAgeMs
   }
@@ -107,8 +118,22 @@ export class PartitionRetention implements RetentionRound {
     const { start, end } = this.#stripe.machine
     if (this.#oldest?.start === start) return this.#oldest.ms
     const [chunk] = await this.#store.log.chunks(start, end, 1)
-    if (chunk !== undefined) this.#oldest = { start, ms: chunk.appendTimeMs }
+    if (chunk !== undefined) this.#oldest = { start, ms: chunk.appendTimeMs, isInline: chunk.extent?.count === 0 }
     return chunk?.appendTimeMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** The size of the inline chunks at the start of the log, counted until it reaches `wanted`. */
+  async #inlineBytes(wanted: number): Promise<number> {
+    let bytes = 0
+    for (let from = this.#stripe.machine.start; ; ) {
+      const chunks = await this.#store.log.chunks(from, this.#stripe.machine.end, CHUNKS_STEP)
+      for (const chunk of chunks) {
+        if (bytes >= wanted || chunk.extent?.count !== 0) return bytes
+        bytes += chunk.bytes
+        from = chunk.end
+      }
+      if (chunks.length < CHUNKS_STEP) return bytes
+    }
   }
 
   /** Replicates the new start, so that all nodes report the same first offset. Best effort: replicas also run their own retention. */

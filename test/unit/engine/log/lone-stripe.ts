@@ -5,6 +5,7 @@ import type { StorageType } from '#contract/client/engine-client'
 import { Unpacker } from '../../../../src/engine/log/read/unpacker.ts'
 import { ChunkBuilder } from '../../../../src/engine/log/store/chunk-builder.ts'
 import { EntryCache } from '../../../../src/engine/log/store/entry-cache.ts'
+import { InlineChunkBuilder } from '../../../../src/engine/log/store/inline-chunk-builder.ts'
 import { ReferenceBuilder } from '../../../../src/engine/log/store/reference-builder.ts'
 import { Stripe } from '../../../../src/engine/log/stripe.ts'
 import type { CommitListener, StripeDeps } from '../../../../src/engine/log/stripe-machine.ts'
@@ -67,6 +68,7 @@ export function loneStripe({ storage, ...options }: LoneStripeOptions): Stripe {
     metrics: METRICS,
     budget: new TailBudget(options.tailBytes ?? 1 << 20, () => {}),
     topicBudget: new TopicBudget(TINY_TOPIC_CACHE_BYTES),
+    inlineChunkBuilder: new InlineChunkBuilder(),
     chunkBuilder: storage === 'segment' ? new ReferenceBuilder() : new ChunkBuilder(),
     entryCache: new EntryCache(1 << 20),
     unpacker,
