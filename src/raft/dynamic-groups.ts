@@ -2,6 +2,7 @@
 // Groups that are added and removed while the host runs. Each uses a shared or a dedicated log store, and is either local or
 // replicated.
 import { assert, must } from '#base/assert'
+import { Semaphore } from '#base/async/semaphore'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Probe } from '#base/port/probe'
@@ -86,6 +87,8 @@ export interface DynamicGroupsHost {
 
 /** How long a stopping group waits for pending requests. */
 const SHUTDOWN_TICKS = 1
+/** Groups that are restored concurrently. The reads of thousands would queue ahead of the running groups' writes. */
+const RESTORES_MAX = 64
 
 /** Votes of many groups queue for the disk, so the election backoff limit grows by one timeout per this many groups (D-818). */
 const GROUPS_PER_BACKOFF_STEP = 16
@@ -97,6 +100,7 @@ export class DynamicGroups {
   readonly #host: DynamicGroupsHost
   readonly #dedicated = new Set<Lane>()
   readonly #replicated = new Set<GroupId>()
+  readonly #restores = new Semaphore(RESTORES_MAX)
   /** Additions and removals in progress. The promises never reject. */
   readonly #changes = new Map<GroupId, Promise<void>>()
   /** Moves to a dedicated store in progress. The promises never reject. */
@@ -164,9 +168,23 @@ export class DynamicGroups {
     await Promise.all([...this.#changes.values(), ...this.#moves.values()])
   }
 
-  async #bringUp(given: Lane, group: GroupDriver, { members, laterStore, isInitial = false }: AddGroupOptions): Promise<void> {
-    const { id, machine } = group
-    const { node } = this.#host
+  async #bringUp(given: Lane, group: GroupDriver, options: AddGroupOptions): Promise<void> {
+    const { members, isInitial = false } = options
+    const restore = (): Promise<boolean> => this.#restore(given, group, options)
+    const isNew = await (isInitial ? restore() : this.#restores.run(restore))
+    if (members !== undefined) {
+      if (isNew && !isInitial && members.voters[0] === this.#host.node) await group.campaign()
+      return
+    }
+    // A sole voter leads after its first tick. One restored from a cluster's backup must first apply the removal of the other members.
+    group.tick()
+    if (group.needsTicks) this.#host.tickLocal(group)
+    await group.serving()
+  }
+
+  /** Resolves with whether the group is new. */
+  async #restore(given: Lane, group: GroupDriver, { id, machine, members, laterStore }: AddGroupOptions): Promise<boolean> {
+    this.#requireRunning(id)
     const lane = await this.#findLog(given, group, laterStore)
     if (this.#dedicated.has(lane)) await lane.open()
     const known = lane.unclaimed.get(id)
@@ -174,21 +192,18 @@ export class DynamicGroups {
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
     const applied = await machine.open()
     checkLogMatchesState(recovered, applied)
-    if (!this.#host.isRunning()) throw new PlatformError(ERROR_CODES.stopping, `group ${id} was not started: this node is stopping`)
+    this.#requireRunning(id)
     if (known === undefined) await lane.pipeline.writeOnce(bootstrapWrite(recovered))
     lane.claim(id)
     lane.groups.set(id, group)
     group.restore(recovered, applied)
     if (!this.#host.isRunning()) group.close()
-    if (members !== undefined) {
-      this.#host.attach(group)
-      if (known === undefined && !isInitial && members.voters[0] === node) await group.campaign()
-      return
-    }
-    // A sole voter leads after its first tick. One restored from a cluster's backup must first apply the removal of the other members.
-    group.tick()
-    if (group.needsTicks) this.#host.tickLocal(group)
-    await group.serving()
+    if (members !== undefined) this.#host.attach(group)
+    return known === undefined
+  }
+
+  #requireRunning(id: GroupId): void {
+    if (!this.#host.isRunning()) throw new PlatformError(ERROR_CODES.stopping, `group ${id} was not started: this node is stopping`)
   }
 
   /** A move to a later store is complete when the shared store has dropped the group. Until then the new files may be incomplete. */

@@ -43,6 +43,8 @@ import type { StateMachine } from './state-machine.ts'
 const WAITING_TICKS = 50
 /** How long a stopping leader may take to transfer leadership, and then to finish pending requests. */
 const SHUTDOWN_TICKS = 20
+/** With more replicas, a failover would flood the log, so only the initial groups log their leaders at the default level. */
+const LOGGED_GROUPS_MAX = 128
 
 /** The metric label of all dedicated stores. */
 const DEDICATED_LANE = 'own'
@@ -64,7 +66,8 @@ export class RaftHost implements Component {
   readonly #initialMembers = new Map<GroupId, GroupMembers & { readonly onlyAtFirstStart: boolean }>()
   /** The running replicas of replicated groups. */
   readonly #replicas = new Map<GroupId, GroupDriver>()
-  readonly #gauged = new Set<GroupId>()
+  /** The groups that are created with the cluster, each of which has gauges. */
+  readonly #initial = new Set<GroupId>()
   #isFirstStart = false
   readonly #optional = new Set<GroupId>()
   /** Undefined on a standalone node. */
@@ -83,8 +86,8 @@ export class RaftHost implements Component {
     this.#nodeId = options.nodeId
     this.#tickMs = options.tickMs ?? TICK_MS
     this.#timing = options.timing ?? TIMING
-    const { electionTicks } = this.#timing
-    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, electionTicks, diskQuota: options.diskQuota })
+    const ticking = { electionTicks: this.#timing.electionTicks, isInitial: (id: GroupId) => this.#initial.has(id) }
+    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, ...ticking, diskQuota: options.diskQuota })
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
     this.#dynamicGroupsFrom = options.dynamicGroupsFrom ?? Number.POSITIVE_INFINITY
@@ -468,8 +471,9 @@ export class RaftHost implements Component {
 
   #logLeader(group: GroupId, leader: NodeId, term: number): void {
     const { logger } = this.#ports
-    if (leader === NODE_NONE) logger.log('info', 'no leader is known', { group, term })
-    else logger.log('info', 'a leader is known', { group, leader, term, self: leader === this.#nodeId })
+    const level = this.#initial.has(group) || this.#replicas.size <= LOGGED_GROUPS_MAX ? 'info' : 'debug'
+    if (leader === NODE_NONE) logger.log(level, 'no leader is known', { group, term })
+    else logger.log(level, 'a leader is known', { group, leader, term, self: leader === this.#nodeId })
   }
 
   #logLostEntries(group: GroupId, node: NodeId): void {
@@ -483,8 +487,8 @@ export class RaftHost implements Component {
 
   /** The gauges read 0 while the node has no replica of the group. */
   #registerGauges(id: GroupId): void {
-    if (this.#gauged.has(id)) return
-    this.#gauged.add(id)
+    if (this.#initial.has(id)) return
+    this.#initial.add(id)
     const gauge = (name: string, help: string, read: (group: GroupDriver) => number): void => {
       const current = (): number => {
         const group = this.#replicas.get(id)

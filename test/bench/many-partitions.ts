@@ -23,7 +23,7 @@ const context: TestLife = { after: (end) => void endings.push(end) }
 try {
   const nodes = await startKafkaCluster(context, { settings: [`kafka.partitions_max=${values.partitions}`, ...values.set] })
   const scenario = new ManyPartitions(context, nodes, Number(values.partitions))
-  const running = (): readonly ServerProcess[] => scenario.running.toSorted().map((node) => nodes.cluster.process(node))
+  const running = (): readonly ServerProcess[] => scenario.running.map((node) => nodes.cluster.process(node))
   const measure = async (phase: string, step: () => Promise<void>): Promise<void> => {
     const startMs = performance.now()
     const usedUs = new Map(running().map((node) => [node, processorUs(node)]))

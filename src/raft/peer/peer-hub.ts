@@ -39,6 +39,7 @@ export interface PeerHubPorts {
   readonly logger: Logger
   readonly random: Random
   readonly electionTicks: number
+  readonly isInitial: (id: GroupId) => boolean
   /** Without a quota, all replicated entries are accepted. */
   readonly diskQuota?: DiskQuota | undefined
 }
@@ -70,6 +71,7 @@ export class PeerHub implements TransportHandler {
     const random = ports.random.stream('node heartbeats')
     this.ticker = new GroupTicker({
       electionTicks: ports.electionTicks,
+      isInitial: ports.isInitial,
       group: (id) => this.#groups.get(id),
       send: this.#send,
       newSession: () => random.range(1, SESSION_MAX),

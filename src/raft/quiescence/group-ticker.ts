@@ -38,14 +38,19 @@ export interface QuiescencePolicy {
 export interface GroupTickerOptions<Group> {
   readonly electionTicks: number
   readonly group: (id: GroupId) => Group | undefined
+  /** The few initial groups never skip a tick while they are awake. */
+  readonly isInitial: (id: GroupId) => boolean
   readonly send: (to: NodeId, message: NodeMessage) => void
   /** Returns a random positive integer. */
   readonly newSession: () => number
 }
 
-/** During a rolling upgrade no group can quiesce. With more groups than this, idle leaders skip ticks instead. */
-const UPGRADE_GROUPS_MAX = 128
-const UPGRADE_HEARTBEATS_PER_TIMEOUT = 2.5
+/**
+ * Thousands of groups are awake after a failover, and throughout a rolling upgrade. Beyond this many they take turns, which stretches
+ * their timers. A leader still sends HEARTBEATS_PER_TIMEOUT_MIN, because its followers may be ticked at the full rate.
+ */
+const GROUPS_PER_TICK = 256
+const HEARTBEATS_PER_TIMEOUT_MIN = 2.5
 
 export class GroupTicker<Group extends TickedGroup> {
   /** Without a policy, the groups that this node leads never quiesce. */
@@ -104,14 +109,13 @@ export class GroupTicker<Group extends TickedGroup> {
   }
 
   #tickGroups(): void {
-    const firstGroup = this.policy?.firstGroup ?? Number.POSITIVE_INFINITY
-    const isSupported = this.policy?.isSupported() === true
-    const upgradeTicks = Math.max(1, Math.floor(this.#options.electionTicks / UPGRADE_HEARTBEATS_PER_TIMEOUT))
-    const skipsIdle = !isSupported && this.#awake.size > UPGRADE_GROUPS_MAX && this.#tickCount % upgradeTicks !== 0
+    const firstGroup = this.policy?.isSupported() === true ? this.policy.firstGroup : Number.POSITIVE_INFINITY
+    const turnsMax = Math.max(1, Math.floor(this.#options.electionTicks / HEARTBEATS_PER_TIMEOUT_MIN))
+    const turns = Math.min(turnsMax, Math.ceil(this.#awake.size / GROUPS_PER_TICK))
     for (const group of [...this.#awake]) {
+      if ((group.id + this.#tickCount) % turns !== 0 && !this.#options.isInitial(group.id)) continue
       const isIdleLeader = group.id >= firstGroup && group.isIdleLeader
-      if (isIdleLeader && skipsIdle) continue
-      if ((isIdleLeader && isSupported && this.#quiesceLeader(group)) || this.#quiesceFollower(group)) this.#awake.delete(group)
+      if ((isIdleLeader && this.#quiesceLeader(group)) || this.#quiesceFollower(group)) this.#awake.delete(group)
       else group.tick()
     }
   }

@@ -14,6 +14,8 @@ import type { KafkaCluster } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
 const TOPIC = 'wide'
+/** This node is never killed. */
+const BOOTSTRAP = 3
 const REQUEST_PARTITIONS = 500
 /** The metadata groups never quiesce. */
 const AWAKE_GROUPS_MAX = 20
@@ -28,8 +30,7 @@ export class ManyPartitions {
   readonly #context: TestLife
   readonly #nodes: KafkaCluster
   readonly #count: number
-  /** By running node. */
-  readonly #clients = new Map<number, WireClient>()
+  readonly #running = new Set([1, 2, 3])
   #endOffset = 0
 
   constructor(context: TestLife, nodes: KafkaCluster, count: number) {
@@ -39,12 +40,11 @@ export class ManyPartitions {
   }
 
   get running(): readonly number[] {
-    return [...this.#clients.keys()]
+    return [...this.#running].sort()
   }
 
   /** `phase` runs each step, and may measure it. */
   async run(phase: (name: string, step: () => Promise<void>) => Promise<void>): Promise<void> {
-    for (const node of this.#nodes.cluster.nodes) await this.#connect(node)
     await phase('create and produce', () => this.#create().then(() => this.#produce()))
     await phase('produce', () => this.#produce())
     await phase('quiesce', () => this.#untilQuiescent())
@@ -56,28 +56,33 @@ export class ManyPartitions {
     await phase('fetch', () => this.#fetch())
   }
 
-  async #connect(node: number): Promise<void> {
-    this.#clients.set(node, await WireClient.connect(this.#context, this.#nodes.kafkaPortOf(node)))
-  }
-
-  /** Node 3 is never killed. */
-  get #bootstrap(): WireClient {
-    return this.#clients.get(3) as WireClient
+  /** Resolves with undefined if the node closes the connection, as it does while it cannot reach the metadata. */
+  async #withClient<Result>(node: number, use: (client: WireClient) => Promise<Result>): Promise<Result | undefined> {
+    const client = await WireClient.connect(this.#context, this.#nodes.kafkaPortOf(node))
+    try {
+      return await use(client)
+    } catch (error) {
+      if (error instanceof assert.AssertionError || !client.socket.destroyed) throw error
+      return undefined
+    } finally {
+      client.socket.destroy()
+    }
   }
 
   async #create(): Promise<void> {
-    const { topics } = await this.#bootstrap.call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: this.#count }] })
-    assert.equal(topics[0]?.error, 0, JSON.stringify(topics))
+    const topics = [{ name: TOPIC, partitionCount: this.#count }]
+    const response = await this.#withClient(BOOTSTRAP, (client) => client.call(CREATE_TOPICS, { topics }))
+    assert.equal(response?.topics[0]?.error, 0, JSON.stringify(response))
   }
 
   async #kill(node: number): Promise<void> {
-    this.#clients.delete(node)
+    this.#running.delete(node)
     await this.#nodes.cluster.process(node).kill()
   }
 
   async #restart(node: number): Promise<void> {
     await (await this.#nodes.cluster.spawn(node)).untilReady()
-    await this.#connect(node)
+    this.#running.add(node)
   }
 
   async #untilQuiescent(): Promise<void> {
@@ -120,12 +125,12 @@ export class ManyPartitions {
   async #forAll(request: Request): Promise<void> {
     const left = new Set(Array.from({ length: this.#count }, (_, index) => index))
     const attempt = async (): Promise<boolean> => {
-      const { topics } = await this.#bootstrap.call(METADATA, { topics: [{ name: TOPIC }] })
-      const sendTo = async ([node, client]: [number, WireClient]): Promise<void> => {
-        const led = (topics[0]?.partitions ?? []).flatMap(({ index, leader }) => (leader === node && left.has(index) ? index : []))
+      const metadata = await this.#withClient(BOOTSTRAP, (client) => client.call(METADATA, { topics: [{ name: TOPIC }] }))
+      const sendTo = async (node: number, client: WireClient): Promise<void> => {
+        const led = (metadata?.topics[0]?.partitions ?? []).flatMap(({ index, leader }) => (leader === node && left.has(index) ? index : []))
         while (led.length > 0) for (const index of await request(client, led.splice(0, REQUEST_PARTITIONS))) left.delete(index)
       }
-      await Promise.all([...this.#clients].map(sendTo))
+      await Promise.all(this.running.map((node) => this.#withClient(node, (client) => sendTo(node, client))))
       return left.size === 0
     }
     await until(attempt, { ...WAIT, what: () => `${left.size} partitions are left` })

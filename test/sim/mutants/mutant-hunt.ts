@@ -11,6 +11,7 @@ import { ENGINE_MUTANTS } from './engine-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { MQTT_MUTANTS } from './mqtt-mutants.ts'
 import type { Hunt, Mutant, Replacement } from './mutant.ts'
+import { PARTITION_MUTANTS } from './partition-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -20,6 +21,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ENGINE_MUTANTS,
   ...BROKER_MUTANTS,
   ...ARCHIVE_MUTANTS,
+  ...PARTITION_MUTANTS,
 ]
 
 /** Of the repository: what is compiled, and where copies of it go. */
@@ -39,6 +41,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   engine: ['--engine'],
   brokers: ['--brokers', '--fixed-roles'],
   archive: ['--archive'],
+  partitions: ['--partitions'],
 }
 
 type Outcome =

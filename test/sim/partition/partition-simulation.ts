@@ -171,7 +171,8 @@ function drawConfiguration(random: SimRandom): ArchiveConfiguration {
   const host = { ...drawn.cluster.host, segmentBytes: walBytes / 4, walBytesMax: walBytes }
   return {
     ...drawn,
-    cluster: { ...drawn.cluster, brokers: 0, host, settings },
+    // The Kafka protocol would delete the partitions, which belong to none of its topics.
+    cluster: { ...drawn.cluster, protocols: [], brokers: 0, host, settings },
     sizes: { ...drawn.sizes, segmentBytes: FILE_BYTES, walBytes, retentionMs: 0, diskBytes: undefined },
     tables: [{ filter: 'archived', archive: 'first', keep_local: '1s' }],
     durationMs: 15_000,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a seed draws for a cluster that serves MQTT clients: clients as those of a single node, machines, ways and faults as those of any cluster.
+import type { ProtocolFactory } from '#broker'
 import type { Config } from '#base/config/schema'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
@@ -29,6 +30,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly layout?: readonly (readonly string[])[]
   /** There are more nodes than replicas of a log, and these move between them. */
   readonly moves: boolean
+  /** By default all. */
+  readonly protocols?: readonly ProtocolFactory[]
   /** Absent where the nodes that keep data stay the same. */
   readonly scaling?: Scaling
   /** Absent where no topic has an archive. */

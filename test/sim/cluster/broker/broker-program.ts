@@ -53,6 +53,7 @@ export function composeBrokerNode(life: Life, ports: Ports, configuration: Broke
     view,
     voters === 1 ? undefined : cluster,
     archiving?.archivesOf(life),
+    configuration.protocols,
   )
   const engine = components.find((component) => component instanceof EngineService)
   const host = components.find((component) => component instanceof RaftHost)

@@ -45,6 +45,8 @@ export class SnapshotStream {
   async carry(header: Buffer, chunks: AsyncIterable<Buffer>, handler: TransportHandler): Promise<void> {
     const received: Buffer[] = []
     const inbox = new ChunkQueue(this.#receiver)
+    // A sender that dies while it reads its store never reaches the catch below.
+    this.#onBroken.push((reason) => inbox.fail(reason))
     const taken = this.#handOver(handler, header, inbox)
     try {
       for await (const chunk of chunks) {

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Injected bugs in the move of a partition out of the write-ahead log, and in quiescence.
+import type { Mutant } from './mutant.ts'
+
+const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
+  {
+    name: 'wal-partition-refers-to-its-entries',
+    rule: 'D3',
+    file: 'src/engine/log/store/state-writer.js',
+    from: 'this.#source.storesInline ? this.#builders.inlineChunkBuilder',
+    to: 'false ? this.#builders.inlineChunkBuilder',
+    seedFirst: 1,
+  },
+  {
+    name: 'wal-partition-trusts-an-unfinished-move',
+    rule: 'D3',
+    file: 'src/raft/dynamic-groups.js',
+    from: 'if (given.unclaimed.has(group.id))',
+    to: 'if (false)',
+    seedFirst: 1,
+  },
+  {
+    name: 'wal-partition-stays-in-the-wal-after-its-move',
+    rule: 'D3',
+    file: 'src/raft/location/log-move.js',
+    from: 'await from.pipeline.writeOnce({ group: group.id, entries: [], dropped: true });',
+    to: '',
+    seedFirst: 1,
+  },
+  {
+    name: 'quiescent-follower-ignores-a-silent-node',
+    rule: 'RA',
+    file: 'src/raft/quiescence/group-ticker.js',
+    from: '++receiver.silentTicks >= this.#options.electionTicks',
+    to: 'false',
+    seedFirst: 1,
+  },
+  {
+    name: 'quiescent-leader-needs-no-quorum',
+    rule: 'RB',
+    file: 'src/raft/core/leader/replication.js',
+    from: '(voter) => !down.includes(voter)',
+    to: '() => true',
+    seedFirst: 1,
+  },
+  {
+    name: 'quiescent-leader-ignores-a-returning-node',
+    rule: 'RC',
+    file: 'src/raft/quiescence/group-ticker.js',
+    from: 'sender.isUp !== wasUp',
+    to: 'wasUp && !sender.isUp',
+    seedFirst: 1,
+  },
+  {
+    name: 'quiescent-leader-leaves-a-follower-behind',
+    rule: 'RC',
+    file: 'src/raft/core/leader/replication.js',
+    from: "(state !== 'replicate' || quorumMatch < log.lastIndex)",
+    to: 'false',
+    seedFirst: 1,
+  },
+]
+
+export const PARTITION_MUTANTS: readonly Mutant[] = INJECTED.map((injected) => ({
+  ...injected,
+  hunt: 'partitions',
+  expected: ['partition', 'report', 'liveness', 'ended itself', 'assertion'],
+  seedsMax: 20,
+}))
