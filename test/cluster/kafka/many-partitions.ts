@@ -127,7 +127,9 @@ export class ManyPartitions {
     const attempt = async (): Promise<boolean> => {
       const metadata = await this.#withClient(BOOTSTRAP, (client) => client.call(METADATA, { topics: [{ name: TOPIC }] }))
       const sendTo = async (node: number, client: WireClient): Promise<void> => {
-        const led = (metadata?.topics[0]?.partitions ?? []).flatMap(({ index, leader }) => (leader === node && left.has(index) ? index : []))
+        const led = (metadata?.topics[0]?.partitions ?? []).flatMap(({ index, leader }) =>
+          leader === node && left.has(index) ? index : [],
+        )
         while (led.length > 0) for (const index of await request(client, led.splice(0, REQUEST_PARTITIONS))) left.delete(index)
       }
       await Promise.all(this.running.map((node) => this.#withClient(node, (client) => sendTo(node, client))))

@@ -29,7 +29,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'quiescent-follower-ignores-a-silent-node',
-    rule: 'RA',
+    rule: 'R14',
     file: 'src/raft/quiescence/group-ticker.js',
     from: '++receiver.silentTicks >= this.#options.electionTicks',
     to: 'false',
@@ -37,7 +37,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'quiescent-leader-needs-no-quorum',
-    rule: 'RB',
+    rule: 'R14',
     file: 'src/raft/core/leader/replication.js',
     from: '(voter) => !down.includes(voter)',
     to: '() => true',
@@ -45,7 +45,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'quiescent-leader-ignores-a-returning-node',
-    rule: 'RC',
+    rule: 'M5',
     file: 'src/raft/quiescence/group-ticker.js',
     from: 'sender.isUp !== wasUp',
     to: 'wasUp && !sender.isUp',
@@ -53,7 +53,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'quiescent-leader-leaves-a-follower-behind',
-    rule: 'RC',
+    rule: 'M5',
     file: 'src/raft/core/leader/replication.js',
     from: "(state !== 'replicate' || quorumMatch < log.lastIndex)",
     to: 'false',

@@ -70,7 +70,8 @@ export class PartitionLedger {
 
   #observe(position: Position, payload: string): void {
     if (!this.#positions.has(payload)) this.#fail(`nobody sent the record at ${position}`)
-    if ((this.#payloads.get(position) ?? payload) !== payload) this.#fail(`position ${position} holds both ${this.#payloads.get(position)?.slice(0, 12)} and ${payload.slice(0, 12)}`)
+    if ((this.#payloads.get(position) ?? payload) !== payload)
+      this.#fail(`position ${position} holds both ${this.#payloads.get(position)?.slice(0, 12)} and ${payload.slice(0, 12)}`)
     if ((this.#positions.get(payload) ?? position) !== position) this.#fail(`the record at ${position} is a duplicate`)
     this.#payloads.set(position, payload)
     this.#positions.set(payload, position)

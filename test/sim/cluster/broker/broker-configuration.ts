@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a seed draws for a cluster that serves MQTT clients: clients as those of a single node, machines, ways and faults as those of any cluster.
-import type { ProtocolFactory } from '#broker'
+
 import type { Config } from '#base/config/schema'
+import type { ProtocolFactory } from '#broker'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
 import type { NetworkConditions } from '../../port/network.ts'

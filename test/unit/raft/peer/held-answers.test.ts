@@ -24,7 +24,14 @@ async function replicaOn(node: number) {
     const names = decodeFrame(frame, node, to).map((one) => (one.kind === 'consensus' ? nameOf(one.message) : one.kind))
     frames.push(names.join(' '))
   }
-  const hub = new PeerHub({ ...fakePorts().ports, clock, electionTicks: 10, isInitial: () => true, nodeId: node, transport: { ...new Wire().transport(node), send } })
+  const hub = new PeerHub({
+    ...fakePorts().ports,
+    clock,
+    electionTicks: 10,
+    isInitial: () => true,
+    nodeId: node,
+    transport: { ...new Wire().transport(node), send },
+  })
   await hub.start()
   const machine = new RecordingMachine()
   const waiters = { proposals: new PendingProposals(), reads: new ReadWaiters() }
