@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   {
     name: 'wal-partition-refers-to-its-entries',
-    rule: 'D3',
+    rule: 'R42',
     file: 'src/engine/log/store/state-writer.js',
     from: 'this.#source.storesInline ? this.#builders.inlineChunkBuilder',
     to: 'false ? this.#builders.inlineChunkBuilder',
@@ -13,7 +13,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'wal-partition-trusts-an-unfinished-move',
-    rule: 'D3',
+    rule: 'R42',
     file: 'src/raft/dynamic-groups.js',
     from: 'if (given.unclaimed.has(group.id))',
     to: 'if (false)',
@@ -21,7 +21,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'wal-partition-stays-in-the-wal-after-its-move',
-    rule: 'D3',
+    rule: 'R42',
     file: 'src/raft/location/log-move.js',
     from: 'await from.pipeline.writeOnce({ group: group.id, entries: [], dropped: true });',
     to: '',
@@ -45,7 +45,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'quiescent-leader-ignores-a-returning-node',
-    rule: 'M5',
+    rule: 'R23',
     file: 'src/raft/quiescence/group-ticker.js',
     from: 'sender.isUp !== wasUp',
     to: 'wasUp && !sender.isUp',
@@ -53,7 +53,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   },
   {
     name: 'quiescent-leader-leaves-a-follower-behind',
-    rule: 'M5',
+    rule: 'R23',
     file: 'src/raft/core/leader/replication.js',
     from: "(state !== 'replicate' || quorumMatch < log.lastIndex)",
     to: 'false',

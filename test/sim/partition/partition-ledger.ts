@@ -49,7 +49,8 @@ export class PartitionLedger {
       const { batches, next, atEnd } = await engine.read({ log, from, filters: [this.name.topic], bytesMax: READ_BYTES, asStored: true })
       for (const batch of batches) from = this.#verifyBatch(batch, from)
       this.#checkGap(from, next)
-      if (atEnd) return next
+      // Like a Kafka fetch, it never reads from beyond the node's end offset.
+      if (atEnd || next >= engine.extent(log).end) return next
       from = next
     }
   }

@@ -110,7 +110,10 @@ export class PartitionSimulation {
   async #isolateWhileIdle(): Promise<void> {
     const { nodes } = this.#cluster
     await this.#cluster.until('all logs have three voters', () =>
-      nodes.nodes().flatMap(logsOf).flatMap(({ id, conf }) => (conf.voters.length === 3 ? [] : `group ${id}`)),
+      nodes
+        .nodes()
+        .flatMap(logsOf)
+        .flatMap(({ id, conf }) => (conf.voters.length === 3 ? [] : `group ${id}`)),
     )
     await this.#untilQuiescent(nodes.nodes())
     const isolated = this.#random.pick(nodes.nodes().filter((node) => logsOf(node).some(({ role }) => role === 'leader')))

@@ -116,7 +116,13 @@ export class LogHosting {
   #open({ id, storage, model, partition }: LogDescription, members: ReplicaStart): void {
     const stripe = this.#lifecycle.create(id, storage)
     const shared = { members, isStripe: model === 'shared', isInitial: id < this.#table.firstDynamicId }
-    const { proposer, replica, entries, segments, leading } = this.#groups.open(id, storage, stripe.machine, shared, partition !== undefined)
+    const { proposer, replica, entries, segments, leading } = this.#groups.open(
+      id,
+      storage,
+      stripe.machine,
+      shared,
+      partition !== undefined,
+    )
     stripe.connect(proposer, entries, true)
     if (replica !== undefined) this.#cluster.addReplica(id, replica)
     this.#table.setReplica(id, stripe)

@@ -9,7 +9,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ConfState, Message } from '../../../../src/raft/core/message.ts'
 import { decodeFrame, decodeSnapshotHeader, encodeFrame, encodeSnapshotHeader } from '../../../../src/raft/wire/message-codec.ts'
-import type { PeerMessage } from '../../../../src/raft/wire/peer-message.ts'
+import type { FrameMessage } from '../../../../src/raft/wire/peer-message.ts'
 
 /** Objects like those that decoders make. */
 const record = <T>(model: { readonly [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> =>
@@ -74,7 +74,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
 
 const refused = record({ kind: kind('refused'), reason: fc.constantFrom('notLeader' as const, 'overLimit' as const, 'stopping' as const) })
 
-const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
+const peerMessage: fc.Arbitrary<FrameMessage> = fc.oneof(
   record({ kind: kind('consensus'), group, message }),
   record({ kind: kind('proposeRequest'), group, request: uint, data }),
   record({
@@ -90,6 +90,8 @@ const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     request: uint,
     outcome: fc.oneof(refused, record({ kind: kind('readable'), index: uint })),
   }),
+  record({ kind: kind('nodeHeartbeat'), session: uint, base: uint, version: uint, added: fc.array(record({ group, term: uint, commit: uint })), removed: fc.array(group) }),
+  record({ kind: kind('nodeHeartbeatResponse'), session: uint, version: uint }),
   record({ kind: kind('stateHash'), group, index: uint, hash: fc.nat(2 ** 32 - 1) }),
 )
 
@@ -102,7 +104,7 @@ function survives(decode: () => unknown): void {
   }
 }
 
-const frameOf = (messages: readonly PeerMessage[]): Buffer => asOneBuffer(encodeFrame(messages))
+const frameOf = (messages: readonly FrameMessage[]): Buffer => asOneBuffer(encodeFrame(messages))
 
 describe('frames between hosts', () => {
   it('every message comes back as it was', () => {
@@ -121,13 +123,13 @@ describe('frames between hosts', () => {
   })
 
   it('sender and receiver are those of the connection, whatever the message said', () => {
-    const spoken: PeerMessage = { kind: 'consensus', group: 1, message: { kind: 'timeoutNow', from: 77, to: 78, term: 1 } }
+    const spoken: FrameMessage = { kind: 'consensus', group: 1, message: { kind: 'timeoutNow', from: 77, to: 78, term: 1 } }
     const [heard] = decodeFrame(frameOf([spoken]), FROM, TO)
     assert.deepEqual(heard, { ...spoken, message: { ...spoken.message, from: FROM, to: TO } })
   })
 
   it('M5 the heartbeats of a thousand groups take less than twelve bytes each', () => {
-    const beats = Array.from({ length: 1000 }, (_, ordinal): PeerMessage => {
+    const beats = Array.from({ length: 1000 }, (_, ordinal): FrameMessage => {
       const beat = {
         kind: 'heartbeatRequest',
         from: FROM,
