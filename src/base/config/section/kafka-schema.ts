@@ -37,11 +37,11 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
   autoCreateTopics: boolean({ default: true, reload: true, text: 'Create unknown topics automatically when the client allows it.' }),
   defaultPartitions: integer({ default: 1, min: 1, max: 1000, reload: true, text: 'Default partition count of new topics.' }),
   partitionsMax: integer({
-    default: 4096,
+    default: 10_000,
     min: 1,
-    max: 16_384,
+    max: 100_000,
     reload: true,
-    text: 'Maximum partitions in the cluster, excluding views. A partition with messages takes 60 KiB of memory (220 KiB per node in a cluster) and a few milliseconds at startup and shutdown.',
+    text: 'Maximum partitions in the cluster, excluding views. Each replica of a partition with messages takes about 60 KiB of memory and a few milliseconds at startup and shutdown.',
   }),
   batchBytesMax: size({
     default: '1025KiB',

@@ -90,7 +90,14 @@ const peerMessage: fc.Arbitrary<FrameMessage> = fc.oneof(
     request: uint,
     outcome: fc.oneof(refused, record({ kind: kind('readable'), index: uint })),
   }),
-  record({ kind: kind('nodeHeartbeat'), session: uint, base: uint, version: uint, added: fc.array(record({ group, term: uint, commit: uint })), removed: fc.array(group) }),
+  record({
+    kind: kind('nodeHeartbeat'),
+    session: uint,
+    base: uint,
+    version: uint,
+    added: fc.array(record({ group, term: uint, commit: uint })),
+    removed: fc.array(group),
+  }),
   record({ kind: kind('nodeHeartbeatResponse'), session: uint, version: uint }),
   record({ kind: kind('stateHash'), group, index: uint, hash: fc.nat(2 ** 32 - 1) }),
 )

@@ -159,4 +159,3 @@ export class Process {
     return found
   }
 }
-

@@ -134,6 +134,7 @@ test('low disk space drops records from both locations, but none of a partition 
   await produce(process, 'kept', 'oldest')
   await produceToBoth(process)
   machine.disk.space = async () => ({ sizeBytes, freeBytes: sizeBytes / 4 })
+  process.engine.setHoldSource(async () => {})
   for (let second = 0; second < 5; second++) await process.pass(1_000)
   assert.deepEqual(await contents(process, 'kept', 'quiet', 'busy'), [['oldest'], [], []])
 })
