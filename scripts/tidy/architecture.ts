@@ -81,7 +81,10 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
         'state-machine.ts',
       ],
     },
-    { part: 'dynamic-groups', mayImport: ['lane', 'group/', '', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },
+    {
+      part: 'dynamic-groups',
+      mayImport: ['location/', 'lane', 'group/', '', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'],
+    },
     { part: 'location/', mayImport: ['lane', 'group/', '', 'core/message.ts', 'log-store.ts'] },
     { part: 'lane', mayImport: ['group/', '', 'core/message.ts', 'log-store.ts'] },
     { part: 'group/', mayImport: ['peer/', '', 'wire/', 'core/', 'core/message.ts', 'log-store.ts', 'state-machine.ts'] },

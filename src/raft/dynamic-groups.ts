@@ -10,7 +10,7 @@ import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import type { GroupDriver } from './group/driver.ts'
 import type { Lane } from './lane.ts'
-import type { LogLocation } from './location/log-location.ts'
+import type { LogLocations } from './location/log-locations.ts'
 import { moveLog } from './location/log-move.ts'
 import type { LogStore, RecoveredGroup } from './log-store.ts'
 import type { RaftGroup } from './raft-group.ts'
@@ -71,9 +71,7 @@ export interface DynamicGroupsHost {
   readonly createDriver: (lane: Lane, options: AddGroupOptions) => GroupDriver
   /** Completes a snapshot installation that a crash interrupted, and returns the group's resulting log state. */
   readonly finishInstallation: (lane: Lane, recovered: RecoveredGroup, machine: StateMachine) => Promise<RecoveredGroup>
-  /** The lane that has the log of the group: it may have moved from the one given. */
-  readonly findLog: (group: GroupDriver, lane: Lane) => Promise<Lane>
-  readonly locationOf: (group: GroupDriver) => LogLocation
+  readonly locations: LogLocations
   readonly crash: (reason: Error) => void
   /** Connects the group to its peers; `detach` disconnects it. */
   readonly attach: (group: GroupDriver) => void
@@ -118,7 +116,7 @@ export class DynamicGroups {
     if (members !== undefined && !isInitial) this.#replicated.add(id)
     const group = this.#host.createDriver(lane, options)
     const serving = this.#bringUp(lane, group, options).catch(async (error: unknown) => {
-      const { lane: found } = this.#host.locationOf(group)
+      const { lane: found } = this.#host.locations.of(group)
       if (this.#dedicated.has(found)) await this.#close(found)
       throw error
     })
@@ -139,7 +137,7 @@ export class DynamicGroups {
     if (group !== undefined && !this.#moves.has(id) && !this.#changes.has(id) && this.#host.isRunning()) {
       this.#host.probe.reached('raft.log.move')
       const lane = this.#dedicatedLane(store.create())
-      const move = lane.open().then(() => moveLog(group, this.#host.locationOf(group), lane))
+      const move = lane.open().then(() => moveLog(group, this.#host.locations.of(group), lane))
       this.#moves.set(
         id,
         move.then(() => void this.#moves.delete(id), this.#host.crash),
@@ -208,8 +206,8 @@ export class DynamicGroups {
 
   /** A move to a later store is complete when the shared store has dropped the group. Until then the new files may be incomplete. */
   async #findLog(given: Lane, group: GroupDriver, laterStore: LaterStore | undefined): Promise<Lane> {
-    if (laterStore === undefined) return this.#dedicated.has(given) ? given : await this.#host.findLog(group, given)
-    const location = this.#host.locationOf(group)
+    if (laterStore === undefined) return this.#dedicated.has(given) ? given : await this.#host.locations.find(group, given)
+    const location = this.#host.locations.of(group)
     if (given.unclaimed.has(group.id)) await laterStore.remove()
     else if (await laterStore.exists()) location.lane = this.#dedicatedLane(laterStore.create())
     location.isProvisional = location.lane === given

@@ -33,8 +33,8 @@ import { registerLogGauges } from './log-gauges.ts'
 import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, Throttle } from './log-store.ts'
 import { isLoss, recordLoss } from './member/lost-log-marker.ts'
 import { PeerHub } from './peer/peer-hub.ts'
+import type { QuiescencePolicy } from './peer/quiescence/group-ticker.ts'
 import { RejectionReport } from './peer/rejection-report.ts'
-import type { QuiescencePolicy } from './quiescence/group-ticker.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { bootstrapWrite, checkLogMatchesState, newGroup, newReplicatedGroup, startLogAt } from './restore.ts'
 import type { StateMachine } from './state-machine.ts'
@@ -107,8 +107,7 @@ export class RaftHost implements Component {
       finishInstallation: (lane, recovered, machine) => this.#finishInstallation(lane, recovered, machine),
       attach: (group) => this.#attach(group),
       discardInstallation: async (id) => this.#hub?.discardInstallation(id),
-      findLog: (group, lane) => this.locations.find(group, lane),
-      locationOf: (group) => this.locations.of(group),
+      locations: this.locations,
       crash: (reason) => this.#crash(reason),
       tickLocal: (group) => {
         this.#electing.add(group)

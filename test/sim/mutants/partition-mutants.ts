@@ -30,7 +30,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   {
     name: 'quiescent-follower-ignores-a-silent-node',
     rule: 'R14',
-    file: 'src/raft/quiescence/group-ticker.js',
+    file: 'src/raft/peer/quiescence/group-ticker.js',
     from: '++receiver.silentTicks >= this.#options.electionTicks',
     to: 'false',
     seedFirst: 1,
@@ -46,7 +46,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
   {
     name: 'quiescent-leader-ignores-a-returning-node',
     rule: 'R23',
-    file: 'src/raft/quiescence/group-ticker.js',
+    file: 'src/raft/peer/quiescence/group-ticker.js',
     from: 'sender.isUp !== wasUp',
     to: 'wasUp && !sender.isUp',
     seedFirst: 1,

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { GroupTicker, type TickedGroup } from '../../../../src/raft/quiescence/group-ticker.ts'
-import { HeartbeatReceiver } from '../../../../src/raft/quiescence/heartbeat-receiver.ts'
-import { HeartbeatSender } from '../../../../src/raft/quiescence/heartbeat-sender.ts'
+import { GroupTicker, type TickedGroup } from '../../../../src/raft/peer/quiescence/group-ticker.ts'
+import { HeartbeatReceiver } from '../../../../src/raft/peer/quiescence/heartbeat-receiver.ts'
+import { HeartbeatSender } from '../../../../src/raft/peer/quiescence/heartbeat-sender.ts'
 import type { NodeMessage, StandingHeartbeat } from '../../../../src/raft/wire/peer-message.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 

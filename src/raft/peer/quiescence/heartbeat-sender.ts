@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The leader's side of the heartbeat between two nodes: the standing heartbeats for one peer, and whether that peer responds. Every
 // node heartbeat repeats the changes that the peer has not acknowledged, so frames may be lost, duplicated or reordered.
-import type { GroupId } from '../core/message.ts'
-import { type NodeHeartbeat, type NodeHeartbeatResponse, type StandingHeartbeat, VERSION_NONE } from '../wire/peer-message.ts'
+import type { GroupId } from '../../core/message.ts'
+import { type NodeHeartbeat, type NodeHeartbeatResponse, type StandingHeartbeat, VERSION_NONE } from '../../wire/peer-message.ts'
 
 export class HeartbeatSender {
   readonly #session: number

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The follower's side of the heartbeat between two nodes: a copy of the standing heartbeats of one peer.
-import type { GroupId } from '../core/message.ts'
-import { type NodeHeartbeat, type NodeHeartbeatResponse, type StandingHeartbeat, VERSION_NONE } from '../wire/peer-message.ts'
+import type { GroupId } from '../../core/message.ts'
+import { type NodeHeartbeat, type NodeHeartbeatResponse, type StandingHeartbeat, VERSION_NONE } from '../../wire/peer-message.ts'
 
 export class HeartbeatReceiver {
   readonly heartbeats = new Map<GroupId, StandingHeartbeat>()

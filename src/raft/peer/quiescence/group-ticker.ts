@@ -7,8 +7,8 @@
 //
 // Quiescence only suspends ticks. Messages and requests are handled as always, and each wakes the group, whose next tick decides again.
 // No commit, vote or read relies on a node heartbeat, so a wrong verdict about a node can only cost availability.
-import type { GroupId, NodeId } from '../core/message.ts'
-import type { NodeMessage, StandingHeartbeat } from '../wire/peer-message.ts'
+import type { GroupId, NodeId } from '../../core/message.ts'
+import type { NodeMessage, StandingHeartbeat } from '../../wire/peer-message.ts'
 import { HeartbeatReceiver } from './heartbeat-receiver.ts'
 import { HeartbeatSender } from './heartbeat-sender.ts'
 
