@@ -101,7 +101,6 @@ export function composeMember(
   const groupRoutes = composeRoutes(config, host, founders)
   const metaOptions: MemberMetaOptions = { founders, routes: groupRoutes, hasDutiesOf: (group) => roster.hasDutiesOf(group) }
   const { service, metadata, metaGroups } = composeMemberMeta(ports, config, host, cluster, metaOptions)
-  host.allowQuiescence({ firstGroup: GROUP.log, isSupported: () => service.supportsNodeHeartbeats })
   const members = (): readonly number[] => membersOf(metadata.group)
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })

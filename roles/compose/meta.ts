@@ -66,6 +66,7 @@ export function composeMemberMeta(
     hasDuties: (ordinal) => hasDutiesOf(must(data[ordinal], 'the data group exists')),
     members: () => membersOf(root.raft),
   })
+  host.allowQuiescence({ firstGroup: GROUP.log, isSupported: () => service.supportsNodeHeartbeats })
   return { service, metadata: { group: root.raft, signal: root.signal }, metaGroups }
 }
 
