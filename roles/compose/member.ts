@@ -10,7 +10,7 @@ import type { Ports } from '#base/port/ports'
 import type { ClusterDeps, ProtocolFactory } from '#broker'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { NodeHealth } from '#contract/client/meta-admin-client'
-import { type BrokerIncarnations, type EngineService, NodeScrubber, ReplicaCounts, STORAGE_TYPES } from '#engine'
+import { type BrokerIncarnations, type EngineService, NodeScrubber, ReplicaCounts } from '#engine'
 import {
   ADMIN_SERVICE,
   type AddressBook,
@@ -42,7 +42,7 @@ import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
-import { composePlacement, composeRoutes, type PlacedGroups, type Placement } from './placement.ts'
+import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
 
 /** Deadline of a status or membership query to another node. */
 const QUERY_TIMEOUT_MS = 5_000
@@ -71,7 +71,6 @@ export interface ClusterLinks {
   readonly bounds?: {
     readonly host: Partial<RaftHostLimits>
     readonly wal: Omit<FileLogOptions, 'directory'>
-    readonly spareAfterMs?: number
   }
 }
 
@@ -93,7 +92,7 @@ export function composeMember(
   protocols: readonly ProtocolFactory[],
   cluster: ClusterLinks,
 ): readonly Component[] {
-  const { server, transport, client, book, bootEpoch, workers, worker } = cluster
+  const { server, transport, client, book, bootEpoch, workers } = cluster
   const clock = new ClusterClock(basePorts.clock)
   const ports = { ...basePorts, clock }
   const { metaAddrs, nodeId, join, roles } = config
@@ -114,8 +113,8 @@ export function composeMember(
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
   const catalogue = { directory: service.logDirectory, supportsPartitions: () => service.supportsPartitions }
   const own = { node: nodeId, boot: bootEpoch, server, client, supportsForwardingProbes: () => service.supportsForwardingProbes }
-  const logHosts: Placement['logHosts'] = () => placement.logHosts()
-  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members: conf, logHosts, replicas, ...catalogue }
+  const placeLog: Placement['placeLog'] = (log) => placement.placeLog(log)
+  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members: conf, placeLog, replicas, ...catalogue }
   const shared = { routes: groupRoutes, options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
   const archiving = { ...archiveOptions(stores, config, service), fullNodes: (): readonly number[] => placement.fullNodes() }
@@ -124,17 +123,17 @@ export function composeMember(
     engine === undefined
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
-  const votesMax = (group: number): number => votesOf(group - GROUP.log, engine, replicas)
   const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, QUERY_TIMEOUT_MS).status()
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf }
-  const placed = { ...all, votesMax, holdings: holdingsOf(service, engine), spareAfterMs: cluster.bounds?.spareAfterMs }
-  const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, worker !== undefined)
+  const placed = { ...all, ...logViewOf(engine, replicas), holdings: holdingsOf(service, engine) }
+  const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   serveMembership(server, config, view, service, placed, placement)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const adminView = viewOf(view, host, messaging.connections)
   const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
-  const watched = { ...adminView, engineShortage: placement.engineShortage, components: [...messaging.components, ...backups.components] }
+  const { engineShortage, isMoving } = placement
+  const watched = { ...adminView, engineShortage, isMoving, components: [...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
@@ -152,16 +151,6 @@ export function composeMember(
     leadershipTransfer(host),
     ...(workers === undefined ? [] : [workers.component((ended) => removeDeadWorker(ended, controller, placement))]),
   ]
-}
-
-function localReplicas({ meta, engine }: Config, { replicas }: RaftHost): Pick<PlacedGroups, 'meta' | 'stripes' | 'logs'> {
-  const range = (first: number, length: number): readonly RaftGroup[] =>
-    Array.from({ length }, (_, at) => replicas.get(first + at) ?? []).flat()
-  return {
-    meta: () => [...range(GROUP.metadata, 1), ...range(GROUP.offset, meta.offsetGroups), ...range(GROUP.data, meta.dataGroups)],
-    stripes: () => range(GROUP.log, STORAGE_TYPES.length * engine.stripes),
-    logs: () => [...replicas.values()].filter(({ id }) => id >= GROUP.log),
-  }
 }
 
 /** The timer clock is set from the agreed wall time, so it starts second. */
@@ -188,9 +177,11 @@ const brokerDepsOf = (
   isAlone: () => (worker ?? workers)?.isAlone === true,
 })
 
-/** A log's target number of voters. */
-const votesOf = (log: number, engine: EngineService | undefined, replicas: ReplicaCounts): number =>
-  engine?.partitions.replicasOf(log) ?? replicas.ofLog(engine?.describe(log) ?? {})
+/** What placement asks the engine about a log's group. */
+const logViewOf = (engine: EngineService | undefined, replicas: ReplicaCounts): Pick<PlacedGroups, 'votesMax' | 'knowsLeader'> => ({
+  votesMax: (group) => engine?.partitions.replicasOf(group - GROUP.log) ?? replicas.ofLog(engine?.describe(group - GROUP.log) ?? {}),
+  knowsLeader: (group) => engine?.partitions.replicaSetOf(group - GROUP.log).leader !== undefined,
+})
 
 /** Gives the logs the brokers' incarnations, for fencing. */
 const incarnationsOf = (service: MetaService, controller: Controller): BrokerIncarnations => ({

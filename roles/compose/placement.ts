@@ -1,54 +1,68 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes replica placement and leader balancing.
+import { hostOf } from '#base/address'
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { isBrokerNode } from '#base/node-kind'
+import { hasLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { Founders } from '#contract/client/cluster/group-routes'
+import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
-import { STRIPE_REPLICAS } from '#engine'
-import { BrokerNodes, LogReadiness, type MetaService, PlacedRoutes, ReplicaPlanner, StripeBootstrap } from '#meta'
+import { STORAGE_TYPES, STRIPE_REPLICAS, stripeNamed } from '#engine'
 import {
-  type GroupMembers,
-  LeaderBalancer,
-  MembershipReconciler,
-  type RaftGroup,
-  type RaftHost,
-  type ReplicaModes,
-  roundRobin,
-} from '#raft'
+  AssignedMembership,
+  BrokerNodes,
+  type KnownGroup,
+  LogReadiness,
+  type MetaService,
+  NodeProfiles,
+  PlacedRoutes,
+  PlacementPlanner,
+  PlacementTable,
+  StripeBootstrap,
+} from '#meta'
+import { LeaderBalancer, MembershipReconciler, type RaftGroup, type RaftHost, type ReplicaModes } from '#raft'
 import { GROUP } from '../wiring/group-ids.ts'
 
 /** `founders` must be identical on every founder. The routes are empty until `Placement.routes` has started. */
 export function composeRoutes({ nodeId, roles }: Config, host: RaftHost, founders: readonly number[]): PlacedRoutes {
-  const foundersOf = (group: number): Founders => {
+  return new PlacedRoutes(nodeId, (group): Founders => {
     if (group < GROUP.log) return { voters: founders, learners: [] }
     // After the first start a missing stripe begins empty, because it may have been bootstrapped elsewhere since.
     if (!host.isFirstStart || !roles.includes('engine')) return { voters: [], learners: [] }
     const first = (group - GROUP.log) % founders.length
     const rotated = [...founders.slice(first), ...founders.slice(0, first)]
     return { voters: rotated.slice(0, STRIPE_REPLICAS), learners: rotated.slice(STRIPE_REPLICAS) }
-  }
-  return new PlacedRoutes({ self: nodeId, isLog: (group) => group >= GROUP.log, foundersOf })
+  })
 }
 
-export interface PlacedGroups {
-  readonly routes: PlacedRoutes
-  /** The local replicas of the metadata groups. The first is the root group. */
+/** The replicas that this node currently runs. */
+export interface LocalReplicas {
+  readonly replicas: RaftHost['replicas']
+  /** The first is the root group. */
   readonly meta: () => readonly RaftGroup[]
-  /** The local replicas of the shared logs, which are created with the cluster. */
+  /** The shared logs that are created with the cluster. */
   readonly stripes: () => readonly RaftGroup[]
+  readonly logs: () => readonly RaftGroup[]
+}
+
+export interface PlacedGroups extends LocalReplicas {
+  readonly routes: PlacedRoutes
   /** Queries another node's view of its groups. */
   readonly statusOf: (node: number) => ReturnType<MetaAdminClient['status']>
-  /** The groups of all current logs. */
-  readonly logs: () => readonly RaftGroup[]
   /** A log's target number of voters. */
   readonly votesMax: (group: number) => number
+  /** Whether the engine knows a leader of a log, as a host or as a client. */
+  readonly knowsLeader: (group: number) => boolean
   readonly holdings: ReplicaModes
-  /** Overrides the delay before a surplus replica is demoted, for the simulator. */
-  readonly spareAfterMs?: number | undefined
+}
+
+interface PlacementLinks {
+  readonly guard?: { readonly peers: { readonly lineage: { readonly clusterId: string } } }
+  /** Set if this process is a worker. */
+  readonly worker?: object
 }
 
 export interface Placement {
@@ -58,13 +72,14 @@ export interface Placement {
   readonly early: readonly Component[]
   /** Components that start after the metadata service. */
   readonly late: readonly Component[]
-  readonly nodes: Pick<MetaAdminClient, 'admitBroker' | 'drain'>
-  /** The engines that may vote in a new log, and the other nodes that follow it. */
-  readonly logHosts: () => GroupMembers
+  readonly nodes: Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments'>
+  readonly placeLog: PlacementPlanner['place']
   /** A member that has not reported its roles counts as having all. */
   readonly rolesOf: (node: number) => readonly string[]
   /** Why the logs have fewer copies than the size of the cluster suggests, if they do. */
   readonly engineShortage: () => string | undefined
+  /** Whether the local replica of a group is not a member yet, or no longer. */
+  readonly isMoving: (group: number) => boolean
   /** Engines whose disks are nearly full. */
   readonly fullNodes: () => readonly number[]
   /** Removes a broker-only node that has exited. */
@@ -73,80 +88,101 @@ export interface Placement {
   readonly isLeaving: () => boolean
 }
 
+export function localReplicas(config: Config, { replicas }: RaftHost): LocalReplicas {
+  const among = (groups: readonly { readonly id: number }[]) => (): readonly RaftGroup[] =>
+    groups.flatMap(({ id }) => replicas.get(id) ?? [])
+  return {
+    meta: among([{ id: GROUP.metadata }, ...metaGroups(config)]),
+    stripes: among(initialStripes(config)),
+    logs: () => [...replicas.values()].filter(({ id }) => id >= GROUP.log),
+    replicas,
+  }
+}
+
 export function composePlacement(
   ports: Ports,
-  { nodeId, roles, cluster, engine }: Config,
-  { tables, members }: MetaService,
+  config: Config,
+  service: MetaService,
   liveness: ClusterLiveness,
   alarms: Alarms,
-  { routes, meta, stripes, statusOf, logs, votesMax, holdings: modes, spareAfterMs }: PlacedGroups,
-  isWorker: boolean,
+  groups: PlacedGroups,
+  links: PlacementLinks,
 ): Placement {
-  const [metadata] = meta() as readonly [RaftGroup, ...RaftGroup[]]
-  const lives = { incarnations: () => members.incarnations(), isFenced: liveness.isFenced.bind(liveness) }
-  const duties = new ReplicaPlanner(ports, tables, lives, {
-    self: nodeId,
-    roles,
-    keepsAll: engine.keepAll,
-    isFull: () => alarms.raised.some(({ name }) => name === 'disk'),
-    conf: () => metadata.status().conf,
-    leads: () => metadata.isLeader,
-    replaceAfterMs: () => cluster.replaceAfter,
-  })
-  const followed = () => meta().filter((group) => group === metadata || routes.includesBrokers(group.id))
-  const brokers = new BrokerNodes(ports, nodeId, tables, members, lives, statusOf, followed, !isWorker)
-  const bootstrap = { self: nodeId, stripes, votesMax, statusOf, members: () => duties.memberRoles() }
+  const { routes, replicas, meta, stripes, statusOf, logs, votesMax, knowsLeader, holdings: modes } = groups
+  const { tables, members } = service
+  const self = config.nodeId
+  const [root] = meta() as readonly [RaftGroup, ...RaftGroup[]]
+  const leads = (): boolean => root.isLeader
+  const incarnations = { incarnations: () => members.incarnations(), isFenced: liveness.isFenced.bind(liveness) }
+  const nodes = new NodeProfiles(ports, tables, incarnations, { ...profileOf(config, alarms), conf: () => root.status().conf, leads })
+  const table = composeTable(config, service, links)
+  const clusterVersion = async (): Promise<number> => (await members.members()).clusterVersion
+  const planner = new PlacementPlanner(ports, table, nodes, { self, leads, clusterVersion })
+  const policy = new AssignedMembership(table, nodes, modes, votesMax)
+  const followed = (): readonly RaftGroup[] => (routes.isPlaced ? [root] : meta())
+  const brokers = new BrokerNodes(ports, self, tables, members, incarnations, statusOf, followed, links.worker === undefined)
+  const isMoving = (group: number): boolean => policy.isMoving(self, replicas.get(group))
+  const bootstrap = new StripeBootstrap(ports, tables, { self, stripes, votesMax, statusOf, members: () => nodes.memberRoles() })
+  const hasLeader = (id: number): boolean =>
+    replicas.get(id)?.hearsLeader === true || ((!replicas.has(id) || isMoving(id)) && knowsLeader(id))
+  const stripeStates = () =>
+    initialStripes(config).map(({ id }) => ({ id, hasLeader: hasLeader(id), hasStarted: bootstrap.hasStarted(id) }))
+  const readiness = new LogReadiness(ports, stripeStates, () => nodes.memberRoles())
+  const all = (): readonly RaftGroup[] => [...meta(), ...logs()]
   return {
-    routes: routes.follow(ports.clock, {
-      load: () => duties.load(),
-      clusterVersion: async () => (await members.members()).clusterVersion,
-      hostsOf: (group) =>
-        group < GROUP.log
-          ? roundRobin(metadata.status().conf.voters, group)
-          : (duties.placesOf(group, votesMax(group))?.fullReplicas ?? []),
-      fingerprint: () => JSON.stringify([metadata.status().conf, duties.memberRoles(), [...duties.drained]]),
-    }),
-    early: [
-      new LeaderBalancer(ports, nodeId, () => [...meta(), ...logs()], duties),
-      new MembershipReconciler(ports, {
-        groups: () => [...meta().filter((group) => group !== metadata && !routes.includesBrokers(group.id)), ...logs()],
-        placementOf: (group) => placesOf(group, duties, { meta, votesMax, routes }),
-        modes,
-        spareAfterMs,
-      }),
-    ],
-    late: [
-      duties,
-      brokers,
-      new LogReadiness(ports, stripes, bootstrap.members),
-      ...(roles.includes('engine') ? [new StripeBootstrap(ports, tables, bootstrap)] : []),
-    ],
+    routes: routes.follow(table, nodes),
+    early: [new LeaderBalancer(ports, self, all, policy), new MembershipReconciler(ports, { groups: all, policy, modes })],
+    late: [nodes, planner, brokers, bootstrap, readiness],
     nodes: {
       admitBroker: (address) => brokers.admit(address),
-      drain: (node, isDrained) => (isDrained ? duties.drain(node) : duties.undrain(node)),
+      drain: (node, isDrained) => (isDrained ? nodes.drain(node) : nodes.undrain(node)),
+      assignments: async () => planner.assignments(),
     },
-    logHosts: () => duties.logHosts(),
-    rolesOf: (node) => duties.rolesOf(node),
-    engineShortage: () => duties.engineShortage(),
-    fullNodes: () => duties.fullEngines(),
+    placeLog: (log) => planner.place(log),
+    rolesOf: (node) => nodes.rolesOf(node),
+    engineShortage: () => nodes.engineShortage(),
+    isMoving,
+    fullNodes: () => nodes.fullEngines(),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,
   }
 }
 
-function placesOf(
-  group: number,
-  duties: ReplicaPlanner,
-  { meta, votesMax, routes }: Pick<PlacedGroups, 'meta' | 'votesMax' | 'routes'>,
-): ReturnType<ReplicaPlanner['placesOf']> {
-  const conf =
-    group < GROUP.log
-      ? meta()
-          .find(({ id }) => id === group)
-          ?.status().conf
-      : undefined
-  const places = conf
-    ? { candidates: conf.voters, votesMax: conf.voters.length, followers: conf.learners }
-    : duties.placesOf(group, votesMax(group))
-  return places && { ...places, followers: places.followers.filter((node) => !isBrokerNode(node) || routes.includesBrokers(group)) }
+function profileOf({ nodeId, nodeIp, metaAddrs, roles, cluster, engine, meta }: Config, alarms: Alarms) {
+  const address = metaAddrs.find(({ node }) => node === nodeId)?.address
+  return {
+    self: nodeId,
+    roles,
+    machine: address === undefined ? nodeIp : hostOf(address),
+    keepsAll: engine.keepAll,
+    metaReplicas: meta.replicas,
+    isFull: () => alarms.raised.some(({ name }) => name === 'disk'),
+    replaceAfterMs: () => cluster.replaceAfter,
+  }
 }
+
+const composeTable = (config: Config, { tables, logDirectory }: MetaService, { guard }: PlacementLinks): PlacementTable =>
+  new PlacementTable(tables, logDirectory, {
+    initial: [...metaGroups(config), ...initialStripes(config)],
+    firstLogGroup: GROUP.log,
+    poolOf,
+    clusterId: () => guard?.peers.lineage.clusterId ?? config.clusterName,
+  })
+
+/** Topics are hashed evenly over the stripes of one storage type and replica count, so those stripes are equally large. */
+const stripePool = (storage: string, replicas = STRIPE_REPLICAS): string => `${storage} stripes of ${replicas}`
+
+const poolOf = ({ storage, topic, replication }: CataloguedLog): string =>
+  stripeNamed(topic) === undefined ? storage : stripePool(storage, replication?.replicas)
+
+const range = (first: number, length: number): readonly number[] => Array.from({ length }, (_, at) => first + at)
+
+const metaGroups = ({ meta }: Config): readonly KnownGroup[] =>
+  [...range(GROUP.offset, meta.offsetGroups), ...range(GROUP.data, meta.dataGroups)].map((id) => ({ id, kind: 'meta', pool: 'meta' }))
+
+/** Empty on a meta-only node, whose `engine.stripes` need not match the cluster's. */
+const initialStripes = ({ roles, engine: { stripes } }: Config): readonly KnownGroup[] =>
+  STORAGE_TYPES.flatMap((storage, at) => {
+    const ids = storage === 'memory' || !hasLogs(roles) ? [] : range(GROUP.log + at * stripes, stripes)
+    return ids.map((id) => ({ id, kind: 'log', pool: stripePool(storage), isInitialStripe: true }))
+  })

@@ -21,6 +21,8 @@ interface WatchedNode extends Pick<AdminView, 'descriptors' | 'connections'> {
   readonly components: readonly Component[]
   /** Absent on a single node. */
   readonly engineShortage?: () => string | undefined
+  /** Whether the local replica is joining or leaving its group, and so says nothing about the quorum. */
+  readonly isMoving?: (group: number) => boolean
 }
 
 export function composeHealth(
@@ -28,12 +30,16 @@ export function composeHealth(
   config: Config,
   alarms: Alarms,
   nodes: ClusterQueries,
-  { descriptors, connections, components, engineShortage }: WatchedNode,
+  { descriptors, connections, components, engineShortage, isMoving }: WatchedNode,
   host: RaftHost,
   relays: () => ReadonlyMap<number, number> = () => new Map(),
 ): HealthComponents {
   const { clock, network } = ports
-  const groups = () => host.groups().map(({ id, leader, absent }) => ({ kind: groupKind(id), leader, absent }))
+  const groups = () =>
+    host
+      .groups()
+      .filter(({ id, leader }) => leader !== 0 || isMoving?.(id) !== true)
+      .map(({ id, leader, absent }) => ({ kind: groupKind(id), leader, absent }))
   const capacities = () => [...(descriptors === undefined ? [] : [descriptors()]), { used: connections(), max: network.channelsMax }]
   const watch = new HealthMonitor(clock, alarms, [
     stallCheck(alarms),

@@ -13,7 +13,7 @@ export const NODE_HEARTBEATS_SINCE = 7
 export const ASSIGNED_ENGINES_SINCE = 6
 
 /** Earlier versions expect every node to replicate every group. */
-export const PLACEMENT_SINCE = 7
+export { PLACEMENT_SINCE } from '#contract/client/meta-admin-client'
 
 /** Earlier versions would mistake partial replicas for full ones. */
 export const PARTIAL_REPLICAS_SINCE = 3

@@ -6,7 +6,7 @@ import { Semaphore } from '#base/async/semaphore'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Probe } from '#base/port/probe'
-import type { GroupId, LogIndex, NodeId } from './core/message.ts'
+import type { GroupId, LogIndex, NodeId, Term } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import type { GroupDriver } from './group/driver.ts'
 import type { Lane } from './lane.ts'
@@ -28,6 +28,8 @@ export interface AddGroupOptions {
   readonly members?: GroupMembers & {
     /** For a node that may have deleted an earlier replica: it neither votes nor campaigns before it has this index. */
     readonly votesFrom?: LogIndex
+    /** The term in which such a replica begins. */
+    readonly term?: Term
   }
   /** One of the few groups that are created with the cluster. It has its own gauges, the usual timing and an ordinary first election. */
   readonly isInitial?: boolean
@@ -187,6 +189,8 @@ export class DynamicGroups {
     if (this.#dedicated.has(lane)) await lane.open()
     const known = lane.unclaimed.get(id)
     let recovered = known ?? this.#host.newGroup(id, members)
+    if (known === undefined && members?.term !== undefined)
+      recovered = { ...recovered, hardState: { ...recovered.hardState, term: members.term } }
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
     const applied = await machine.open()
     checkLogMatchesState(recovered, applied)

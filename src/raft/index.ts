@@ -3,6 +3,7 @@
 
 export type { NodeCopy } from './consistent-copy.ts'
 export type { ConfChange } from './core/conf-change.ts'
+export { membersOf } from './core/conf-change.ts'
 export type { ConfState, Entry, EntryKind, GroupId, HardState, LogIndex, LogStart, NodeId, Term } from './core/message.ts'
 export type { RaftTiming } from './core/raft-core.ts'
 export type { AddedGroup, AddGroupOptions, GroupMembers, LaterStore } from './dynamic-groups.ts'
@@ -30,7 +31,7 @@ export type {
   Throttle,
 } from './log-store.ts'
 export { LeaderBalancer, type LeaderPolicy, roundRobin } from './member/leader-balancer.ts'
-export { type GroupPlacement, MembershipReconciler } from './member/membership-reconciler.ts'
+export { type GroupPlacement, type MembershipPolicy, MembershipReconciler } from './member/membership-reconciler.ts'
 export type { ReplicaModes } from './member/replica-modes.ts'
 export { createEmptyLogs, makeSoleMember } from './member/sole-member.ts'
 export { clearPairs, encodePairs, installPairs, type StoredPairs, validatePairs } from './pair-stream.ts'

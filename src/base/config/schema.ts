@@ -88,6 +88,12 @@ export const SCHEMA = section('', {
   meta: section('Cluster coordination: sessions, subscriptions, cursors, retained messages.', {
     offsetGroups: integer({ default: 1, min: 1, max: 64, fixed: true, text: 'Raft groups for cursors.' }),
     dataGroups: integer({ default: 1, min: 1, max: 64, fixed: true, text: 'Raft groups for sessions and retained messages.' }),
+    replicas: integer({
+      default: 0,
+      min: 0,
+      max: 64,
+      text: 'Most meta nodes that store each data and offset group: at least 3, or 0 for all voters. The highest setting among the voters applies.',
+    }),
     ...META_TIMING,
   }),
   engine: section('Storage of messages.', {

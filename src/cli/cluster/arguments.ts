@@ -42,7 +42,7 @@ export const CTL_USAGE = `Usage: robustmq ctl cluster COMMAND [--config FILE] [-
 
   status                        show nodes, Raft groups, leaders and problems
   token [--valid 1h]            print a join token, which a new node (cluster.join_token) exchanges for the cluster secret
-  add NODE HOST:PORT            add a node started with join = true as a learner of every group
+  add NODE HOST:PORT            add a node started with join = true as a learner
   promote NODE...               promote learners to voters in one change, once they have caught up
   remove NODE [--lose-messages] remove a running or lost node from every group; --lose-messages discards the
                                 messages that only a lost node had (replicas = 1)

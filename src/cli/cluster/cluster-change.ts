@@ -12,17 +12,30 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
 import type { MetaAdminClient } from '#contract/client/meta-admin-client'
 import {
+  appliedBy,
   type ClusterAccess,
   type ClusterInspector,
   type ClusterStatus,
   canHost,
   type GroupSummary,
   isMember,
+  isPlaced,
   lacksRole,
   unreadyNodes,
 } from './cluster-inspector.ts'
-import { hasQuorum, isLog, logsWithout, logsWithVoteOf, mayVote, metadataGroups, underReplicatedLogs } from './log-groups.ts'
-import { isRunning, logsStillWith, rejoinObjection, remainingCatchUp, reuseObjection } from './rejoin.ts'
+import {
+  groupsStillWith,
+  groupsWithout,
+  groupsWithVoteOf,
+  hasQuorum,
+  isLog,
+  isManaged,
+  isReplaceable,
+  isRunning,
+  operatorGroups,
+  underReplicatedGroups,
+} from './managed-groups.ts'
+import { rejoinObjection, remainingCatchUp, reuseObjection } from './rejoin.ts'
 
 export interface ChangeOptions {
   readonly timeoutMs: number
@@ -72,7 +85,7 @@ export class ClusterChange {
     if (isAssignedEngine(node)) throw refused(`the cluster assigns ids such as ${node}: an engine without a node_id joins by itself`)
     const first = await this.#pollLeaders()
     const { members } = first
-    const isKnown = metadataGroups(first).some((group) => isMember(group, node))
+    const isKnown = operatorGroups(first).some((group) => isMember(group, node))
     const before = members.find((member) => member.node === node)
     const other = members.find((member) => member.node !== node && member.address === address)
     if (other !== undefined)
@@ -91,7 +104,7 @@ export class ClusterChange {
     const missing = answers
       ? ''
       : ` and does not answer at ${address} yet: unless it is starting, start it with node_id = ${node} and join = true`
-    return `node ${node} is in all groups${missing}. ${stepAfterAdd(status, node)}`
+    return `node ${node} is ${isPlaced(status) ? 'a member' : 'in all groups'}${missing}. ${stepAfterAdd(status, node)}`
   }
 
   /** Promotes all nodes in one change per group. This avoids a stage with two voters, where either failure loses the quorum. */
@@ -101,20 +114,23 @@ export class ClusterChange {
     if (engine !== undefined) throw refused(`node ${engine} has no meta role, and gets its votes in the logs without being promoted`)
     const before = await this.#pollLeaders()
     for (const node of promoted) {
-      const missing = metadataGroups(before).filter((group) => !isMember(group, node) && canHost(before, node, group))
+      const missing = operatorGroups(before).filter((group) => !isMember(group, node) && canHost(before, node, group))
       if (missing.length > 0)
         throw refused(`node ${node} is not in ${describeGroups(missing)}: first, robustmq ctl cluster add ${node} HOST:PORT`)
     }
     const targets = new Map(before.groups.map(({ group, commit }) => [group, commit]))
     const status = await this.#converge(
-      (now) => [...metadataGroups(now).filter((group) => pendingVoters(promoted, group, now).length > 0), ...underReplicatedLogs(now)],
+      (now) => [...operatorGroups(now).filter((group) => pendingVoters(promoted, group, now).length > 0), ...underReplicatedGroups(now)],
       async (picked, now) => {
-        const { group, leader, voters, votesMax } = picked
-        if (isLog(picked)) return { waits: `${voters.length} of ${votesMax} nodes vote, and the next one has not caught up` }
+        const { group, leader, voters } = picked
+        if (isManaged(picked, now))
+          return {
+            waits: `${voters.length} of ${picked.assigned?.voters.length ?? picked.votesMax} nodes vote, and the next one has not caught up`,
+          }
         const learners = pendingVoters(promoted, picked, now)
         for (const node of learners) {
           const own = now.nodes.find((some) => some.node === node)
-          const applied = own?.groups.find((some) => some.group === group)?.applied ?? 0
+          const applied = appliedBy(own, group) ?? 0
           const target = targets.get(group) ?? 0
           if (own?.problem !== undefined) return { waits: `node ${node} does not answer: ${own.problem}` }
           if (applied < target) return { waits: `node ${node} has applied ${applied} of ${target} entries` }
@@ -123,7 +139,9 @@ export class ClusterChange {
         return { done: `${describeNodes(learners)} ${learners.length === 1 ? 'votes' : 'vote'}` }
       },
     )
-    return `${describeNodes(promoted)} ${promoted.length === 1 ? 'votes' : 'vote'} in all groups${stepAfterPromote(status)}`
+    const isEverywhere = !isPlaced(status) || status.groups.every(({ voters }) => promoted.every((node) => voters.includes(node)))
+    const where = isEverywhere ? 'all groups' : 'the metadata'
+    return `${describeNodes(promoted)} ${promoted.length === 1 ? 'votes' : 'vote'} in ${where}${stepAfterPromote(status)}`
   }
 
   /** `losesMessages` allows discarding logs that have no quorum without the node. */
@@ -132,7 +150,8 @@ export class ClusterChange {
     const isStored = before.members.some((member) => member.node === node && member.address !== '')
     if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is not a member: there is nothing to do`
     await this.#dropLostLogs(node, before, losesMessages)
-    await this.#leaveGroups(node, (status) => logsWithVoteOf(node, status))
+    await this.#leaveGroups(node, (status) => groupsWithVoteOf(node, status))
+    if (isPlaced(before)) await this.#untilRemoved(node)
     await this.#onAnyNode((admin) => admin.removeAddress(node), node)
     return `node ${node} is no longer a member. Stop it if it still runs`
   }
@@ -150,7 +169,7 @@ export class ClusterChange {
     // A node that stopped halfway may have lost its new disk too, so it gets another generation.
     if (!runs || rejoin.phase === 'removing') {
       await this.#dropLostLogs(node, before, losesMessages)
-      const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || metadataGroups(before).some(({ voters }) => voters.includes(node))
+      const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || operatorGroups(before).some(({ voters }) => voters.includes(node))
       await this.#saveRejoin(node, { ...rejoin, wasVoter, phase: 'removing' })
       await this.#leaveGroups(node, () => [])
       rejoin = await this.#retireDisk(node, { ...rejoin, wasVoter, phase: 'joining' })
@@ -180,7 +199,7 @@ export class ClusterChange {
         waits: leader === node ? `node ${node} is transferring leadership` : `node ${node} votes until another one has caught up`,
       }),
     )
-    const left = logsWithVoteOf(node, status).length
+    const left = groupsWithVoteOf(node, status).filter(isLog).length
     const staying = left === 0 ? '' : `. It keeps its vote in ${left} logs, since there is no other node to take it`
     return `node ${node} is drained, and leads nothing${staying}. To take it out of the cluster: robustmq ctl cluster remove ${node}; to use it again: robustmq ctl cluster drain ${node} --undo`
   }
@@ -197,18 +216,22 @@ export class ClusterChange {
     const status = await this.#converge(
       (now) => now.groups.filter((group) => group.isSaidByLeader && laggingMember(group, now, targets.get(group.group) ?? 0) !== undefined),
       async (group, now) => ({ waits: `node ${laggingMember(group, now, targets.get(group.group) ?? 0)} has not caught up` }),
-      (now) => [...unreadyNodes(now.nodes), ...now.groups.filter(({ isSaidByLeader }) => !isSaidByLeader).map(missingLeader)],
+      (now) => [
+        ...unreadyNodes(now.nodes),
+        ...now.groups.filter(({ isSaidByLeader }) => !isSaidByLeader).map(missingLeader),
+        ...missingAssignments(now),
+      ],
     )
     return `all replicas of ${status.groups.length} groups have caught up`
   }
 
   async transfer(node: NodeId, only: number | undefined): Promise<string> {
-    const { groups } = await this.#pollLeaders()
-    const wanted = groups.filter(({ group }) => only === undefined || group === only)
+    const before = await this.#pollLeaders()
+    const wanted = before.groups.filter(({ group }) => only === undefined || group === only)
     if (wanted.length === 0) throw refused(`there is no group ${only}; robustmq ctl cluster status lists the groups`)
-    const foreign = wanted.filter((group) => !group.voters.includes(node) && (only !== undefined || !isLog(group)))
+    const foreign = wanted.filter((group) => !group.voters.includes(node) && (only !== undefined || !isManaged(group, before)))
     if (foreign.length > 0) throw refused(`node ${node} does not vote in ${describeGroups(foreign)}, and can lead only where it votes`)
-    await this.#converge(
+    const after = await this.#converge(
       ({ groups }) =>
         groups.filter(({ group, leader, voters }) => leader !== node && voters.includes(node) && (only === undefined || group === only)),
       async ({ group, leader }) => {
@@ -216,14 +239,16 @@ export class ClusterChange {
         return { done: `node ${node} takes over from node ${leader}` }
       },
     )
-    return only === undefined ? `node ${node} leads all groups` : `node ${node} leads group ${only}`
+    if (only !== undefined) return `node ${node} leads group ${only}`
+    return `node ${node} leads all groups${after.groups.every(({ leader }) => leader === node) ? '' : ' in which it votes'}`
   }
 
   #addLearner(node: NodeId): Promise<ClusterStatus> {
     return this.#converge(
-      (now) => [...metadataGroups(now).filter((group) => !isMember(group, node) && canHost(now, node, group)), ...logsWithout(node, now)],
-      async ({ group, leader, votesMax }) => {
-        if (votesMax > 0) return { waits: `it has not added node ${node} yet` }
+      (now) => [...operatorGroups(now).filter((group) => !isMember(group, node) && canHost(now, node, group)), ...groupsWithout(node, now)],
+      async (picked, now) => {
+        const { group, leader } = picked
+        if (isManaged(picked, now)) return { waits: `it has not added node ${node} yet` }
         await this.#admin(leader).changeMembers(group, 'addLearner', [node])
         return { done: `node ${node} is a learner` }
       },
@@ -232,7 +257,7 @@ export class ClusterChange {
 
   /** Discards the logs that have no quorum without the node. Throws unless `losesMessages` is set. */
   async #dropLostLogs(node: NodeId, before: ClusterStatus, losesMessages: boolean): Promise<void> {
-    const lost = logsWithVoteOf(node, before).filter((log) => !hasQuorum(log, before))
+    const lost = groupsWithVoteOf(node, before).filter((log) => isLog(log) && !hasQuorum(log, before))
     if (lost.length > 0 && !losesMessages) throw quorumLossError(node, lost)
     for (const { group } of lost) {
       await this.#onAnyNode((admin) => admin.dropLog(group), node)
@@ -240,13 +265,13 @@ export class ClusterChange {
     }
   }
 
-  /** Demotes the node in the metadata groups, waits until `awaitedLogs` is empty, and removes the node. */
-  async #leaveGroups(node: NodeId, awaitedLogs: (status: ClusterStatus) => readonly GroupSummary[]): Promise<void> {
+  /** Demotes the node in the metadata groups, waits until `awaited` is empty, and removes the node. */
+  async #leaveGroups(node: NodeId, awaited: (status: ClusterStatus) => readonly GroupSummary[]): Promise<void> {
     // The root metadata group comes last: logs follow its membership, and only its members receive address updates.
     await this.#converge(
-      (status) => [...metadataGroups(status).filter(({ voters }) => voters.includes(node))].reverse().concat(awaitedLogs(status)),
+      (status) => [...operatorGroups(status).filter(({ voters }) => voters.includes(node))].reverse().concat(awaited(status)),
       async (group, status) => {
-        if (isLog(group)) return { waits: `node ${node} votes until another one has caught up` }
+        if (isManaged(group, status)) return { waits: `node ${node} votes until another one has caught up` }
         const successors = this.#requireQuorumWithout(node, group, status)
         if (group.leader === node) {
           await this.#admin(node).transferLeadership(group.group, successors[0] ?? 0)
@@ -257,7 +282,7 @@ export class ClusterChange {
       },
     )
     await this.#converge(
-      (status) => [...metadataGroups(status).filter((group) => isMember(group, node))].reverse(),
+      (status) => [...operatorGroups(status).filter((group) => isMember(group, node))].reverse(),
       async ({ group, leader }) => {
         await this.#admin(leader).changeMembers(group, 'remove', [node])
         return { done: `node ${node} is removed` }
@@ -265,12 +290,16 @@ export class ClusterChange {
     )
   }
 
-  /** Starts a new generation of a node id that has left the metadata groups. */
-  async #retireDisk(node: NodeId, rejoin: Rejoin): Promise<Rejoin> {
+  async #untilRemoved(node: NodeId): Promise<void> {
     await this.#converge(
-      (now) => logsStillWith(node, now),
+      (now) => groupsStillWith(node, now),
       async () => ({ waits: `it has not removed node ${node} yet` }),
     )
+  }
+
+  /** Starts a new generation of a node id that has left the metadata groups. */
+  async #retireDisk(node: NodeId, rejoin: Rejoin): Promise<Rejoin> {
+    await this.#untilRemoved(node)
     const reset = new Set<number>()
     const { groups } = await this.#converge(
       (now) => now.groups.filter((log) => isLog(log) && !reset.has(log.group) && hasQuorum(log, now)),
@@ -390,7 +419,10 @@ export class ClusterChange {
     const others = voters.filter((voter) => voter !== node)
     if (others.length === 0) throw refused(`node ${node} is the only voter of group ${group}: add and promote another node first`)
     const applied = (voter: NodeId): number =>
-      nodes.find((some) => some.node === voter)?.groups.find((some) => some.group === group)?.applied ?? -1
+      appliedBy(
+        nodes.find((some) => some.node === voter),
+        group,
+      ) ?? -1
     const answering = others.filter((voter) => applied(voter) >= 0)
     if (answering.length > others.length / 2) return answering.sort((a, b) => applied(b) - applied(a))
     const silent = others.filter((voter) => !answering.includes(voter)).join(' and ')
@@ -410,19 +442,13 @@ export class ClusterChange {
   }
 }
 
-/** Whether the log has enough nodes without this one. */
-function isReplaceable(node: NodeId, log: GroupSummary, status: ClusterStatus): boolean {
-  if (!isLog(log) || !log.voters.includes(node)) return false
-  const others = status.nodes.filter(
-    (other) => other.node !== node && !isBrokerNode(other.node) && other.problem === undefined && mayVote(status, other.node, log),
-  )
-  return others.length >= log.votesMax
-}
-
 /** Finds a member that is unreachable or has not applied `index`. Broker-only nodes are ignored. */
 function laggingMember({ group, voters, learners }: GroupSummary, { nodes }: ClusterStatus, index: number): NodeId | undefined {
   const applied = (member: NodeId): number =>
-    nodes.find(({ node }) => node === member)?.groups.find((some) => some.group === group)?.applied ?? -1
+    appliedBy(
+      nodes.find(({ node }) => node === member),
+      group,
+    ) ?? -1
   return [...voters, ...learners].find((member) => !isBrokerNode(member) && applied(member) < index)
 }
 
@@ -434,10 +460,14 @@ const pendingVoters = (nodes: readonly NodeId[], group: GroupSummary, status: Cl
 function unconfirmedGroups(status: ClusterStatus, left: readonly GroupSummary[]): string[] {
   const { groups } = status
   if (groups.length === 0) return ['the nodes that answer know no group yet']
+  const pending = new Set(left)
   // Logs without a quorum are not waited for.
-  const silent = groups.filter((group) => !group.isSaidByLeader && !left.includes(group) && (!isLog(group) || hasQuorum(group, status)))
-  return silent.map(missingLeader)
+  const silent = groups.filter((group) => !group.isSaidByLeader && !pending.has(group) && (!isLog(group) || hasQuorum(group, status)))
+  return [...silent.map(missingLeader), ...missingAssignments(status)]
 }
+
+const missingAssignments = (status: ClusterStatus): readonly string[] =>
+  isPlaced(status) && status.groups.every(({ assigned }) => assigned === undefined) ? ['the placement of the groups is not known yet'] : []
 
 const missingLeader = ({ group, leader }: GroupSummary): string =>
   `group ${group}: ${leader === 0 ? 'it has no leader' : `node ${leader}, its leader, has not answered`}`

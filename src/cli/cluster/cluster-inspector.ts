@@ -1,10 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Discovers a cluster's nodes and merges their reports into one status, which `ctl cluster status --json` prints as it is.
-import { isPlatformError, PlatformError } from '#base/error'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { hasLogs } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
-import type { MetaAdminClient, MetaGroupStatus, MetaMember, MetaMembers, NodeHealth } from '#contract/client/meta-admin-client'
+import {
+  type GroupAssignment,
+  type MetaAdminClient,
+  type MetaGroupStatus,
+  type MetaMember,
+  type MetaMembers,
+  type NodeHealth,
+  PLACEMENT_SINCE,
+} from '#contract/client/meta-admin-client'
 
 /** RPC access to the cluster's nodes. */
 export interface ClusterAccess {
@@ -23,7 +32,7 @@ export interface NodeSummary extends Partial<NodeHealth> {
   /** '' when it is not known. */
   readonly address: string
   readonly programVersion: number
-  /** The node's own view of its groups; empty if it is unreachable. */
+  /** The node's own view of its groups, sorted by id; empty if it is unreachable. */
   readonly groups: readonly MetaGroupStatus[]
   /** Why the node is unreachable; undefined if it responded. */
   readonly problem: string | undefined
@@ -43,6 +52,8 @@ export interface GroupSummary {
   readonly partial: readonly NodeId[]
   /** True if the leader reported this state. Followers may be stale, and a node that has just started knows no members. */
   readonly isSaidByLeader: boolean
+  /** The membership that the group is to reach. Absent for the root group, and until all nodes are upgraded. */
+  readonly assigned?: Pick<GroupAssignment, 'voters' | 'learners'>
 }
 
 export interface ClusterStatus {
@@ -62,8 +73,24 @@ const LOGS_FROM = 0x1000
 
 /** Whether the node can host the group. A meta-only node cannot host logs; an unreachable node is assumed to host anything. */
 export function canHost({ nodes }: ClusterStatus, node: NodeId, { group }: GroupSummary): boolean {
-  const own = nodes.find((some) => some.node === node)?.groups ?? []
+  const { roles, groups: own = [] } = nodes.find((some) => some.node === node) ?? {}
+  if (roles !== undefined) return group < LOGS_FROM || hasLogs(roles)
   return group < LOGS_FROM || own.length === 0 || own.some((some) => some.group >= LOGS_FROM)
+}
+
+export const isPlaced = ({ clusterVersion }: Pick<ClusterStatus, 'clusterVersion'>): boolean => clusterVersion >= PLACEMENT_SINCE
+
+/** The applied index of a node's replica; undefined if it reports none. A binary search, because a node may have thousands. */
+export function appliedBy(node: NodeSummary | undefined, group: number): number | undefined {
+  const groups = node?.groups ?? []
+  for (let low = 0, high = groups.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    const own = groups[middle] as MetaGroupStatus
+    if (own.group === group) return own.applied
+    if (own.group < group) low = middle + 1
+    else high = middle
+  }
+  return undefined
 }
 
 /** True only when the node itself says that it does not have the role. */
@@ -104,7 +131,15 @@ export class ClusterInspector {
       this.#discover(reports)
     }
     if (reports.size === 0) throw this.#unreachableError(problems)
-    return this.#merge(reports, problems)
+    const status = this.#merge(reports, problems)
+    return isPlaced(status) ? { ...status, groups: withAssignments(status.groups, await this.#assignments(status)) } : status
+  }
+
+  /** Asks the root leader, or without one any node. Empty if that fails. */
+  async #assignments({ groups: [root], nodes }: ClusterStatus): Promise<readonly GroupAssignment[]> {
+    const asked = root?.isSaidByLeader === true ? root.leader : nodes.find(({ problem }) => problem === undefined)?.node
+    if (asked === undefined) return []
+    return (await this.#access.admin(asked, QUERY_TIMEOUT_MS).assignments().catch(ignoreFailure)) ?? []
   }
 
   async #query(node: NodeId, reports: Map<NodeId, NodeReport>, problems: Map<NodeId, string>): Promise<void> {
@@ -138,7 +173,7 @@ export class ClusterInspector {
         address: this.#addresses.get(node) ?? '',
         programVersion: members.find((member) => member.node === node)?.programVersion ?? 0,
         ...reports.get(node)?.membership.health,
-        groups: reports.get(node)?.status ?? [],
+        groups: reports.get(node)?.status.toSorted((a, b) => a.group - b.group) ?? [],
         problem: reports.has(node) ? undefined : (problems.get(node) ?? 'its address is not known'),
       }))
     return { clusterVersion, nodes, groups, members }
@@ -164,6 +199,28 @@ function groupsOf(reports: ReadonlyMap<NodeId, NodeReport>): readonly GroupSumma
     .map(({ group, role, leader, term, commit, voters, learners, votesMax, partial }) => {
       return { group, leader, term, commit, voters, learners, votesMax, partial, isSaidByLeader: role === 'leader' }
     })
+}
+
+/** Also lists the groups of which no member has answered. */
+function withAssignments(reported: readonly GroupSummary[], assignments: readonly GroupAssignment[]): readonly GroupSummary[] {
+  const groups = new Map(reported.map((summary) => [summary.group, summary]))
+  for (const { group, replicas, voters, learners, leaving } of assignments) {
+    const known = groups.get(group)
+    const votesMax = group < LOGS_FROM ? 0 : replicas
+    const silent = {
+      group,
+      leader: 0,
+      term: 0,
+      commit: 0,
+      voters: [...voters, ...leaving],
+      learners: [],
+      votesMax,
+      partial: [],
+      isSaidByLeader: false,
+    }
+    groups.set(group, { ...(known !== undefined && known.voters.length > 0 ? known : silent), assigned: { voters, learners } })
+  }
+  return [...groups.values()].sort((a, b) => a.group - b.group)
 }
 
 function isBetter(some: MetaGroupStatus, other: MetaGroupStatus): boolean {

@@ -2,7 +2,7 @@
 // Formats `robustmq ctl cluster status` as tables.
 
 import { Table } from '../text/table.ts'
-import { type ClusterStatus, type GroupSummary, isMember, type NodeSummary, unreadyNodes } from './cluster-inspector.ts'
+import { appliedBy, type ClusterStatus, type GroupSummary, isMember, type NodeSummary, unreadyNodes } from './cluster-inspector.ts'
 
 export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus): string {
   const heading = `${nodes.length} nodes, ${groups.length} groups, cluster version ${clusterVersion}`
@@ -11,10 +11,12 @@ export function clusterText({ clusterVersion, nodes, groups }: ClusterStatus): s
     const fullReplicas = [...voters, ...learners].filter((node) => !partial.includes(node)).sort((a, b) => a - b)
     return [group, leader === 0 ? 'none' : leader, term, commit, listed(voters), listed(learners), listed(fullReplicas)].map(String)
   })
+  const moving = groups.filter(isMoving).length
   const parts = [
     heading,
     table([['NODE', 'ADDRESS', 'STATE', 'VERSION', 'VOTES', 'LEARNS', 'LEADS', 'BEHIND'], ...nodeRows]),
     table([['GROUP', 'LEADER', 'TERM', 'COMMIT', 'VOTERS', 'LEARNERS', 'WHOLE'], ...groupRows]),
+    ...(moving === 0 ? [] : [`replicas of ${moving} groups are being moved`]),
     ...problemsOf(nodes, groups),
     ...unreadyNodes(nodes).map((line) => `! ${line}`),
   ]
@@ -32,15 +34,22 @@ export function problemsOf(nodes: readonly NodeSummary[], groups: readonly Group
     : [...unreachable, `! no leader is known for group ${leaderless.join(', ')}: start nodes until it has a quorum`]
 }
 
-function nodeRow({ node, address, programVersion, groups: own, problem }: NodeSummary, groups: readonly GroupSummary[]): readonly string[] {
+function nodeRow(summary: NodeSummary, groups: readonly GroupSummary[]): readonly string[] {
+  const { node, address, programVersion, groups: own, problem } = summary
   const votes = groups.filter(({ voters }) => voters.includes(node)).length
   const learns = groups.filter(({ learners }) => learners.includes(node)).length
   const leads = groups.filter(({ leader }) => leader === node).length
   const shared = groups.filter((group) => isMember(group, node))
-  const behind = shared.map(({ group, commit }) => commit - (own.find((some) => some.group === group)?.applied ?? 0))
+  const behind = shared.map(({ group, commit }) => commit - (appliedBy(summary, group) ?? 0))
   const state = problem !== undefined ? 'down' : own.some(({ term }) => term === 0) ? 'waiting' : 'up'
   const version = programVersion === 0 ? '-' : programVersion
   return [node, address, state, version, votes, learns, leads, problem === undefined ? Math.max(0, ...behind) : '-'].map(String)
+}
+
+function isMoving({ voters, learners, assigned }: GroupSummary): boolean {
+  const differ = (some: readonly number[], others: readonly number[]): boolean =>
+    some.length !== others.length || some.some((node) => !others.includes(node))
+  return assigned !== undefined && (differ(voters, assigned.voters) || differ(learners, assigned.learners))
 }
 
 const listed = (nodes: readonly number[]): string => (nodes.length === 0 ? '-' : nodes.join(','))

@@ -58,7 +58,7 @@ function viewOf(id: number, seen: readonly GroupReport[], committed: number): Gr
   for (const node of newest.learners) replicas.set(node, { state: 'silent', behind: 0 })
   for (const { node, group } of seen) {
     const isAlone = group.voters.length === 1 && seen.length > 1 && group.role === 'leader'
-    const state = isAlone ? 'alone' : group.role === 'leader' ? 'leads' : newest.learners.includes(node) ? 'learns' : 'follows'
+    const state = isAlone ? 'alone' : group.role === 'leader' ? 'leads' : newest.voters.includes(node) ? 'follows' : 'learns'
     replicas.set(node, { state, behind: Math.max(0, committed - group.applied) })
   }
   return { id, kind: newest.kind, leader: newest.leader ?? undefined, voters: newest.voters, replicas }

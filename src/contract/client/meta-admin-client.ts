@@ -12,11 +12,24 @@ export interface MetaGroupStatus {
   readonly applied: number
   readonly voters: readonly NodeId[]
   readonly learners: readonly NodeId[]
-  /** Target voter count of a log, whose membership is managed automatically. 0 for operator-managed groups. */
+  /** Target voter count of a log, or 0 for a metadata group. */
   readonly votesMax: number
   /** Log members that hold only recent records. */
   readonly partial: readonly NodeId[]
 }
+
+/** The membership that a group is to reach. */
+export interface GroupAssignment {
+  readonly group: number
+  readonly replicas: number
+  readonly voters: readonly NodeId[]
+  readonly learners: readonly NodeId[]
+  /** Hosts whose replicas are being moved away. */
+  readonly leaving: readonly NodeId[]
+}
+
+/** The cluster version from which replicas are placed, and the operator changes only the root group's membership. */
+export const PLACEMENT_SINCE = 7
 
 /** A new node starts as a learner and is promoted once it has caught up. */
 export type MemberChange = 'addLearner' | 'promote' | 'remove'
@@ -51,7 +64,10 @@ export type MembershipStatus = 'member' | 'removed' | 'stranger'
 
 /** Changes reject with notLeader, conflict (another change is in progress), invalid, notFound (no such group) or outcomeUnknown. */
 export interface MetaAdminClient {
+  /** The replicas on this node. */
   status(): Promise<readonly MetaGroupStatus[]>
+  /** All groups but the root, wherever they are. Needs cluster version PLACEMENT_SINCE. */
+  assignments(): Promise<readonly GroupAssignment[]>
   /** Applies one change to all `nodes` at once. Leader only. Resolves when committed and in effect. */
   changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void>
   /** Leader only. Resolves once this node has stepped down. */

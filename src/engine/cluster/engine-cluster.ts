@@ -10,12 +10,11 @@ import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { Founders, GroupRoutes, ReplicaStart } from '#contract/client/cluster/group-routes'
-import type { LogDirectory, LogReplication } from '#contract/client/cluster/log-catalogue'
+import type { LogDirectory, LogReplication, NewLog } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { AppendOutcome, LogDescription, LogId, Position } from '#contract/client/engine-client'
 import type { LogReplicaSet } from '#contract/client/partition-client'
 import type { RecordBatch } from '#contract/record/record-batch'
-import type { GroupMembers } from '#raft'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import { AppendLanes, NO_LEADER } from './append-lanes.ts'
@@ -44,8 +43,8 @@ export interface EngineClusterOptions {
   readonly others: () => readonly NodeId[]
   /** Membership of the meta service. */
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
-  /** The engines that may vote in a new log, and the other nodes that follow it. */
-  readonly logHosts: () => GroupMembers
+  /** Chooses the founders of a new log. */
+  readonly placeLog: (log: NewLog) => LogReplication
   /** The routes by log id, instead of Raft group id. */
   readonly routes: GroupRoutes
   /** The catalogue of logs other than the initial stripes. */
@@ -111,8 +110,6 @@ export class EngineCluster {
   readonly reads: LogReads & LogSearches
   #timer: Timer | undefined
   #isStopped = false
-  /** Round-robin counter for placing new logs. */
-  #placed = 0
   /** The barrier that calls of `subscribed` can still join. */
   #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
 
@@ -239,14 +236,9 @@ export class EngineCluster {
    * `isLedHere` is this node if possible. Throws notReady without engines.
    */
   replicate(replicas: number, isLedHere = false): LogReplication {
-    const { node, logHosts } = this.#options
-    const { voters, learners } = logHosts()
-    if (voters.length === 0) throw new PlatformError(ERROR_CODES.notReady, 'the cluster has no engine to store a new log yet')
-    const ascending = [...voters].sort((a, b) => a - b)
-    const reachable = ascending.filter((voter) => voter === node || this.forwarding.isResponsive(voter))
-    const first = isLedHere && reachable.includes(node) ? reachable.indexOf(node) : this.#placed++ % Math.max(1, reachable.length)
-    const ordered = [...reachable.slice(first), ...reachable.slice(0, first), ...ascending.filter((voter) => !reachable.includes(voter))]
-    return { replicas, voters: ordered.slice(0, replicas), learners: [...ordered.slice(replicas), ...learners] }
+    const { node, placeLog } = this.#options
+    const isReachable = (engine: number): boolean => engine === node || this.forwarding.isResponsive(engine)
+    return placeLog({ replicas, leader: isLedHere ? node : undefined, isReachable })
   }
 
   /** Whether the log is replicated, here or elsewhere. */

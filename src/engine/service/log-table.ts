@@ -3,6 +3,7 @@
 // replica, or is remote, or both while a new replica catches up.
 import { assert, must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
+import { RoutingTable } from '#base/routing-table'
 import { hasWildcard, matches } from '#base/topic-filter'
 import type { Founders } from '#contract/client/cluster/group-routes'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
@@ -41,6 +42,7 @@ interface TableEntry {
 
 export class LogTable {
   readonly #stripeCount: number
+  readonly #stripeIndexes: RoutingTable<number>
   /** By id. */
   readonly #entries = new Map<LogId, TableEntry>()
   /** End positions of removed logs. */
@@ -66,6 +68,7 @@ export class LogTable {
   constructor(stripeCount: number, create: (id: LogId, storage: StorageType) => Stripe | undefined) {
     assert(Number.isInteger(stripeCount) && stripeCount > 0, 'an engine has at least one stripe')
     this.#stripeCount = stripeCount
+    this.#stripeIndexes = RoutingTable.uniform([...Array(stripeCount).keys()])
     this.#hashed.write(TENANT_PREFIX, 'latin1')
     for (const [kind, storage] of STORAGE_TYPES.entries())
       for (let index = 0; index < stripeCount; index++) {
@@ -277,7 +280,7 @@ export class LogTable {
 
   #indexOf(topic: string): number {
     const end = TENANT_PREFIX.length + this.#hashed.write(topic, TENANT_PREFIX.length)
-    return crc32c(this.#hashed, 0, 0, end) % this.#stripeCount
+    return this.#stripeIndexes.route(crc32c(this.#hashed, 0, 0, end))
   }
 
   #entryOf(log: LogId): TableEntry | undefined {

@@ -4,12 +4,17 @@
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import type { Ports } from '#base/port/ports'
-import type { RaftGroup } from '#raft'
-import type { MemberRoles } from './replica-planner.ts'
+import type { MemberRoles } from './node-profiles.ts'
 
 const LOG_INTERVAL_MS = 5_000
 
-type Stripe = Pick<RaftGroup, 'id' | 'hearsLeader' | 'canBootstrap'>
+/** An initial stripe, whether or not this node hosts it. */
+interface Stripe {
+  readonly id: number
+  readonly hasLeader: boolean
+  /** Whether it has ever had a leader. */
+  readonly hasStarted: boolean
+}
 
 export class LogReadiness implements Component {
   readonly name = 'logs'
@@ -36,13 +41,13 @@ export class LogReadiness implements Component {
   }
 
   unready(): string | undefined {
-    const leaderless = this.#stripes().filter(({ hearsLeader }) => !hearsLeader)
+    const leaderless = this.#stripes().filter(({ hasLeader }) => !hasLeader)
     if (leaderless.length === 0) return undefined
     const { engines, eligible, unreported } = this.#members()
     if (engines.length === 0) return 'the cluster has no engine: add a node with the role "engine"'
     const problem = `no leader for the logs of raft groups ${leaderless.map(({ id }) => id).join(', ')}`
     if (eligible.length === 0) return `${problem}: no engine may vote until you run robustmq ctl cluster promote ${engines.join(' ')}`
-    const isNew = leaderless.some(({ canBootstrap }) => canBootstrap)
+    const isNew = leaderless.some(({ hasStarted }) => !hasStarted)
     if (isNew && unreported.length > 0) return `${problem}: waiting for the first start of node ${unreported.join(', ')}`
     return `${problem}: waiting for ${isNew ? 'the' : 'a quorum of the'} engines (node ${engines.join(', ')})`
   }

@@ -13,7 +13,7 @@ import type { Ports } from '#base/port/ports'
 import type { ClusterTables, SerialTable } from '#contract/client/cluster/cluster-table'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { type RaftGroup, roundRobin } from '#raft'
-import type { MemberRoles } from './replica-planner.ts'
+import type { MemberRoles } from './node-profiles.ts'
 
 const ROUND_MS = 500
 
@@ -58,6 +58,11 @@ export class StripeBootstrap implements Component {
     this.#rounds.stop()
   }
 
+  /** Whether the stripe is known to have had a leader. */
+  hasStarted(group: number): boolean {
+    return this.#records.entries.get(String(group))?.state === 'started'
+  }
+
   async #round(): Promise<void> {
     try {
       await this.#recordStarted()
@@ -69,7 +74,7 @@ export class StripeBootstrap implements Component {
   }
 
   async #recordStarted(): Promise<void> {
-    const led = this.#options.stripes().filter(({ id, isLeader }) => isLeader && this.#records.entries.get(String(id))?.state !== 'started')
+    const led = this.#options.stripes().filter(({ id, isLeader }) => isLeader && !this.hasStarted(id))
     if (led.length > 0) await this.#record(led, { state: 'started' })
   }
 

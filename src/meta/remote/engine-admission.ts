@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // How an engine without a configured id joins its cluster: it claims an id in the root metadata group, publishes its address, and adds
-// itself as a learner to every metadata group. The logs then take it in by themselves. Every step is idempotent, so the caller repeats
+// itself as a learner to that group. Placement then gives it its share of the logs. Every step is idempotent, so the caller repeats
 // the whole after any failure or crash (D-046).
 //
 //   key := 'engine-id/' id        value := the admission key of the data directory that owns the id
@@ -12,7 +12,7 @@ import type { NodeId } from '#base/port/peer-transport'
 import { removedNodeAdvice } from '#base/recovery-advice'
 import type { KvClient } from '#contract/client/kv-client'
 import type { MetaAdminClient, MetaMember } from '#contract/client/meta-admin-client'
-import { ASSIGNED_ENGINES_SINCE } from '../program-version.ts'
+import { ASSIGNED_ENGINES_SINCE, PLACEMENT_SINCE } from '../program-version.ts'
 
 /** The cluster, as reached through one member. */
 export interface AdmissionAccess {
@@ -33,7 +33,7 @@ export interface JoiningEngine {
 
 /** Resolves with the engine's id. Rejects with configInvalid when this data can never join; any other rejection is worth a retry. */
 export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine): Promise<NodeId> {
-  const { members } = await access.member.members()
+  const { members, clusterVersion } = await access.member.members()
   requireUpgraded(members)
   const node = engine.node ?? (await claimId(access.kv, engine.key))
   if ((await ownerOf(access.kv, node)) !== engine.key)
@@ -47,7 +47,7 @@ export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine
     throw notYet(`node ${node} is already running at ${before.address}: every engine needs its own data_path, not a shared or copied one`)
   await access.member.setAddress(node, engine.address)
   // Only at the first start: a restart must not undo a removal in progress.
-  if (engine.node === undefined) await addLearner(access, node, members)
+  if (engine.node === undefined) await addLearner(access, node, members, clusterVersion >= PLACEMENT_SINCE)
   return node
 }
 
@@ -69,8 +69,10 @@ async function claimId(kv: AdmissionAccess['kv'], key: string): Promise<NodeId> 
   throw refused('the cluster has no engine id left to assign: give this engine a node_id and join = true')
 }
 
-async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[]): Promise<void> {
-  for (const { group, leader, voters, learners, votesMax } of await access.member.status()) {
+/** Before placement, the engine must join every metadata group. */
+async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[], isPlaced: boolean): Promise<void> {
+  const groups = await access.member.status()
+  for (const { group, leader, voters, learners, votesMax } of isPlaced ? groups.slice(0, 1) : groups) {
     const isLog = votesMax > 0
     if (isLog || voters.includes(node) || learners.includes(node)) continue
     const leading = members.find((member) => member.node === leader && member.address !== '')

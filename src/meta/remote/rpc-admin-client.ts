@@ -2,7 +2,14 @@
 // RPC client for another node's MetaAdmin service.
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
-import type { MemberChange, MembershipStatus, MetaAdminClient, MetaGroupStatus, MetaMembers } from '#contract/client/meta-admin-client'
+import type {
+  GroupAssignment,
+  MemberChange,
+  MembershipStatus,
+  MetaAdminClient,
+  MetaGroupStatus,
+  MetaMembers,
+} from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
 import * as wire from '../wire/admin-wire.ts'
 
@@ -22,6 +29,10 @@ export class RpcAdminClient implements MetaAdminClient {
 
   async status(): Promise<readonly MetaGroupStatus[]> {
     return proto.StatusReply.decode(await this.#call(wire.ADMIN_METHOD.status, Buffer.alloc(0))).groups
+  }
+
+  async assignments(): Promise<readonly GroupAssignment[]> {
+    return proto.AssignmentsReply.decode(await this.#call(wire.ADMIN_METHOD.assignments, Buffer.alloc(0))).groups
   }
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {

@@ -4,6 +4,7 @@
 import { must } from '#base/assert'
 import { crc32c } from '#base/binary/crc32c'
 import type { KvPair } from '#base/port/kv'
+import { RoutingTable } from '#base/routing-table'
 import type { ExclusiveClaim, ExclusiveClient, ExclusiveOwner } from '#contract/client/exclusive-client'
 import type { SessionKey } from '#contract/record/session'
 import { decodeExclusiveOwner } from '../codec/exclusive-codec.ts'
@@ -19,10 +20,12 @@ const COLLECT_PAGE = 500
 
 export class ExclusiveService implements ExclusiveClient {
   readonly #groups: readonly GroupClient[]
+  readonly #routes: RoutingTable<GroupClient>
   readonly #liveUids: LiveUids
 
   constructor(groups: readonly GroupClient[], liveUids: LiveUids) {
     this.#groups = groups
+    this.#routes = RoutingTable.uniform(groups)
     this.#liveUids = liveUids
   }
 
@@ -75,6 +78,6 @@ export class ExclusiveService implements ExclusiveClient {
 
   #groupOf(tenant: string, filter: string): GroupClient {
     checkName(filter, 'topic filter')
-    return must(this.#groups[crc32c(placementBytes(tenant, filter)) % this.#groups.length], 'there is a data group')
+    return this.#routes.route(crc32c(placementBytes(tenant, filter)))
   }
 }

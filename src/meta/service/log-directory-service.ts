@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Watches the log catalogue in the local metadata replica and reports created and deleted logs in commit order. The cost of a change
 // does not depend on the number of logs.
-import { assert } from '#base/assert'
 import type { KvOperation } from '#base/port/kv'
 import type { CataloguedLog, CatalogueListener, LogCatalogue, LogDirectory, LogEntry } from '#contract/client/cluster/log-catalogue'
 import { catalogueLogOf, checkName, type KeyRange } from '../codec/key.ts'
@@ -19,7 +18,10 @@ export class LogDirectoryService implements LogDirectory {
   readonly #crash: (reason: Error) => void
   readonly #range: KeyRange
   #known: Logs = new Map()
-  #listener: CatalogueListener | undefined
+  #nextId = 0
+  #loading: Promise<void> | undefined
+  #isLoaded = false
+  readonly #listeners: CatalogueListener[] = []
   /** Catalogue writes observed so far. A write during a full read invalidates that read. */
   #changes = 0
   /** The number of snapshot installations at the last full read. */
@@ -46,14 +48,18 @@ export class LogDirectoryService implements LogDirectory {
   }
 
   async watch(listener: CatalogueListener): Promise<LogCatalogue> {
-    assert(this.#stopListening.length === 0, 'the catalogue has one follower')
+    await this.upToDate()
+    this.#loading ??= this.#load()
+    await this.#loading
+    this.#listeners.push(listener)
+    return { nextId: this.#nextId, logs: [...this.#known.values()].sort((a, b) => a.id - b.id) }
+  }
+
+  async #load(): Promise<void> {
     const { signal } = this.#group
-    await this.#group.barrier()
     this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(() => this.#reloadAfterSnapshot())]
-    const { catalogue, logs } = await this.#readAll()
-    this.#known = logs
-    this.#listener = listener
-    return catalogue
+    this.#known = await this.#readAll()
+    this.#isLoaded = true
   }
 
   async upToDate(): Promise<void> {
@@ -71,7 +77,7 @@ export class LogDirectoryService implements LogDirectory {
     if (changed.length === 0) return
     this.#changes++
     // A full read in progress will pick up these changes.
-    if (this.#listener === undefined || this.#reading !== undefined) return
+    if (!this.#isLoaded || this.#reading !== undefined) return
     this.#notify(
       changed.map(({ key, value }) => [
         key.toString('latin1'),
@@ -83,10 +89,10 @@ export class LogDirectoryService implements LogDirectory {
   /** Rereads the catalogue after a snapshot, which reports no individual writes. */
   #reloadAfterSnapshot(): void {
     const { signal } = this.#group
-    if (this.#listener === undefined || this.#reading !== undefined) return
+    if (!this.#isLoaded || this.#reading !== undefined) return
     if (signal.isReplacing || signal.replacements === this.#replacements) return
     this.#reading = this.#readAll().then(
-      ({ logs }) => {
+      (logs) => {
         this.#reading = undefined
         const gone = [...this.#known.keys()].filter((name) => !logs.has(name)).map((name) => [name, undefined] as const)
         this.#notify([...gone, ...logs])
@@ -95,7 +101,7 @@ export class LogDirectoryService implements LogDirectory {
     )
   }
 
-  async #readAll(): Promise<{ readonly catalogue: LogCatalogue; readonly logs: Logs }> {
+  async #readAll(): Promise<Logs> {
     for (;;) {
       const changes = this.#changes
       const { replacements } = this.#group.signal
@@ -103,7 +109,8 @@ export class LogDirectoryService implements LogDirectory {
       if (changes !== this.#changes || replacements !== this.#group.signal.replacements) continue
       this.#replacements = replacements
       const nameOf = ({ storage, topic }: CataloguedLog): string => this.#group.keys.catalogueLog(storage, topic).toString('latin1')
-      return { catalogue, logs: new Map(catalogue.logs.map((log) => [nameOf(log), log])) }
+      this.#nextId = catalogue.nextId
+      return new Map(catalogue.logs.map((log) => [nameOf(log), log]))
     }
   }
 
@@ -113,13 +120,15 @@ export class LogDirectoryService implements LogDirectory {
     for (const [name, log] of changes) {
       const before = this.#known.get(name)
       if (before?.id === log?.id) continue
-      if (before !== undefined) this.#listener?.removed(before.id)
+      if (before !== undefined) for (const listener of this.#listeners) listener.removed(before.id)
       if (log === undefined) this.#known.delete(name)
       else {
         this.#known.set(name, log)
+        this.#nextId = Math.max(this.#nextId, log.id + 1)
         added.push(log)
       }
     }
-    if (added.length > 0) this.#listener?.added(added.sort((a, b) => a.id - b.id))
+    added.sort((a, b) => a.id - b.id)
+    if (added.length > 0) for (const listener of this.#listeners) listener.added(added)
   }
 }

@@ -7,6 +7,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
+import { RoutingTable } from '#base/routing-table'
 import type {
   CloseSessionRequest,
   Displace,
@@ -52,7 +53,8 @@ const FENCED: SessionWrite = Object.freeze({ kind: 'fenced' })
 
 export class SessionService {
   readonly #data: readonly GroupClient[]
-  readonly #offset: readonly GroupClient[]
+  readonly #dataRoutes: RoutingTable<GroupClient>
+  readonly #offsetRoutes: RoutingTable<GroupClient>
   readonly #logger: Logger
   readonly #share: LoopShare
   readonly #gate: Pick<VersionGate, 'refusal'>
@@ -71,7 +73,8 @@ export class SessionService {
     this.#share = share
     this.#gate = gate
     this.#data = data
-    this.#offset = offset
+    this.#dataRoutes = RoutingTable.uniform(data)
+    this.#offsetRoutes = RoutingTable.uniform(offset)
     this.#lookups = new Map(data.map((group) => [group, new SessionLookups(group)]))
     this.#logger = logger
   }
@@ -277,11 +280,11 @@ export class SessionService {
   #groupOf(key: SessionKey): GroupClient {
     checkName(key.tenant, 'tenant')
     checkName(key.clientId, 'client id')
-    return must(this.#data[ordinalOfSession(key, this.#data.length)], 'there is a data group')
+    return this.#dataRoutes.route(crc32c(placementBytes(key.tenant, key.clientId)))
   }
 
   #offsetGroupOf(uid: number): GroupClient {
-    return must(this.#offset[uid % this.#offset.length], 'there is an offset group')
+    return this.#offsetRoutes.route(uid)
   }
 
   #byOffsetGroup<T>(items: readonly T[], uidOf: (item: T) => number): (readonly [GroupClient, readonly T[]])[] {
@@ -300,9 +303,6 @@ export class SessionService {
     return parts
   }
 }
-
-/** Ordinal of the data group that holds a session. */
-const ordinalOfSession = ({ tenant, clientId }: SessionKey, groups: number): number => crc32c(placementBytes(tenant, clientId)) % groups
 
 /** Whether the stored session is indistinguishable from one opened by this request. */
 const matchesRequest = ({ will, expirySeconds }: SessionRecord, request: OpenSessionRequest): boolean =>

@@ -8,6 +8,7 @@ import { unknownValue } from '#contract/proto/message-codec'
 export const ADMIN_SERVICE = 'MetaAdmin'
 export const ADMIN_METHOD = Object.freeze({
   status: 'status',
+  assignments: 'assignments',
   changeMembers: 'changeMembers',
   transferLeadership: 'transferLeadership',
   members: 'members',

@@ -245,6 +245,7 @@ export class RaftCore {
 
   /** Entries are lost only while a process is down. One that has caught up since stays up, and is merely careful with its vote (D-061). */
   #onLossClaimed(acknowledged: LogIndex): Rejection {
+    if (this.#candidacy.isOfPredecessor(acknowledged)) return 'unfoundedLoss'
     if (!this.#hasCaughtUp) throw new LogLost(acknowledged, this.lastIndex)
     this.#guard.arm()
     return 'unfoundedLoss'

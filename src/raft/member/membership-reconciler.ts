@@ -7,9 +7,9 @@ import type { Component } from '#base/component'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Ports } from '#base/port/ports'
 import type { ConfChange, ConfOperation } from '../core/conf-change.ts'
-import type { ConfState, GroupId, LogIndex, NodeId } from '../core/message.ts'
-import type { RaftGroup } from '../raft-group.ts'
-import { ALL_FULL, nextModeChange, type ReplicaMode, type ReplicaModes } from './replica-modes.ts'
+import type { ConfState, GroupId, LogIndex, NodeId, Term } from '../core/message.ts'
+import type { GroupStatus, RaftGroup } from '../raft-group.ts'
+import { type ModeChange, nextModeChange, type ReplicaMode, type ReplicaModes } from './replica-modes.ts'
 
 const ROUND_MS = 1_000
 /** Groups changed concurrently, so that their writes share fsyncs. */
@@ -26,8 +26,8 @@ export interface GroupPlacement {
   /** Nodes that should keep all records, and those that need only recent ones. Without these lists every replica is full. */
   readonly fullReplicas?: readonly NodeId[]
   readonly partialReplicas?: readonly NodeId[]
-  /** The nodes in `partialReplicas` that will never be needed as full replicas, and so get no grace period. */
-  readonly alwaysPartial?: readonly NodeId[]
+  /** Nodes that keep their vote until a candidate takes it, and their replica until all followers are ready. */
+  readonly departing?: readonly NodeId[]
 }
 
 export interface MembershipTarget extends GroupPlacement {
@@ -36,35 +36,38 @@ export interface MembershipTarget extends GroupPlacement {
   readonly isReady: (node: NodeId) => boolean
 }
 
-export interface MembershipReconcilerOptions {
-  readonly groups: () => readonly RaftGroup[]
-  /** Undefined while the cluster's membership is unknown. */
-  readonly placementOf: (group: GroupId) => GroupPlacement | undefined
-  readonly modes?: ReplicaModes
-  /** The grace period before a surplus full replica becomes partial. */
-  readonly spareAfterMs?: number | undefined
+/** The source of the groups' placement. */
+export interface MembershipPolicy {
+  /** Undefined if the group is to stay as it is. */
+  placementOf(group: GroupId, conf: ConfState): GroupPlacement | undefined
+  /** Resolves when `placementOf` reflects all decisions made before the call. */
+  refresh(): Promise<void>
+  /** Receives the groups that this node leads and that have no change in flight. None begins until it resolves. */
+  report(groups: readonly RaftGroup[]): Promise<void>
 }
 
-const SPARE_AFTER_MS = 60_000
+export interface MembershipReconcilerOptions {
+  readonly groups: () => readonly RaftGroup[]
+  readonly policy: MembershipPolicy
+  readonly modes: ReplicaModes
+}
+
+type Step = ModeChange | { readonly change: ConfChange } | { readonly successor: NodeId }
 
 export class MembershipReconciler implements Component {
   readonly name = 'members of logs'
-  readonly #ports: Pick<Ports, 'clock' | 'logger'>
+  readonly #logger: Ports['logger']
   readonly #options: MembershipReconcilerOptions
-  readonly #modes: ReplicaModes
-  /** The previous round's commit index of each group that this node leads. */
-  #committed = new Map<GroupId, LogIndex>()
-  /** Since when each replica has been surplus, by group and node. */
-  #spareSinceMs = new Map<string, number>()
-  /** After a change with an unknown outcome: the index that must be applied before the group's state is known again. */
-  readonly #unsettled = new Map<GroupId, LogIndex>()
+  /** The previous round's commit indexes. A replica that has reached them counts as in sync, whatever the write rate. */
+  #committed: ReadonlyMap<RaftGroup, LogIndex> = new Map()
+  /** After a change with an unknown outcome: the entry that must be applied before the group's state is known again. */
+  readonly #unsettled = new WeakMap<RaftGroup, Pick<GroupStatus, 'term' | 'lastIndex'>>()
   readonly #rounds: PeriodicTask
 
-  constructor(ports: Pick<Ports, 'clock' | 'logger'>, options: MembershipReconcilerOptions) {
-    this.#ports = ports
+  constructor({ clock, logger }: Pick<Ports, 'clock' | 'logger'>, options: MembershipReconcilerOptions) {
+    this.#logger = logger
     this.#options = options
-    this.#modes = options.modes ?? ALL_FULL
-    this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
+    this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#round())
   }
 
   async start(): Promise<void> {
@@ -76,63 +79,65 @@ export class MembershipReconciler implements Component {
   }
 
   async #round(): Promise<void> {
-    const committed = new Map<GroupId, LogIndex>()
-    const spareSinceMs = new Map<string, number>()
-    const changing: RaftGroup[] = []
-    for (const group of this.#options.groups()) {
-      if (!group.isLeader) {
-        this.#unsettled.delete(group.id)
-        continue
-      }
-      const { id, commit } = group.status()
-      // A replica counts as in sync if it has the previous round's commit index, whatever the write rate.
-      committed.set(id, this.#committed.get(id) ?? commit)
-      this.#noteSpare(group, spareSinceMs)
-      changing.push(group)
-    }
-    this.#committed = committed
-    this.#spareSinceMs = spareSinceMs
-    while (changing.length > 0 && this.#rounds.isRunning)
-      await Promise.all(changing.splice(0, CHANGES_MAX).map((group) => this.#change(group)))
-    for (const group of this.#options.groups()) if (committed.has(group.id)) committed.set(group.id, group.status().commit)
-  }
-
-  #noteSpare({ id }: RaftGroup, sinceMs: Map<string, number>): void {
-    if (!this.#modes.areSupported()) return
-    for (const node of this.#options.placementOf(id)?.partialReplicas ?? []) {
-      const key = `${id} ${node}`
-      sinceMs.set(key, this.#spareSinceMs.get(key) ?? this.#ports.clock.monotonic())
-    }
-  }
-
-  /** Decides and proposes one step synchronously, while no earlier step is pending. */
-  async #change(group: RaftGroup): Promise<void> {
-    const { id, applied, conf, leader } = group.status()
-    const placement = this.#options.placementOf(id)
-    if (!group.isLeader || placement === undefined || applied < (this.#unsettled.get(id) ?? 0)) return
-    const index = this.#committed.get(id) ?? applied
-    const areKnown = this.#modes.areSupported()
-    const modeOf = (node: NodeId): ReplicaMode => (areKnown ? this.#modes.of(id, node) : 'whole')
-    const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'whole')
-    const { fullReplicas = [], partialReplicas = [], alwaysPartial = [] } = placement
-    const isPastGrace = (node: NodeId): boolean =>
-      this.#ports.clock.monotonic() - (this.#spareSinceMs.get(`${id} ${node}`) ?? Number.POSITIVE_INFINITY) >=
-      (this.#options.spareAfterMs ?? SPARE_AFTER_MS)
-    const isSpare = (node: NodeId): boolean => group.follows(node, index) && (alwaysPartial.includes(node) || isPastGrace(node))
-    const step = areKnown ? nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare }) : undefined
-    const change = step === undefined ? changeTowards(conf, { ...placement, leader, isReady }) : []
-    if (step === undefined && change.length === 0) return
+    const { groups, policy } = this.#options
+    const led = groups().filter(({ isLeader }) => isLeader)
+    const due = led.filter((group) => this.#nextStep(group) !== undefined).map((group) => ({ group, term: group.term }))
     try {
-      if (step === undefined) await group.changeMembers(change)
+      // A leader must not undo its predecessor's work from an older placement.
+      if (due.length > 0) await policy.refresh()
+      while (due.length > 0 && this.#rounds.isRunning)
+        await Promise.all(due.splice(0, CHANGES_MAX).map(({ group, term }) => this.#advance(group, term)))
+      if (this.#rounds.isRunning) await policy.report(led.filter((group) => this.#isSettled(group)))
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.#logger.log('debug', 'membership changes postponed', { reason: messageOf(error) })
+    }
+    this.#committed = new Map(led.map((group) => [group, group.status().commit]))
+  }
+
+  #isSettled(group: RaftGroup): boolean {
+    const pending = this.#unsettled.get(group)
+    return group.isLeader && (pending === undefined || pending.term !== group.term || group.applied >= pending.lastIndex)
+  }
+
+  #nextStep(group: RaftGroup): Step | undefined {
+    const { policy, modes } = this.#options
+    const { id, commit, conf, leader } = group.status()
+    const placement = this.#isSettled(group) ? policy.placementOf(id, conf) : undefined
+    if (placement === undefined) return undefined
+    const index = this.#committed.get(group) ?? commit
+    const areKnown = modes.areSupported()
+    const modeOf = (node: NodeId): ReplicaMode => (areKnown ? modes.of(id, node) : 'whole')
+    const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'whole')
+    const isSpare = (node: NodeId): boolean => group.follows(node, index)
+    const { candidates, fullReplicas = [], partialReplicas = [] } = placement
+    const modeChange = areKnown ? nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare }) : undefined
+    if (modeChange !== undefined) return modeChange
+    const change = changeTowards(conf, { ...placement, leader, isReady })
+    if (!change.some(({ node }) => node === leader)) return change.length === 0 ? undefined : { change }
+    // A leader that gave up its vote would cause an election, so its successor demotes it.
+    const promotions = change.filter(({ kind }) => kind === 'addVoter')
+    if (promotions.length > 0) return { change: promotions }
+    const successor = candidates.find((node) => conf.voters.includes(node) && isReady(node))
+    return successor === undefined ? undefined : { successor }
+  }
+
+  /** Chooses and proposes one step synchronously, while no earlier step is pending. */
+  async #advance(group: RaftGroup, term: Term): Promise<void> {
+    try {
+      const step = group.term === term ? this.#nextStep(group) : undefined
+      if (step === undefined) return
+      if ('change' in step) await group.changeMembers(step.change)
+      else if ('successor' in step) await group.transferLeadership(step.successor)
       else {
-        await this.#modes.set(id, step.node, step.mode)
-        this.#ports.logger.log('info', MODE_MESSAGES[step.mode], { group: id, node: step.node })
+        await this.#options.modes.set(group.id, step.node, step.mode)
+        this.#logger.log('info', MODE_MESSAGES[step.mode], { group: group.id, node: step.node })
       }
     } catch (error) {
       // Another change is pending, or leadership has moved. The next round retries.
       if (!isPlatformError(error)) throw error
-      this.#unsettled.set(id, group.status().lastIndex)
-      this.#ports.logger.log('debug', 'membership change postponed', { group: id, reason: messageOf(error) })
+      this.#unsettled.set(group, group.status())
+      this.#logger.log('debug', 'membership change postponed', { group: group.id, reason: messageOf(error) })
     }
   }
 }
@@ -147,7 +152,8 @@ const MODE_MESSAGES = Object.freeze({
  * only if the remaining ones form a live quorum. The leader keeps its vote while it leads, and a departing voter until it has a
  * replacement.
  */
-export function changeTowards(conf: ConfState, { candidates, votesMax, followers, leader, isReady }: MembershipTarget): ConfChange {
+export function changeTowards(conf: ConfState, target: MembershipTarget): ConfChange {
+  const { candidates, votesMax, followers, departing = [], leader, isReady } = target
   if (candidates.length === 0 || conf.outgoing.length > 0) return []
   const votes = Math.min(votesMax, candidates.length)
   const wanted = candidates.slice(0, votes)
@@ -159,8 +165,9 @@ export function changeTowards(conf: ConfState, { candidates, votesMax, followers
   // The preferred leader ranks second, so it gets a vote even while a departing leader holds one.
   const rank = (node: NodeId): number => (node === leader ? 0 : node === wanted[0] ? 1 : wanted.includes(node) ? 2 : isReady(node) ? 3 : 4)
   const ranked = [...staying, ...promotable].sort((a, b) => rank(a) - rank(b)).slice(0, votes)
-  const leaving = conf.voters.filter((node) => !candidates.includes(node) && isReady(node))
-  let next = [...ranked, ...leaving].slice(0, votes)
+  const leaving = conf.voters.filter((node) => !candidates.includes(node) && isReady(node)).sort((a, b) => rank(a) - rank(b))
+  const lagging = conf.voters.filter((node) => departing.includes(node) && !isReady(node))
+  let next = [...ranked, ...leaving, ...lagging].slice(0, votes)
   // Two voters tolerate no failure, so the second is promoted together with the third.
   if (next.length === 2 && staying.length === 1 && votes > 2) next = staying
   const added = operations(
@@ -169,8 +176,10 @@ export function changeTowards(conf: ConfState, { candidates, votesMax, followers
   )
   // One old voter must remain until the new ones can vote, to carry the committed entries over.
   if (staying.length === 0 || next.filter(isReady).length <= next.length / 2) return added
-  const demoted = conf.voters.filter((node) => members.includes(node) && !next.includes(node))
-  const gone = [...conf.voters, ...conf.learners].filter((node) => !members.includes(node) && !next.includes(node))
+  // A departing voter stays a learner for one step, in which its node turns to the other replicas.
+  const kept = [...members, ...departing.filter((node) => conf.voters.includes(node) || !members.every(isReady))]
+  const demoted = conf.voters.filter((node) => kept.includes(node) && !next.includes(node))
+  const gone = [...conf.voters, ...conf.learners].filter((node) => !kept.includes(node) && !next.includes(node))
   return [...added, ...operations('addLearner', demoted), ...operations('remove', gone)]
 }
 

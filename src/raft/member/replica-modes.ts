@@ -14,17 +14,15 @@ export interface ReplicaModes {
   readonly set: (group: GroupId, node: NodeId, mode: 'newest' | 'filling') => Promise<void>
 }
 
-export const ALL_FULL: ReplicaModes = Object.freeze({ areSupported: () => false, of: () => 'whole', set: async () => {} })
-
 export interface ModeTarget {
   /** Nodes that should be full replicas, including all voters. */
   readonly fullReplicas: readonly NodeId[]
-  /** Nodes that need only recent records. */
+  /** Nodes that need only recent records. Empty once the cluster places replicas. */
   readonly partialReplicas: readonly NodeId[]
   readonly modeOf: (node: NodeId) => ReplicaMode
   /** Whether a replica is reachable, caught up and full. */
   readonly isReady: (node: NodeId) => boolean
-  /** Whether a replica has been surplus for long enough to drop its older records. */
+  /** Whether a surplus replica is in sync, and so may drop its older records. */
   readonly isSpare: (node: NodeId) => boolean
 }
 

@@ -34,7 +34,7 @@ test('a fourth engine joins under load and takes its part of the messages; anoth
   })
   for (const publisher of publishers) publisher.stopping = true
   const isShared = (logs: readonly GroupSummary[]): boolean =>
-    logs.length >= TOPICS && logs.every(({ partial, voters }) => partial.length === 1 && voters.length === 3)
+    logs.length >= TOPICS && logs.every(({ learners, voters }) => learners.length === 0 && voters.length === 3)
   await until(async () => isShared(await logsOf(cluster)), { what: 'each log is whole on three of four nodes', timeoutMs: 180_000 })
   for (const { group, voters, partial } of await logsOf(cluster))
     assert.ok(!voters.some((node) => partial.includes(node)), `who votes in ${group} has all of it`)

@@ -76,7 +76,8 @@ test('a fourth node serves clients without a vote; when it is removed, it sends 
   const joiner = await cluster.spawnJoiner(4, 1)
   assert.match(await done(cluster.ctl('add', '4', cluster.addressOf(4))), /works as a learner/)
   await joiner.untilReady()
-  for (const { voters, learners } of (await picture(cluster)).groups) assert.deepEqual([voters, learners], [[1, 2, 3], [4]])
+  for (const { group, voters, learners } of (await picture(cluster)).groups)
+    assert.deepEqual([voters, learners], [[1, 2, 3], group === 1 ? [4] : []])
 
   const publisher = new Publisher('p1', { qos: 1, window: WINDOW })
   await publisher.connect(portOf(4))

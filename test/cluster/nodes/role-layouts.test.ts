@@ -65,7 +65,7 @@ test('a meta+broker node serves clients without voting in the logs, and may gain
   await assertStores(cluster.process(2).port, cluster.process(1).port, 'own/a')
   await untilLogVoters(cluster, [2])
   await eventually(async () => {
-    for (const { votesMax, partial } of await cluster.status(2)) if (votesMax > 0) assert.deepEqual(partial, [1])
+    for (const { votesMax } of await cluster.status(1)) assert.equal(votesMax, 0, 'node 1 has no replica of a log')
   })
 
   await (await restartAs('meta,broker')).untilReady()

@@ -88,6 +88,7 @@ export class FakeCluster implements ClusterAccess {
         this.#answer(node, () =>
           this.groups.filter(({ group }) => group < 0x1000 || !this.withoutLogs.has(node)).map((group) => this.#statusOf(node, group)),
         ),
+      assignments: () => this.#answer(node, () => []),
       members: () => this.#answer(node, () => this.#members(node)),
       changeMembers: (group, change, nodes) => this.#led(node, group, (of) => this.#change(of, change, nodes)),
       admitBroker: () => Promise.reject(new Error('no test lets a broker in')),

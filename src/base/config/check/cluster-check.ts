@@ -16,6 +16,7 @@ export const checkCluster = (config: Config, isSet: (path: string) => boolean): 
   ...checkCertificates(config.cluster),
   ...checkProtection(config),
   ...checkTiming(config.meta),
+  ...checkMetaReplicas(config.meta),
 ]
 
 /** Whether this is an engine outside the metadata quorum that leaves its id to the cluster. `join = false` makes it a founder. */
@@ -58,6 +59,11 @@ function checkProtection({ nodeIp, metaAddrs, cluster }: Config): readonly Confl
   const expected = `a secret, here or in secret_file, or tls_cert, tls_key and tls_ca: other machines can reach node_ip, which is "${nodeIp}"`
   return [{ path: 'cluster.secret', expected }]
 }
+
+const checkMetaReplicas = ({ replicas }: Config['meta']): readonly Conflict[] =>
+  replicas === 1 || replicas === 2
+    ? [{ path: 'meta.replicas', expected: 'at least 3, or 0 for all voters: fewer tolerate no failure' }]
+    : []
 
 function checkTiming({ heartbeatInterval, electionTimeout }: Config['meta']): readonly Conflict[] {
   const electionMin = HEARTBEATS_IN_ELECTION_TIMEOUT * heartbeatInterval

@@ -13,6 +13,8 @@ export interface Founders {
 export interface ReplicaStart extends Founders {
   /** The node may have held and deleted an earlier replica, so it must not vote or campaign before it has this log index. */
   readonly votesFrom?: number
+  /** The term in which the empty replica begins, so that it rejects deposed leaders that still count on the earlier one. */
+  readonly term?: number
 }
 
 /**

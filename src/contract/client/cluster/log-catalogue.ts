@@ -21,6 +21,14 @@ export interface LogReplication {
   readonly learners: readonly number[]
 }
 
+/** What the founders of a new log are chosen from. */
+export interface NewLog {
+  readonly replicas: number
+  /** The node that should lead first, if it is a usable engine. */
+  readonly leader: number | undefined
+  readonly isReachable: (node: number) => boolean
+}
+
 /** A request to create a log, whose id will be at least `firstId`. */
 export interface LogEntry extends Omit<CataloguedLog, 'id'> {
   readonly firstId: LogId
@@ -52,7 +60,7 @@ export interface LogDirectory {
   addLog(log: LogEntry): Promise<void>
   /** Like `MetaClient.removeLog`, but resolves after the local listener was notified. */
   removeLog(log: CataloguedLog): Promise<void>
-  /** Resolves with the current catalogue and reports later changes. Call once. */
+  /** Resolves with the current catalogue and reports later changes, to earlier listeners first. */
   watch(listener: CatalogueListener): Promise<LogCatalogue>
   /** Resolves once the listener has seen everything committed before the call. Rejects while the metadata has no leader. */
   upToDate(): Promise<void>

@@ -37,6 +37,10 @@ export interface GroupStatus { readonly group: number; readonly role: string; re
 export const GroupStatus = file.define<GroupStatus>('GroupStatus', { group: {"id":1,"type":"uint64"}, role: {"id":2,"type":"string"}, term: {"id":3,"type":"uint64"}, leader: {"id":4,"type":"uint64"}, commit: {"id":5,"type":"uint64"}, applied: {"id":6,"type":"uint64"}, voters: {"id":7,"type":"uint64","rule":"repeated","options":{"packed":false}}, learners: {"id":8,"type":"uint64","rule":"repeated","options":{"packed":false}}, votesMax: {"id":9,"type":"uint64"}, partial: {"id":10,"type":"uint64","rule":"repeated","options":{"packed":false}} })
 export interface StatusReply { readonly groups: readonly GroupStatus[] }
 export const StatusReply = file.define<StatusReply>('StatusReply', { groups: {"id":1,"type":"GroupStatus","rule":"repeated"} })
+export interface GroupAssignment { readonly group: number; readonly replicas: number; readonly voters: readonly number[]; readonly learners: readonly number[]; readonly leaving: readonly number[] }
+export const GroupAssignment = file.define<GroupAssignment>('GroupAssignment', { group: {"id":1,"type":"uint64"}, replicas: {"id":2,"type":"uint64"}, voters: {"id":3,"type":"uint64","rule":"repeated","options":{"packed":false}}, learners: {"id":4,"type":"uint64","rule":"repeated","options":{"packed":false}}, leaving: {"id":5,"type":"uint64","rule":"repeated","options":{"packed":false}} })
+export interface AssignmentsReply { readonly groups: readonly GroupAssignment[] }
+export const AssignmentsReply = file.define<AssignmentsReply>('AssignmentsReply', { groups: {"id":1,"type":"GroupAssignment","rule":"repeated"} })
 export interface ChangeMembersRequest { readonly group: number; readonly kind: number; readonly nodes: readonly number[] }
 export const ChangeMembersRequest = file.define<ChangeMembersRequest>('ChangeMembersRequest', { group: {"id":1,"type":"uint64"}, kind: {"id":2,"type":"uint32"}, nodes: {"id":3,"type":"uint64","rule":"repeated","options":{"packed":false}} })
 export interface TransferLeadershipRequest { readonly group: number; readonly to: number }

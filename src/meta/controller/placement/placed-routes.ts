@@ -1,87 +1,63 @@
 // SPDX-License-Identifier: Apache-2.0
-// Implements GroupRoutes from the local replica of the root metadata group.
+// Implements GroupRoutes on the placement table.
 import { must } from '#base/assert'
-import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { isBrokerNode } from '#base/node-kind'
-import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Founders, GroupRoutes, ReplicaStart } from '#contract/client/cluster/group-routes'
-import { PLACEMENT_SINCE } from '../../program-version.ts'
-
-/** Whether broker-only nodes are clients of the logs. */
-const PLACES_LOGS: boolean = true
-
-const ROUND_MS = 100
-
-/** Whether broker-only nodes are clients of the data and offset groups. */
-const PLACES_META_GROUPS: boolean = false
-
-export interface PlacedRoutesOptions {
-  readonly self: NodeId
-  readonly isLog: (group: number) => boolean
-  /** The initial membership of a group that is created with the cluster. */
-  readonly foundersOf: (group: number) => Founders
-}
-
-export interface RouteSource {
-  load(): Promise<void>
-  clusterVersion(): Promise<number>
-  hostsOf(group: number): readonly NodeId[]
-  /** Changes whenever the hosts may have. */
-  fingerprint(): string
-}
+import type { NodeProfiles } from '../node-profiles.ts'
+import { hostsIn } from './assignment.ts'
+import { rotationOf } from './before-placement.ts'
+import type { PlacementTable } from './placement-table.ts'
 
 export class PlacedRoutes implements GroupRoutes {
-  readonly #options: PlacedRoutesOptions
+  readonly #self: NodeId
+  readonly #foundersOf: (group: number) => Founders
   readonly #listeners: ((group: number | undefined) => void)[] = []
-  #source: RouteSource | undefined
-  #isPlaced = false
+  /** Undefined until loaded. */
+  #source: { readonly table: PlacementTable; readonly nodes: NodeProfiles } | undefined
 
-  constructor(options: PlacedRoutesOptions) {
-    this.#options = options
+  /** `foundersOf` gives the initial membership of a group that is created with the cluster. */
+  constructor(self: NodeId, foundersOf: (group: number) => Founders) {
+    this.#self = self
+    this.#foundersOf = foundersOf
   }
 
-  /** Returns the component that loads the routes and keeps them current. */
-  follow(clock: Clock, source: RouteSource): Component {
-    let known = ''
-    const refresh = async (): Promise<void> => {
-      this.#isPlaced ||= (await source.clusterVersion()) >= PLACEMENT_SINCE
-      const current = `${this.#isPlaced} ${source.fingerprint()}`
-      if (current === known) return
-      known = current
-      this.#source = source
-      for (const listener of this.#listeners) listener(undefined)
-    }
-    const rounds = new PeriodicTask(clock, ROUND_MS, refresh)
+  /** Returns the component that loads the routes. The tables come from the meta service, which itself needs the routes. */
+  follow(table: PlacementTable, nodes: NodeProfiles): Component {
     const start = async (): Promise<void> => {
-      await source.load()
-      await refresh()
-      rounds.start()
+      await nodes.load(() => this.#notify(undefined))
+      await table.load((group) => this.#notify(group))
+      this.#source = { table, nodes }
+      this.#notify(undefined)
     }
-    return { name: 'routes', start, stop: async () => rounds.stop() }
+    return { name: 'routes', start, stop: async () => {} }
   }
 
   get isPlaced(): boolean {
-    return this.#isPlaced
-  }
-
-  /** Whether broker-only nodes replicate the group. */
-  includesBrokers(group: number): boolean {
-    return !(this.#isPlaced && (this.#options.isLog(group) ? PLACES_LOGS : PLACES_META_GROUPS))
+    return this.#source?.table.state !== undefined
   }
 
   hostsOf(group: number): readonly NodeId[] {
-    return this.#source?.hostsOf(group) ?? []
+    const known = this.#source?.table.groups.get(group)
+    if (this.#source === undefined || known === undefined) return []
+    const assignment = this.#source.table.assignmentOf(group)
+    return assignment === undefined ? rotationOf(known, this.#source.nodes) : hostsIn(assignment)
   }
 
-  replicaOf(group: number, founders?: Founders): ReplicaStart | undefined {
-    must(this.#source, 'the routes are loaded before replicas are opened')
-    const { self, foundersOf } = this.#options
-    return isBrokerNode(self) && !this.includesBrokers(group) ? undefined : (founders ?? foundersOf(group))
+  replicaOf(group: number, founders = this.#foundersOf(group)): ReplicaStart | undefined {
+    const assignment = must(this.#source, 'the routes are loaded before replicas are opened').table.assignmentOf(group)
+    if (assignment === undefined) return this.isPlaced && isBrokerNode(this.#self) ? undefined : founders
+    if (!hostsIn(assignment).includes(this.#self)) return undefined
+    const joined = assignment.joined.find(({ node }) => node === this.#self)
+    return joined === undefined ? founders : { voters: [], learners: [], votesFrom: joined.index, term: joined.term }
   }
 
   watch(changed: (group: number | undefined) => void): void {
     this.#listeners.push(changed)
+  }
+
+  #notify(group: number | undefined): void {
+    if (this.#source !== undefined) for (const listener of this.#listeners) listener(group)
   }
 }

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes names to the key-value tables of the offset groups.
-import { must } from '#base/assert'
+
 import { crc32c } from '#base/binary/crc32c'
 import type { Clock } from '#base/port/clock'
+import { RoutingTable } from '#base/routing-table'
 import type { KvShards } from '#contract/client/kv-client'
 import { KV_SHARDS_SINCE } from '../../program-version.ts'
 import type { GroupClient } from '../group-client.ts'
@@ -10,11 +11,11 @@ import type { VersionGate } from '../member/version-gate.ts'
 import { GroupKv } from './group-kv.ts'
 
 export function createKvShards(offsetGroups: readonly GroupClient[], gate: VersionGate, clock: Clock): KvShards {
-  const shards = offsetGroups.map((group) => new GroupKv(group, clock))
+  const shards = RoutingTable.uniform(offsetGroups.map((group) => new GroupKv(group, clock)))
   return {
     get isEnabled() {
       return gate.clusterVersion >= KV_SHARDS_SINCE
     },
-    of: (name) => must(shards[crc32c(Buffer.from(name)) % shards.length], 'there is an offset group'),
+    of: (name) => shards.route(crc32c(Buffer.from(name))),
   }
 }

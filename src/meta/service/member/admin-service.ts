@@ -5,6 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcService, UnaryHandler } from '#contract/client/cluster/rpc'
 import type {
+  GroupAssignment,
   MemberChange,
   MembershipStatus,
   MetaAdminClient,
@@ -13,6 +14,7 @@ import type {
   NodeHealth,
 } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
+import { PLACEMENT_SINCE } from '../../program-version.ts'
 import * as wire from '../../wire/admin-wire.ts'
 
 /** The administrative operations of a Raft group. */
@@ -43,9 +45,10 @@ const NO_LOGS: AdministeredLogs = {
 
 export type AdministeredMembers = Pick<MetaAdminClient, 'members' | 'setAddress' | 'removeAddress'>
 
-export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain'>
+export type AdministeredNodes = Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments'>
 
 const NO_NODES: AdministeredNodes = {
+  assignments: async () => [],
   admitBroker: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot admit brokers; try another node')),
   drain: () => Promise.reject(new PlatformError(ERROR_CODES.notReady, 'this node cannot drain nodes; try another node')),
 }
@@ -79,8 +82,15 @@ export class AdminService implements MetaAdminClient {
     return [...this.#groups(), ...this.#logs.groups()].map((group) => ({ group: group.id, ...group.status() }))
   }
 
+  assignments(): Promise<readonly GroupAssignment[]> {
+    return this.#nodes.assignments()
+  }
+
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
-    await this.#groupOf(group).changeMembers(change, nodes)
+    const changed = this.#groupOf(group)
+    if (!(await this.#operatorManaged()).some(({ id }) => id === group))
+      throw new PlatformError(ERROR_CODES.conflict, `the cluster places group ${group} itself: use the robustmq ctl of the nodes' release`)
+    await changed.changeMembers(change, nodes)
   }
 
   async transferLeadership(group: number, to: NodeId): Promise<void> {
@@ -97,7 +107,7 @@ export class AdminService implements MetaAdminClient {
   }
 
   async standing(node: NodeId): Promise<MembershipStatus> {
-    for (const group of this.#groups()) if ((await group.currentMembers()).includes(node)) return 'member'
+    for (const group of await this.#operatorManaged()) if ((await group.currentMembers()).includes(node)) return 'member'
     const { members } = await this.members()
     return members.some((member) => member.node === node && member.programVersion > 0) ? 'removed' : 'stranger'
   }
@@ -127,6 +137,7 @@ export class AdminService implements MetaAdminClient {
     return {
       unary: new Map<string, UnaryHandler>([
         [wire.ADMIN_METHOD.status, async () => proto.StatusReply.encode({ groups: await this.status() })],
+        [wire.ADMIN_METHOD.assignments, async () => proto.AssignmentsReply.encode({ groups: await this.assignments() })],
         [
           wire.ADMIN_METHOD.changeMembers,
           async (message) => {
@@ -187,6 +198,12 @@ export class AdminService implements MetaAdminClient {
       ]),
       serverStream: new Map(),
     }
+  }
+
+  /** The root group, and before placement the other metadata groups. */
+  async #operatorManaged(): Promise<readonly AdministeredGroup[]> {
+    const { clusterVersion } = await this.#members.members()
+    return clusterVersion >= PLACEMENT_SINCE ? this.#groups().slice(0, 1) : this.#groups()
   }
 
   #groupOf(id: number): AdministeredGroup {

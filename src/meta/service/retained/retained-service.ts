@@ -4,6 +4,7 @@ import { assert, must } from '#base/assert'
 import { CoalescedCall } from '#base/async/coalesced-call'
 import type { LoopShare } from '#base/async/loop-share'
 import { crc32c } from '#base/binary/crc32c'
+import { RoutingTable } from '#base/routing-table'
 import { hasWildcard } from '#base/topic-filter'
 import type { RetainedPage, RetainedReader, RetainedValue, RetainedWrite } from '#contract/client/meta-client'
 import { checkName, compareSuffix, expiryEntryOf, keyAfter, placementBytes, TENANT_DEFAULT, topicOfKey } from '../../codec/key.ts'
@@ -47,12 +48,14 @@ interface Query {
 
 export class RetainedService {
   readonly #groups: readonly GroupClient[]
+  readonly #ordinals: RoutingTable<number>
   /** Read barriers are shared: every SUBSCRIBE needs one, and a follower limits its pending ReadIndex requests. */
   readonly #barriers: readonly CoalescedCall<void>[]
   readonly #lookups: readonly RetainedLookups[]
 
   constructor(groups: readonly GroupClient[], share: LoopShare) {
     this.#groups = groups
+    this.#ordinals = RoutingTable.uniform([...groups.keys()])
     this.#barriers = groups.map((group) => new CoalescedCall(() => group.barrier()))
     this.#lookups = groups.map(({ kv, keys }) => new RetainedLookups(kv, keys, share))
   }
@@ -144,7 +147,7 @@ export class RetainedService {
   }
 
   #ordinalOf(topic: string): number {
-    return crc32c(placementBytes(TENANT_DEFAULT, topic)) % this.#groups.length
+    return this.#ordinals.route(crc32c(placementBytes(TENANT_DEFAULT, topic)))
   }
 }
 

@@ -113,6 +113,11 @@ export class Candidacy {
     return this.#options.log.commit < this.#options.rejoinIndex
   }
 
+  /** Whether an acknowledgement of this index may come from an earlier replica on this node, which left the group. */
+  isOfPredecessor(acknowledged: LogIndex): boolean {
+    return acknowledged <= this.#options.rejoinIndex
+  }
+
   /** Starts a pre-vote, so that a replica that cannot win does not disrupt the group. */
   #preCampaign(): void {
     const { node, log, election, membership, outbox } = this.#options

@@ -28,6 +28,7 @@ import { type BrokerProgram, composeBrokerNode, portOf } from './broker-program.
 import { DatalessBrokers } from './dataless-brokers.ts'
 import { HoldingChecker } from './holding-checker.ts'
 import { Moves } from './moves.ts'
+import { PlacementChecker } from './placement-checker.ts'
 import { rolesOf } from './role-layout.ts'
 
 export type BrokerNode = ClusterNode<BrokerProgram>
@@ -57,6 +58,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   readonly #brokers: DatalessBrokers
   /** Undefined where every node has every log. */
   readonly holdings: HoldingChecker | undefined
+  readonly placement: PlacementChecker | undefined
   readonly #statuses: GroupStatuses
   readonly #frozen = new Set<NodeId>()
   /** Nodes that were told to leave: they end when they find that out. */
@@ -93,6 +95,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
       })
     const scales = configuration.scaling !== undefined
     this.holdings = configuration.moves || scales ? new HoldingChecker(world, () => this.#nodes) : undefined
+    this.placement = this.holdings && new PlacementChecker(world, () => this.#nodes)
     new Supervisor(
       world,
       this.#random,

@@ -137,7 +137,7 @@ export function drawScalingConfiguration(random: SimRandom): BrokerConfiguration
     faults: scaling.reachesLimit ? faults : { ...faults, fullDisk: FULL_DISK_MS },
     workload: { ...drawn.workload, durationMs: SCALING_MS, actionMs },
     settings: withSettings(drawn.settings, [
-      // Each log leaves out one of four engines, and the next log another one: so the new engine is to vote in some.
+      // With two stripes, the fourth engine's share is one replica.
       'engine.stripes=2',
       'engine.default_replicas=3',
       'engine.retention.check_interval=1s',
@@ -205,6 +205,7 @@ function drawRpc(random: SimRandom, faults: FaultPeriods): RpcConditions {
 const drawMoving = (random: SimRandom): readonly string[] => [
   `engine.default_model=${random.pick(['shared', 'shared', 'independent'])}`,
   `engine.default_replicas=${random.pick([3, 3, 3, 1])}`,
+  `meta.replicas=${random.pick([0, 3, 3])}`,
   'engine.retention.check_interval=1s',
 ]
 

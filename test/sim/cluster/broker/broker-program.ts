@@ -25,8 +25,6 @@ export interface BrokerProgram extends Program {
   readonly host: RaftHost
 }
 
-/** Replicas that are not needed let go of what they have after this time. */
-const SPARE_AFTER_MS = 1_000
 /** Larger than any run fills. */
 const DISK_BYTES = 1024 ** 4
 const FIRST_PORT = 10_000
@@ -41,9 +39,7 @@ export const sharedGroupsOf = (program: BrokerProgram): readonly GroupStatus[] =
 
 export function composeBrokerNode(life: Life, ports: Ports, configuration: BrokerConfiguration, world: MeetingWorld): BrokerProgram {
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
-  const parts = clusterParts(life, configuration.host, world)
-  const moves = configuration.moves || configuration.scaling !== undefined
-  const cluster = moves ? { ...parts, bounds: { ...parts.bounds, spareAfterMs: SPARE_AFTER_MS } } : parts
+  const cluster = clusterParts(life, configuration.host, world)
   const { archiving, voters } = configuration
   const config = configOf(life.node, configuration)
   const view = { unready: () => [], warnings: () => [], metrics }

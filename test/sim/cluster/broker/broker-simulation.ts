@@ -127,6 +127,8 @@ export class BrokerSimulation {
     const reader = world.random.stream('reader')
     const anyPort = (): number => portOf(reader.pick(this.#cluster.servers()).id)
     await end.checkKept(anyPort(), anyPort())
+    const moves = (): readonly string[] => this.#cluster.placement?.unfinishedMoves() ?? []
+    await this.#until('all moves are finished', () => moves().length === 0, moves)
     const replicas = this.#cluster
       .nodes()
       .flatMap(({ id, program }) => (program?.hasLogs !== true ? [] : [{ node: id, engine: program.engine }]))
@@ -140,7 +142,12 @@ export class BrokerSimulation {
       deliveries: this.#oracle.deliveries,
       stored,
       faults: injected.counts(),
-      probes: new Map([...this.#probe.counts(), ...(this.#cluster.holdings?.counts ?? []), ...(operator?.counts ?? [])]),
+      probes: new Map([
+        ...this.#probe.counts(),
+        ...(this.#cluster.holdings?.counts ?? []),
+        ...(this.#cluster.placement?.counts ?? []),
+        ...(operator?.counts ?? []),
+      ]),
     }
   }
 

@@ -71,3 +71,13 @@ test('the node that is to lead gets its vote while a leader that is to go still 
   const change = changeTowards(from, { votesMax: 3, candidates: [4, 1, 2, 3], followers: [1, 2, 3, 4], leader: 3, isReady: () => true })
   assert.deepEqual(changedConf(changedConf(from, change) as ConfState, []), conf([1, 3, 4], [2]))
 })
+
+test('a departing replica keeps its vote until it is replaced, and its data until all others are ready', () => {
+  const target = { votesMax: 3, candidates: [1, 2, 4], followers: [1, 2, 4], departing: [3], leader: 1 }
+  const step = (from: ConfState, ready: readonly number[]): readonly string[] =>
+    changeTowards(from, { ...target, isReady: (node) => ready.includes(node) }).map(({ kind, node }) => `${kind} ${node}`)
+  assert.deepEqual(step(conf([1, 2, 3], [4]), [1, 2]), [])
+  assert.deepEqual(step(conf([1, 2, 3], [4]), [1, 2, 4]), ['addVoter 4', 'addLearner 3'])
+  assert.deepEqual(step(conf([1, 2, 4], [3]), [1, 3, 4]), [])
+  assert.deepEqual(step(conf([1, 2, 4], [3]), [1, 2, 4]), ['remove 3'])
+})

@@ -59,7 +59,10 @@ const startNode = (
       client: {} as RpcClient,
       others: () => [],
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
-      logHosts: () => ({ voters: [1, 2, 3], learners: [4] }),
+      placeLog: ({ replicas, leader = 2 }) => {
+        const nodes = [...new Set([leader, 1, 2, 3, 4])]
+        return { replicas, voters: nodes.slice(0, replicas), learners: nodes.slice(replicas) }
+      },
       routes: { isPlaced: false, hostsOf: () => [], replicaOf: () => ({ voters: [1], learners: [] }), watch: () => undefined },
       directory,
       replicas,
@@ -187,7 +190,7 @@ test('topics with another number of replicas share stripes of their own, which e
   await come(node)
   await node.group(FIRST).commit()
   assert.deepEqual([old.outcome?.kind, answer.outcome], ['appended', { kind: 'appended', basePosition: 0 }])
-  assert.deepEqual(directory.logs[0]?.replication, { replicas: 1, voters: [1], learners: [2, 3, 4] })
+  assert.deepEqual(directory.logs[0]?.replication, { replicas: 1, voters: [2], learners: [1, 3, 4] })
   assert.deepEqual(node.engine.describe(FIRST), { id: FIRST, storage: 'segment', model: 'shared', replicas: 1, index: 0 })
   const reports = node.engine.storage().filter(({ type }) => type === 'segment')
   assert.deepEqual(

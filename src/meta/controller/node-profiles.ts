@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides which nodes replicate and lead each log. Every node reports its roles and whether its disk is full. A node can be drained by
+// What placement needs to know about the members. Every node reports its roles and whether its disk is full. A node can be drained by
 // an operator, and is drained automatically during a long outage.
 
 import { PeriodicTask } from '#base/async/periodic-task'
@@ -9,12 +9,11 @@ import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
-import { type ConfState, type GroupMembers, type GroupPlacement, type LeaderPolicy, roundRobin } from '#raft'
+import type { ConfState } from '#raft'
 import type { NodeIncarnations } from './broker-nodes.ts'
+import { COPIES_MIN, type Host } from './placement/balancer.ts'
 
 const ROUND_MS = 1_000
-/** The minimum number of full replicas per log, regardless of the number of voters. */
-const FULL_REPLICAS_MIN = 3
 
 export interface NodeProfile {
   readonly roles: readonly string[]
@@ -22,6 +21,10 @@ export interface NodeProfile {
   readonly isFull?: boolean
   /** The node keeps a full replica of every log. */
   readonly keepsAll?: boolean
+  /** The host part of the node's address. */
+  readonly machine?: string
+  /** The node's `meta.replicas`, if it sets a limit. */
+  readonly metaReplicas?: number
 }
 
 /** Why a node is drained. 'operator' lasts until the operator undoes it; 'away' lasts until the node is online again. */
@@ -40,11 +43,13 @@ export interface MemberRoles {
   readonly unreported: readonly NodeId[]
 }
 
-export interface ReplicaPlannerDeps {
+export interface NodeProfilesDeps {
   readonly self: NodeId
   readonly roles: readonly string[]
   readonly isFull: () => boolean
   readonly keepsAll: boolean
+  readonly machine: string
+  readonly metaReplicas: number
   /** The membership of the root metadata group. */
   readonly conf: () => ConfState
   /** Whether this node is the metadata leader, which drains offline nodes. */
@@ -53,19 +58,18 @@ export interface ReplicaPlannerDeps {
   readonly replaceAfterMs: () => number
 }
 
-export class ReplicaPlanner implements Component, LeaderPolicy {
+export class NodeProfiles implements Component {
   readonly name = 'duties'
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
-  readonly #view: ReplicaPlannerDeps
+  readonly #view: NodeProfilesDeps
   readonly #incarnations: NodeIncarnations
   readonly #profiles: ClusterTable<NodeProfile>
   readonly #drained: ClusterTable<DrainRecord>
-  /** When this node first saw each member fenced. */
+  /** When this node first saw each member fenced. Only the root leader keeps track. */
   #deadSinceMs: ReadonlyMap<NodeId, number> = new Map()
-  #isLoaded = false
   readonly #rounds: PeriodicTask
 
-  constructor(ports: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, incarnations: NodeIncarnations, view: ReplicaPlannerDeps) {
+  constructor(ports: Pick<Ports, 'clock' | 'logger'>, tables: ClusterTables, incarnations: NodeIncarnations, view: NodeProfilesDeps) {
     this.#ports = { ...ports, logger: ports.logger.scope('controller') }
     this.#view = view
     this.#incarnations = incarnations
@@ -74,14 +78,13 @@ export class ReplicaPlanner implements Component, LeaderPolicy {
     this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
   }
 
-  async load(): Promise<void> {
-    await this.#profiles.watch(() => undefined)
+  /** Must resolve before `start`. Reports later changes of the members' profiles. */
+  async load(changed: () => void): Promise<void> {
+    await this.#profiles.watch(changed)
     await this.#drained.watch(() => undefined)
-    this.#isLoaded = true
   }
 
   async start(): Promise<void> {
-    if (!this.#isLoaded) await this.load()
     await this.#round()
     this.#rounds.start()
   }
@@ -101,12 +104,8 @@ export class ReplicaPlanner implements Component, LeaderPolicy {
     const { voters, learners } = this.#view.conf()
     const members = [...voters, ...learners].filter((node) => !isBrokerNode(node))
     const engines = members.filter((node) => this.#has(node, 'engine')).length
-    if (engines === 0 || engines >= Math.min(FULL_REPLICAS_MIN, members.length)) return undefined
-    return `the logs are under-replicated, with ${engines} of ${FULL_REPLICAS_MIN} engines: add nodes with the role "engine"`
-  }
-
-  get drained(): ReadonlyMap<NodeId, DrainRecord> {
-    return new Map([...this.#drained.entries].map(([name, draining]) => [Number(name), draining]))
+    if (engines === 0 || engines >= Math.min(COPIES_MIN, members.length)) return undefined
+    return `the logs are under-replicated, with ${engines} of ${COPIES_MIN} engines: add nodes with the role "engine"`
   }
 
   /** Resolves on commit. Votes and leadership then move to other nodes where possible. */
@@ -144,57 +143,38 @@ export class ReplicaPlanner implements Component, LeaderPolicy {
     }
   }
 
-  /** The nodes that may vote in a new log, and the others that follow it. There are no voters until a quorum of the metadata has reported its roles. */
-  logHosts(): GroupMembers {
-    const { voters, learners } = this.#view.conf()
-    const { eligible, unreported } = this.memberRoles()
-    return {
-      voters: unreported.length < voters.length / 2 ? eligible : [],
-      learners: [...voters, ...learners].filter((node) => !eligible.includes(node) && hasLogs(this.rolesOf(node))),
-    }
+  members(): readonly NodeId[] {
+    const { voters, learners, learnersNext } = this.#view.conf()
+    return [...voters, ...learners, ...learnersNext].sort((a, b) => a - b)
   }
 
-  orderOf({ id, conf }: { readonly id: number; readonly conf: ConfState }): readonly NodeId[] {
-    return [...(this.#placement(id)?.candidates ?? []), ...roundRobin(conf.voters, id)]
+  /** False while the root's membership is unknown or changing. */
+  get isMembershipStable(): boolean {
+    const { voters, outgoing } = this.#view.conf()
+    return voters.length > 0 && outgoing.length === 0
   }
 
-  /** The target placement of a log group. Undefined while the metadata membership is unknown or changing. */
-  placesOf(group: number, votesMax: number): GroupPlacement | undefined {
-    const placement = this.#placement(group)
-    if (placement === undefined) return undefined
-    const { candidates, followers, engines } = placement
-    const staying = candidates.filter((node) => !this.#isDrained(node))
-    // Future voters become full replicas immediately.
-    const fullReplicasMin = Math.max(votesMax, FULL_REPLICAS_MIN)
-    const wanted = new Set([...candidates.slice(0, fullReplicasMin), ...engines.slice(0, fullReplicasMin)])
-    const fullReplicas = engines.filter((node) => wanted.has(node) || this.#profiles.entries.get(String(node))?.keepsAll === true)
-    const partialReplicas = followers.filter((node) => !isBrokerNode(node) && !fullReplicas.includes(node))
-    const alwaysPartial = partialReplicas.filter((node) => !engines.includes(node))
-    return {
-      candidates: staying.length < votesMax ? candidates : staying,
-      followers,
-      votesMax,
-      fullReplicas,
-      partialReplicas,
-      alwaysPartial,
-    }
+  /** The nodes that can store logs, or data and offset groups. */
+  hostsFor(kind: 'log' | 'meta'): readonly Host[] {
+    const { voters } = this.#view.conf()
+    const able = this.members().filter((node) => (kind === 'log' ? this.#has(node, 'engine') : voters.includes(node)))
+    return able.map((id) => {
+      const { machine = `node ${id}`, isFull = false, keepsAll = false } = this.#profiles.entries.get(String(id)) ?? {}
+      const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown: this.#deadSinceMs.has(id) }
+      return { id, machine, isFull, keepsAll: keepsAll && kind === 'log', ...state }
+    })
   }
 
-  #placement(group: number): (Pick<GroupPlacement, 'candidates' | 'followers'> & { readonly engines: readonly NodeId[] }) | undefined {
-    const { voters, learners, outgoing } = this.#view.conf()
-    // Before the roles are loaded, every member would count as an engine.
-    if (!this.#isLoaded || voters.length === 0 || outgoing.length > 0) return undefined
-    const members = [...voters, ...learners]
-    const engines = members.filter((node) => this.#has(node, 'engine'))
-    const inOrder = (nodes: readonly NodeId[]): readonly NodeId[] => {
-      const rotated = roundRobin(nodes, group)
-      return [...rotated.filter((node) => !this.#isDrained(node)), ...rotated.filter((node) => this.#isDrained(node))]
-    }
-    return {
-      engines: inOrder(engines),
-      candidates: inOrder(engines.filter((node) => this.#mayVote(node, voters))),
-      followers: members.filter((node) => hasLogs(this.rolesOf(node))),
-    }
+  /** The engines that have reported their roles. Empty until a quorum of the metadata has. */
+  hostsOfNewLogs(): readonly Host[] {
+    const { engines, unreported } = this.memberRoles()
+    return unreported.length < this.#view.conf().voters.length / 2 ? this.hostsFor('log').filter(({ id }) => engines.includes(id)) : []
+  }
+
+  /** The number of voters of a data or offset group. If the root's voters are configured differently, the highest applies. */
+  metaReplicas(): number {
+    const { voters } = this.#view.conf()
+    return Math.max(COPIES_MIN, ...voters.map((node) => this.#profiles.entries.get(String(node))?.metaReplicas ?? voters.length))
   }
 
   /** An engine that also has the meta role votes in logs only after it was promoted in the metadata. */
@@ -227,9 +207,15 @@ export class ReplicaPlanner implements Component, LeaderPolicy {
   }
 
   async #reportProfile(): Promise<void> {
-    const { self, roles, isFull, keepsAll } = this.#view
+    const { self, roles, isFull, keepsAll, machine, metaReplicas } = this.#view
     if (isBrokerNode(self)) return
-    const own = { roles, ...(isFull() && { isFull: true }), ...(keepsAll && { keepsAll }) }
+    const own = {
+      roles,
+      ...(isFull() && { isFull: true }),
+      ...(keepsAll && { keepsAll }),
+      machine,
+      ...(metaReplicas > 0 && { metaReplicas }),
+    }
     const reported = this.#profiles.entries.get(String(self))
     if (reported === undefined || JSON.stringify(reported) !== JSON.stringify(own)) await this.#profiles.put(String(self), own)
   }
@@ -260,9 +246,15 @@ export class ReplicaPlanner implements Component, LeaderPolicy {
 const ALL_ROLES: readonly string[] = ['meta', 'broker', 'engine']
 
 function readProfile(value: unknown): NodeProfile | undefined {
-  const { roles, isFull, keepsAll } = (value ?? {}) as Partial<Record<keyof NodeProfile, unknown>>
+  const { roles, isFull, keepsAll, machine, metaReplicas } = (value ?? {}) as Partial<Record<keyof NodeProfile, unknown>>
   if (!Array.isArray(roles) || !roles.every((role) => typeof role === 'string')) return undefined
-  return { roles, ...(isFull === true && { isFull }), ...(keepsAll === true && { keepsAll }) }
+  return {
+    roles,
+    ...(isFull === true && { isFull }),
+    ...(keepsAll === true && { keepsAll }),
+    ...(typeof machine === 'string' && { machine }),
+    ...(typeof metaReplicas === 'number' && { metaReplicas }),
+  }
 }
 
 function readDrainRecord(value: unknown): DrainRecord | undefined {

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// Predicates on the groups whose membership the cluster manages: the logs and, with placement, the data and offset groups. Commands
+// change the other groups and wait for these, so that a completed change also covers messages and sessions.
+import { isBrokerNode } from '#base/node-kind'
+import type { NodeId } from '#base/port/peer-transport'
+import { type ClusterStatus, canHost, type GroupSummary, isMember, isPlaced, lacksRole } from './cluster-inspector.ts'
+
+export const isLog = ({ votesMax }: Pick<GroupSummary, 'votesMax'>): boolean => votesMax > 0
+
+/** Only engines vote in logs. */
+const mayVote = (status: ClusterStatus, node: NodeId, log: GroupSummary): boolean =>
+  canHost(status, node, log) && !lacksRole(status, node, 'engine')
+
+export const isManaged = (group: GroupSummary, status: ClusterStatus): boolean =>
+  isLog(group) || (isPlaced(status) && group !== status.groups[0])
+
+/** The groups whose membership the operator changes directly. */
+export const operatorGroups = (status: ClusterStatus): readonly GroupSummary[] => status.groups.filter((group) => !isManaged(group, status))
+
+const managedGroups = (status: ClusterStatus): readonly GroupSummary[] => status.groups.filter((group) => isManaged(group, status))
+
+export const isRunning = (node: NodeId, { nodes }: ClusterStatus): boolean =>
+  nodes.some((other) => other.node === node && other.problem === undefined)
+
+/** Before placement, a node belongs in every group that it can host. */
+const belongsIn = (node: NodeId, group: GroupSummary, status: ClusterStatus): boolean =>
+  canHost(status, node, group) && (group.assigned === undefined || [...group.assigned.voters, ...group.assigned.learners].includes(node))
+
+/** Groups that have yet to add the node. A group without a quorum adds it later and is not waited for. */
+export const groupsWithout = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
+  managedGroups(status).filter((group) => !isMember(group, node) && belongsIn(node, group, status) && hasQuorum(group, status))
+
+/** Groups that have yet to remove the node. A group without a quorum is not waited for, unless the node votes there. */
+export const groupsStillWith = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
+  managedGroups(status).filter((group) => group.voters.includes(node) || (isMember(group, node) && hasQuorum(group, status)))
+
+/** The number of voters that a group's replication factor and the available nodes allow. */
+const votesDue = (group: GroupSummary, status: ClusterStatus): number =>
+  group.assigned?.voters.length ??
+  Math.min(group.votesMax, (status.groups[0]?.voters ?? []).filter((node) => mayVote(status, node, group)).length)
+
+export const underReplicatedGroups = (status: ClusterStatus): readonly GroupSummary[] =>
+  managedGroups(status).filter((group) => group.voters.length < votesDue(group, status) && hasQuorum(group, status))
+
+export const groupsWithVoteOf = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
+  managedGroups(status).filter(({ voters }) => voters.includes(node))
+
+/** Whether running nodes are going to take over a drained node's vote or replica. */
+export function isReplaceable(node: NodeId, group: GroupSummary, status: ClusterStatus): boolean {
+  const { assigned, voters, votesMax } = group
+  const runs = (other: NodeId): boolean => isRunning(other, status)
+  if (assigned === undefined) {
+    const others = status.nodes.filter(
+      ({ node: other }) => other !== node && !isBrokerNode(other) && runs(other) && mayVote(status, other, group),
+    )
+    return isLog(group) && voters.includes(node) && others.length >= votesMax
+  }
+  if (voters.includes(node))
+    return !assigned.voters.includes(node) && assigned.voters.every((other) => voters.includes(other) || runs(other))
+  const hosts = [...assigned.voters, ...assigned.learners]
+  return isMember(group, node) && !hosts.includes(node) && hosts.every(runs) && hasQuorum(group, status)
+}
+
+/** Whether a quorum of voters is reachable. A meta-only founder is listed as a voter of new stripes but does not count. */
+export function hasQuorum(log: GroupSummary, status: ClusterStatus): boolean {
+  const answering = log.voters.filter(
+    (voter) => status.nodes.find(({ node }) => node === voter)?.problem === undefined && canHost(status, voter, log),
+  )
+  return answering.length > log.voters.length / 2
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+// Connects the leaders on this node to the placement table: tells them the membership to reach, and records when a move is complete.
+//
+// Unlisting a node makes it delete its replica, so no leader may count on that node afterwards. The leader reads the row, confirms its
+// leadership, finds the node outside the committed configuration, and unlists it only if the row is unchanged. Any later leader reads
+// the table before its first change, and so cannot act on an older row (D-1002).
+import { ignoreFailure } from '#base/error'
+import type { NodeId } from '#base/port/peer-transport'
+import {
+  type ConfState,
+  type GroupPlacement,
+  type GroupStatus,
+  type LeaderPolicy,
+  type MembershipPolicy,
+  membersOf,
+  type RaftGroup,
+  type ReplicaModes,
+  roundRobin,
+} from '#raft'
+import type { NodeProfiles } from '../node-profiles.ts'
+import { type Assignment, reassigned, withoutHosts } from './assignment.ts'
+import { repair } from './balancer.ts'
+import { adopt, rotatedPlacement, rotationOf } from './before-placement.ts'
+import { type KnownGroup, type PlacementTable, ROWS_PER_COMMIT } from './placement-table.ts'
+
+/** All leaders and the planner write the same table, so commits can collide. */
+const COMMIT_ATTEMPTS = 4
+
+export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
+  readonly #table: PlacementTable
+  readonly #nodes: NodeProfiles
+  readonly #modes: ReplicaModes
+  readonly #votesMax: (log: number) => number
+
+  /** `votesMax` is the configured replica count of a log's group, which meta-only nodes do not know. */
+  constructor(table: PlacementTable, nodes: NodeProfiles, modes: ReplicaModes, votesMax: (log: number) => number) {
+    this.#table = table
+    this.#nodes = nodes
+    this.#modes = modes
+    this.#votesMax = votesMax
+  }
+
+  mayLead(node: NodeId): boolean {
+    return this.#nodes.mayLead(node)
+  }
+
+  orderOf({ id, conf }: GroupStatus): readonly NodeId[] {
+    const known = this.#table.groups.get(id)
+    const preferred = this.#table.assignmentOf(id)?.voters ?? (known === undefined ? [] : rotationOf(known, this.#nodes))
+    return [...preferred, ...roundRobin(conf.voters, id)]
+  }
+
+  /** Whether the node's replica is still joining its group or is leaving it. Such a replica may hear no leader although there is one. */
+  isMoving(node: NodeId, replica: RaftGroup | undefined): boolean {
+    const assignment = replica && this.#table.assignmentOf(replica.id)
+    if (replica === undefined || assignment === undefined) return false
+    const { voters, learners } = replica.status().conf
+    return !voters.includes(node) && !(learners.includes(node) && assignment.learners.includes(node))
+  }
+
+  refresh(): Promise<void> {
+    return this.#table.upToDate()
+  }
+
+  placementOf(group: number, conf: ConfState): GroupPlacement | undefined {
+    if (!this.#table.isLoaded || !this.#nodes.isMembershipStable) return undefined
+    if (this.#table.state === undefined) return this.#isLog(group) ? rotatedPlacement(group, this.#votesMax(group), this.#nodes) : undefined
+    const assignment = this.#table.assignmentOf(group)
+    if (assignment === undefined || this.#isMiscounted(assignment)) return undefined
+    const { voters, learners, leaving } = assignment
+    const isReached = conf.voters.length === voters.length && voters.every((node) => conf.voters.includes(node))
+    if (isReached && learners.length + conf.learners.length === 0) return undefined
+    const hosts = this.#nodes.hostsFor(this.#isLog(group) ? 'log' : 'meta')
+    const wanted = [...voters, ...learners]
+    return {
+      candidates: voters,
+      votesMax: voters.length,
+      followers: wanted,
+      fullReplicas: wanted,
+      departing: [...learners, ...leaving].filter((node) => hosts.some(({ id }) => id === node)),
+    }
+  }
+
+  async report(groups: readonly RaftGroup[]): Promise<void> {
+    if (this.#table.state === undefined) return
+    await this.#adoptStripes(groups)
+    const due = groups.flatMap((group) => {
+      const before = this.#table.assignmentOf(group.id)
+      return before !== undefined && (this.#isMiscounted(before) || removedFrom(group, before).length > 0) ? { group, before } : []
+    })
+    const updates = await Promise.all(
+      due
+        .slice(0, ROWS_PER_COMMIT)
+        .map(async ({ group, before }) => ({ before, after: await this.#update(group, before).catch(ignoreFailure) })),
+    )
+    for (let attempt = 0; attempt < COMMIT_ATTEMPTS; attempt++) {
+      const valid = updates.filter(({ before, after }) => after !== undefined && this.#table.isCurrent(before))
+      if (valid.length === 0 || (await this.#table.commit(valid.map(({ before, after }) => [before.id, after])))) return
+    }
+  }
+
+  async #adoptStripes(led: readonly RaftGroup[]): Promise<void> {
+    const table = this.#table
+    const stripes = led.map(({ id }) => table.groups.get(id)).filter((group): group is KnownGroup => group?.isInitialStripe === true)
+    const unassigned = (): readonly KnownGroup[] => stripes.filter(({ id }) => table.assignmentOf(id) === undefined)
+    if (unassigned().length > 0) await table.upToDate()
+    for (let attempt = 0; attempt < COMMIT_ATTEMPTS && unassigned().length > 0; attempt++)
+      await table.commit(unassigned().map((stripe) => [stripe.id, adopt(stripe, this.#nodes)]))
+  }
+
+  async #update(group: RaftGroup, before: Assignment): Promise<Assignment | undefined> {
+    if (this.#isMiscounted(before)) {
+      const recounted = { ...before, replicas: this.#votesMax(group.id) }
+      return reassigned(recounted, repair(recounted, this.#nodes.hostsFor('log')))
+    }
+    const { term } = group
+    const removed = removedFrom(group, before)
+    // If such a node returns, it must not conclude from replayed entries that its empty replica is full.
+    if (this.#isLog(group.id)) await Promise.all(removed.map((node) => this.#modes.set(group.id, node, 'newest')))
+    await group.readIndex()
+    return group.isLeader && group.term === term ? withoutHosts(before, removed, { term, index: group.status().commit }) : undefined
+  }
+
+  #isMiscounted({ id, replicas }: Assignment): boolean {
+    return this.#isLog(id) && replicas !== this.#votesMax(id)
+  }
+
+  #isLog(group: number): boolean {
+    return this.#table.groups.get(group)?.kind === 'log'
+  }
+}
+
+const removedFrom = (group: RaftGroup, { leaving }: Assignment): readonly NodeId[] =>
+  leaving.filter((node) => !membersOf(group.status().conf).includes(node))

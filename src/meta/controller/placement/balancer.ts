@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides which nodes replicate each group. The functions are pure, and take time proportional to groups × nodes.
+//
+// A repair restores a group's replica count after a node was drained, demoted or removed. Balancing then separates replicas that share
+// a machine, and evens out replicas and leaders within each pool. It moves a replica only to a node with at least two fewer, so it
+// terminates, and a new node receives its share without a reshuffle of the others (D-1001).
+import type { NodeId } from '#base/port/peer-transport'
+
+/** A node that can store a kind of group. */
+export interface Host {
+  readonly id: NodeId
+  /** Nodes with the same value fail together. */
+  readonly machine: string
+  /** False for a node that awaits its promotion. */
+  readonly mayVote: boolean
+  readonly isDrained: boolean
+  readonly isDown: boolean
+  readonly isFull: boolean
+  /** The node keeps a replica of every group. */
+  readonly keepsAll: boolean
+}
+
+export interface ReplicaSet {
+  /** The first is the preferred leader. */
+  readonly voters: readonly NodeId[]
+  readonly learners: readonly NodeId[]
+}
+
+export interface PlacedGroup extends ReplicaSet {
+  readonly id: number
+  /** The number of voters, if enough nodes exist. */
+  readonly replicas: number
+  /** Nodes whose replica is being moved away. */
+  readonly leaving: readonly NodeId[]
+}
+
+/** Groups with fewer voters get learners up to this number of copies (D-464). */
+export const COPIES_MIN = 3
+/** Concurrent balancing moves in a pool: at least the minimum, and one per so many groups. */
+const MOVES_MIN = 2
+const GROUPS_PER_MOVE = 32
+/** Nodes may differ by this fraction of the mean load, so that creating or deleting a few of many logs moves nothing. */
+const TOLERANCE = 0.05
+
+/** A count per node. */
+export class Load {
+  readonly #counts = new Map<NodeId, number>()
+
+  of(node: NodeId): number {
+    return this.#counts.get(node) ?? 0
+  }
+
+  add(nodes: readonly NodeId[], amount = 1): void {
+    for (const node of nodes) this.#counts.set(node, this.of(node) + amount)
+  }
+
+  meanOf(hosts: readonly Host[]): number {
+    return hosts.reduce((sum, { id }) => sum + this.of(id), 0) / hosts.length
+  }
+}
+
+/** The next changes for a pool: groups of similar size that share `hosts`. Empty once the pool is balanced, or while it must wait. */
+export function planPool(groups: readonly PlacedGroup[], hosts: readonly Host[]): ReadonlyMap<number, ReplicaSet> {
+  const repairs = repairPool(groups, hosts)
+  const active = hosts.filter(isActive)
+  // Moves would stall during an outage, and be reversed after it.
+  if (repairs.size > 0 || active.some(({ isDown }) => isDown)) return repairs
+  const activeIds = active.map(({ id }) => id)
+  const moving = groups.filter(({ leaving }) => leaving.some((node) => activeIds.includes(node))).length
+  const movesMax = Math.max(MOVES_MIN, Math.ceil(groups.length / GROUPS_PER_MOVE)) - moving
+  // The partitions of a topic have consecutive ids, and must not all move to the same node.
+  const scattered = groups.toSorted((a, b) => scatter(a.id) - scatter(b.id))
+  let moves = moveReplicas(scattered, active, movesMax, 'aboveMean')
+  if (moves.size === 0 && moving === 0) moves = moveReplicas(scattered, active, movesMax, 'any')
+  if (moves.size === 0 && moving === 0) moves = moveLeaders(scattered, active, movesMax)
+  return new Map([...moves].map(([{ id, replicas }, copies]) => [id, toReplicaSet(copies, replicas, hosts)]))
+}
+
+/** The new replica sets of the groups that need a repair. */
+export function repairPool(groups: readonly PlacedGroup[], hosts: readonly Host[]): ReadonlyMap<number, ReplicaSet> {
+  const load = loadOf(groups)
+  const repairs = new Map<number, ReplicaSet>()
+  for (const group of groups) {
+    const repaired = repair(group, hosts, load)
+    if (!isSame(repaired.voters, group.voters) || !isSame(repaired.learners, group.learners)) repairs.set(group.id, repaired)
+  }
+  return repairs
+}
+
+/** Keeps the group's usable replicas, chooses the missing ones, and updates `load`. A drained node stays only if no other can replace it. */
+export function repair(group: PlacedGroup, hosts: readonly Host[], load = new Load()): ReplicaSet {
+  if (!hosts.some(({ mayVote }) => mayVote)) return { voters: group.voters, learners: group.learners }
+  const current = copiesOf(group)
+  const chosen = hostsAmong(current, hosts).filter(isActive)
+  const count = Math.min(hosts.length, Math.max(group.replicas, COPIES_MIN))
+  while (chosen.length < count) {
+    const rank = (host: Host, at: number): Rank => [
+      !host.mayVote,
+      host.isDrained,
+      current.includes(host.id) ? current.indexOf(host.id) : current.length,
+      host.isDown,
+      sharing(host, chosen),
+      host.isFull,
+      !group.learners.includes(host.id) && !group.leaving.includes(host.id),
+      load.of(host.id),
+      (at + group.id) % hosts.length,
+    ]
+    const free = hosts.filter((host) => !chosen.includes(host))
+    chosen.push(lowest(free, rank) as Host)
+  }
+  const copies = chosen.map(({ id }) => id)
+  load.add(current, -1)
+  load.add(copies)
+  return toReplicaSet(copies, group.replicas, hosts)
+}
+
+/** The new copies of each group, in the order of `copiesOf`. */
+type Moves = Map<PlacedGroup, readonly NodeId[]>
+
+/** Donors above the mean come first, or a replica would be moved only to make up for an earlier move. */
+function moveReplicas(groups: readonly PlacedGroup[], active: readonly Host[], movesMax: number, donors: 'aboveMean' | 'any'): Moves {
+  const load = loadOf(groups)
+  const mean = load.meanOf(active)
+  const moves: Moves = new Map()
+  for (const group of groups) {
+    if (moves.size >= movesMax) break
+    if (group.leaving.length > 0) continue
+    const copies = copiesOf(group)
+    const holders = hostsAmong(copies, active)
+    const free = active.filter((host) => !host.isFull && !holders.includes(host))
+    for (const from of holders.toSorted((a, b) => load.of(b.id) - load.of(a.id))) {
+      const others = holders.filter((host) => host !== from)
+      const to = lowest(free, (host) => [sharing(host, others), load.of(host.id)])
+      if (to === undefined) break
+      const separation = sharing(from, others) - sharing(to, others)
+      const mayGive = donors === 'any' || (load.of(from.id) > mean && load.of(to.id) < mean)
+      if (separation < 0 || (separation === 0 && !(mayGive && isUneven(load, from.id, to.id, mean)))) continue
+      moves.set(group, copies.with(copies.indexOf(from.id), to.id))
+      load.add([from.id], -1)
+      load.add([to.id])
+      break
+    }
+  }
+  return moves
+}
+
+function moveLeaders(groups: readonly PlacedGroup[], active: readonly Host[], movesMax: number): Moves {
+  const load = new Load()
+  for (const { voters } of groups) load.add(voters.slice(0, 1))
+  const mean = load.meanOf(active)
+  const moves: Moves = new Map()
+  for (const group of groups) {
+    if (moves.size >= movesMax) break
+    const copies = copiesOf(group)
+    const [from] = copies
+    const able = hostsAmong(copies, active).filter(({ isFull }) => !isFull)
+    const to = lowest(able, ({ id }) => [load.of(id)])?.id
+    if (from === undefined || to === undefined || !isUneven(load, from, to, mean)) continue
+    moves.set(group, copies.with(copies.indexOf(to), from).with(0, to))
+    load.add([from], -1)
+    load.add([to])
+  }
+  return moves
+}
+
+function toReplicaSet(copies: readonly NodeId[], replicas: number, hosts: readonly Host[]): ReplicaSet {
+  const votes = Math.min(replicas, hostsAmong(copies, hosts).filter(({ mayVote }) => mayVote).length)
+  const extra = hosts.filter(({ id, keepsAll, isDrained }) => keepsAll && !isDrained && !copies.includes(id))
+  return { voters: copies.slice(0, votes), learners: [...copies.slice(votes), ...extra.map(({ id }) => id)] }
+}
+
+function loadOf(groups: readonly PlacedGroup[]): Load {
+  const load = new Load()
+  for (const group of groups) load.add(copiesOf(group))
+  return load
+}
+
+/** The replicas that count towards the balance: all but those that exist only because of `keepsAll`. */
+const copiesOf = ({ voters, learners, replicas }: PlacedGroup): readonly NodeId[] =>
+  [...voters, ...learners].slice(0, Math.max(replicas, COPIES_MIN))
+
+const hostsAmong = (nodes: readonly NodeId[], hosts: readonly Host[]): Host[] =>
+  nodes.map((node) => hosts.find(({ id }) => id === node)).filter((host) => host !== undefined)
+
+export const isActive = ({ mayVote, isDrained }: Host): boolean => mayVote && !isDrained
+
+const isUneven = (load: Load, from: NodeId, to: NodeId, mean: number): boolean =>
+  load.of(from) - load.of(to) > Math.max(1, mean * TOLERANCE)
+
+/** How many of `others` are on the host's machine. */
+const sharing = (host: Host, others: readonly Host[]): number =>
+  others.reduce((sum, { machine }) => sum + Number(machine === host.machine), 0)
+
+const isSame = (some: readonly NodeId[], others: readonly NodeId[]): boolean =>
+  some.length === others.length && some.every((node, at) => node === others[at])
+
+/** Fibonacci hashing. */
+const scatter = (id: number): number => Math.imul(id, 0x9e3779b1)
+
+/** Compared lexicographically; false is lower than true. */
+type Rank = readonly (number | boolean)[]
+
+function lowest(hosts: readonly Host[], rankOf: (host: Host, at: number) => Rank): Host | undefined {
+  let best: Host | undefined
+  let bestRank: Rank = []
+  for (const [at, host] of hosts.entries()) {
+    const rank = rankOf(host, at)
+    const differing = rank.findIndex((value, index) => value !== bestRank[index])
+    if (best !== undefined && (differing < 0 || Number(rank[differing]) > Number(bestRank[differing]))) continue
+    best = host
+    bestRank = rank
+  }
+  return best
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+// Runs the balancer on the root leader and commits its decisions. Any node can place a new log and report the plan.
+//
+// Placement begins in two steps. The first state row stops all leaders from applying the earlier rule, so only the logs catalogued
+// by then can have left their founders. Once each of those has a row, the state becomes `isAdopted`.
+import { PeriodicTask } from '#base/async/periodic-task'
+import type { Component } from '#base/component'
+import { isPlatformError, messageOf, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { NodeId } from '#base/port/peer-transport'
+import type { Ports } from '#base/port/ports'
+import type { LogReplication, NewLog } from '#contract/client/cluster/log-catalogue'
+import type { GroupAssignment } from '#contract/client/meta-admin-client'
+import { PLACEMENT_SINCE } from '../../program-version.ts'
+import type { NodeProfiles } from '../node-profiles.ts'
+import { type Assignment, reassigned } from './assignment.ts'
+import { type Host, isActive, Load, planPool, repair, repairPool } from './balancer.ts'
+import { adopt, followersOf } from './before-placement.ts'
+import { type KnownGroup, type PlacementTable, ROWS_PER_COMMIT } from './placement-table.ts'
+
+const ROUND_MS = 500
+
+export interface PlacementPlannerOptions {
+  readonly self: NodeId
+  /** Whether this node leads the root group. */
+  readonly leads: () => boolean
+  readonly clusterVersion: () => Promise<number>
+}
+
+interface Pool {
+  readonly hosts: readonly Host[]
+  readonly groups: Assignment[]
+}
+
+export class PlacementPlanner implements Component {
+  readonly name = 'placement'
+  readonly #logger: Ports['logger']
+  readonly #table: PlacementTable
+  readonly #nodes: NodeProfiles
+  readonly #options: PlacementPlannerOptions
+  readonly #rounds: PeriodicTask
+  /** The inputs of the last round that found nothing to do. */
+  #settledInputs = ''
+  /** The logs that this node has placed on the current engines. Many can be in flight before the catalogue shows any. */
+  #created = { engines: '', count: 0, load: new Load() }
+
+  constructor(
+    { clock, logger }: Pick<Ports, 'clock' | 'logger'>,
+    table: PlacementTable,
+    nodes: NodeProfiles,
+    options: PlacementPlannerOptions,
+  ) {
+    this.#logger = logger.scope('controller')
+    this.#table = table
+    this.#nodes = nodes
+    this.#options = options
+    this.#rounds = new PeriodicTask(clock, ROUND_MS, () => this.#round())
+  }
+
+  async start(): Promise<void> {
+    await this.#round()
+    this.#rounds.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#rounds.stop()
+  }
+
+  /** Chooses the founders of a new log. Throws notReady without engines. */
+  place({ replicas, leader, isReachable }: NewLog): LogReplication {
+    const hosts = this.#nodes.hostsOfNewLogs().map((host) => ({ ...host, isDown: host.isDown || !isReachable(host.id) }))
+    if (!hosts.some(({ mayVote }) => mayVote))
+      throw new PlatformError(ERROR_CODES.notReady, 'the cluster has no engine to store a new log yet')
+    const able = hosts.filter((host) => isActive(host) && !host.isDown && !host.isFull).map(({ id }) => id)
+    if (able.join() !== this.#created.engines) this.#created = { engines: able.join(), count: 0, load: new Load() }
+    const turn = this.#options.self + this.#created.count++
+    const first = able.filter((node, at) => (able.includes(leader ?? 0) ? node === leader : at === turn % able.length))
+    this.#created.load.add(first)
+    const { voters, learners } = repair({ id: turn, replicas, voters: first, learners: [], leaving: [] }, hosts, this.#created.load)
+    const followers = this.#table.state === undefined ? followersOf('log', this.#nodes) : []
+    return { replicas, voters, learners: [...new Set([...learners, ...followers])].filter((node) => !voters.includes(node)) }
+  }
+
+  /** Every group's replica set, including the adoptions and repairs that are not committed yet. */
+  assignments(): readonly GroupAssignment[] {
+    if (!this.#table.isLoaded) return []
+    return this.#pools((group) => (group.isInitialStripe ? undefined : adopt(group, this.#nodes))).flatMap(({ groups, hosts }) => {
+      const repairs = repairPool(groups, hosts)
+      return groups.map((group) => {
+        const { id, replicas, voters, learners, leaving } = reassigned(group, repairs.get(group.id) ?? group)
+        return { group: id, replicas, voters, learners, leaving }
+      })
+    })
+  }
+
+  async #round(): Promise<void> {
+    const { leads, clusterVersion } = this.#options
+    try {
+      if (!leads() || this.#inputs() === this.#settledInputs) return
+      if (this.#table.state === undefined && (await clusterVersion()) < PLACEMENT_SINCE) return
+      do await this.#table.upToDate()
+      while (this.#nodes.isMembershipStable && (await this.#step()))
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.#logger.log('debug', 'cannot update the placement yet', { reason: messageOf(error) })
+    }
+  }
+
+  /** Derives one commit from the current table. Resolves with whether another should follow at once. */
+  async #step(): Promise<boolean> {
+    const table = this.#table
+    const obsolete = table.obsoleteRows()
+    if (obsolete.length > 0) return await table.commit(obsolete.map((group) => [group, undefined]))
+    if (table.state === undefined) return await table.commitState(false)
+    const unassigned = [...table.groups.values()].filter(({ id }) => table.assignmentOf(id) === undefined)
+    const adopted = unassigned.filter(({ isInitialStripe }) => !isInitialStripe).slice(0, ROWS_PER_COMMIT)
+    if (adopted.length > 0) return await table.commit(adopted.map((group) => [group.id, adopt(group, this.#nodes)]))
+    if (!table.state.isAdopted) return await table.commitState(true)
+    const changed = this.#plan().slice(0, ROWS_PER_COMMIT)
+    if (changed.length === 0) this.#settledInputs = this.#inputs()
+    if (changed.length > 0 && (await table.commit(changed.map((row) => [row.id, row]))))
+      this.#logger.log('info', 'reassigned replicas or leaders', { groups: changed.map(({ id }) => id).join(' ') })
+    return false
+  }
+
+  #plan(): readonly Assignment[] {
+    return this.#pools(() => undefined).flatMap(({ groups, hosts }) => {
+      const changes = planPool(groups, hosts)
+      return groups.flatMap((group) => {
+        const replicaSet = changes.get(group.id)
+        return replicaSet === undefined ? [] : reassigned(group, replicaSet)
+      })
+    })
+  }
+
+  #pools(unassigned: (group: KnownGroup) => Assignment | undefined): readonly Pool[] {
+    const pools = new Map<string, Pool>()
+    for (const group of this.#table.groups.values()) {
+      const assignment = this.#table.assignmentOf(group.id) ?? unassigned(group)
+      if (assignment === undefined) continue
+      const pool: Pool = pools.get(group.pool) ?? { hosts: this.#nodes.hostsFor(group.kind), groups: [] }
+      pools.set(group.pool, pool)
+      pool.groups.push(group.kind === 'meta' ? { ...assignment, replicas: this.#nodes.metaReplicas() } : assignment)
+    }
+    return [...pools.values()]
+  }
+
+  #inputs(): string {
+    const nodes = this.#nodes
+    return JSON.stringify([this.#table.version, nodes.hostsFor('log'), nodes.hostsFor('meta'), nodes.metaReplicas()])
+  }
+}

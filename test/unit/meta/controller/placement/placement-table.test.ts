@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+// The placement table with its planner, routes and leaders' policy, on tables in memory.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import type { CataloguedLog, CatalogueListener } from '#contract/client/cluster/log-catalogue'
+import { AssignedMembership, NodeProfiles, PlacedRoutes, PlacementPlanner, PlacementTable } from '#meta'
+import type { RaftGroup } from '#raft'
+import { SILENT } from '../../../../../roles/wiring/silent-logger.ts'
+import { HandClock } from '../../../hand-clock.ts'
+
+const DATA = 512
+/** The rotation over four nodes puts this log on nodes 2, 3 and 4. */
+const LOG = 4101
+const FOUNDERS = { replicas: 3, voters: [1, 2, 3], learners: [] }
+
+class MemoryTable {
+  readonly entries = new Map<string, unknown>()
+  readonly isComplete = true
+  readonly #listeners: ((names: readonly string[]) => void)[] = []
+
+  async watch(listener: (names: readonly string[]) => void): Promise<void> {
+    this.#listeners.push(listener)
+    listener([...this.entries.keys()])
+  }
+
+  async commit(changes: ReadonlyMap<string, unknown>): Promise<boolean> {
+    for (const [name, entry] of changes)
+      if (entry === undefined) this.entries.delete(name)
+      else this.entries.set(name, entry)
+    for (const listener of this.#listeners) listener([...changes.keys()])
+    return true
+  }
+
+  async upToDate(): Promise<void> {}
+}
+
+const logOf = (id: number, replication: NonNullable<CataloguedLog['replication']>): CataloguedLog => ({
+  id,
+  storage: 'segment',
+  topic: `t${id}`,
+  createdAtMs: 0,
+  replication,
+})
+
+/** Node 1, which leads the root group. */
+async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = new MemoryTable() } = {}) {
+  const stored = { placement, nodeDuties: new MemoryTable(), drainedNodes: new MemoryTable() }
+  for (const node of voters) stored.nodeDuties.entries.set(String(node), { roles: ['meta', 'engine'] })
+  const open = (name: string): never => stored[name as keyof typeof stored] as never
+  const tables = { table: open, serialTable: open }
+  const ports = { clock: new HandClock(), logger: SILENT }
+  const conf = { voters, learners: [], outgoing: [], learnersNext: [] }
+  const nodes = new NodeProfiles(ports, tables, {} as never, { conf: () => conf } as never)
+  const listeners: CatalogueListener[] = []
+  const watch = async (listener: CatalogueListener) => {
+    listeners.push(listener)
+    return { logs: [logOf(LOG, FOUNDERS)], nextId: LOG + 1 }
+  }
+  const initial = [{ id: DATA, kind: 'meta', pool: 'meta' }] as const
+  const table = new PlacementTable(
+    tables,
+    { watch, upToDate: async () => {} },
+    { initial, firstLogGroup: 0, poolOf: () => 'logs', clusterId: () => clusterId },
+  )
+  const routes = new PlacedRoutes(1, () => FOUNDERS)
+  await routes.follow(table, nodes).start()
+  const settings = { version: 6, replicas: 3 }
+  const planner = new PlacementPlanner(ports, table, nodes, { self: 1, leads: () => true, clusterVersion: async () => settings.version })
+  await planner.start()
+  const plan = async (): Promise<void> => {
+    settings.version = 7
+    ports.clock.pass(500)
+    await setImmediate()
+  }
+  const policy = new AssignedMembership(
+    table,
+    nodes,
+    { areSupported: () => true, of: () => 'whole', set: async () => {} },
+    () => settings.replicas,
+  )
+  /** The log's leader reports these voters. */
+  const report = (current: readonly number[], readIndex = async () => {}): Promise<void> => {
+    const status = () => ({ commit: 90, conf: { ...conf, voters: current } })
+    return policy.report([{ id: LOG, isLeader: true, term: 5, readIndex, status } as unknown as RaftGroup])
+  }
+  const drain = (node: number): Promise<void> => {
+    stored.drainedNodes.entries.set(String(node), { by: 'operator' })
+    return plan()
+  }
+  return { ...stored, catalogue: listeners[0] as CatalogueListener, settings, table, routes, planner, plan, report, drain }
+}
+
+test('an upgrade keeps each group where it is, and a surplus replica until it has left the group', async () => {
+  const { routes, plan, report } = await started()
+  assert.deepEqual([routes.isPlaced, routes.replicaOf(LOG)], [false, FOUNDERS])
+  await plan()
+  assert.deepEqual([routes.isPlaced, routes.hostsOf(DATA), routes.hostsOf(LOG)], [true, [1, 2, 3, 4], [2, 3, 4, 1]])
+  await report([1, 2, 3])
+  assert.deepEqual(routes.replicaOf(LOG), FOUNDERS)
+  await report([2, 3, 4])
+  assert.deepEqual([routes.hostsOf(LOG), routes.replicaOf(LOG)], [[2, 3, 4], undefined])
+})
+
+test('a founder that returns to a log begins empty, after the point of its release', async () => {
+  const { routes, plan, report, drain } = await started()
+  await plan()
+  await report([2, 3, 4])
+  await drain(3)
+  assert.deepEqual(routes.replicaOf(LOG), { voters: [], learners: [], votesFrom: 90, term: 5 })
+})
+
+test('a node that is assigned again during its release keeps its replica', async () => {
+  const { routes, plan, report, drain } = await started()
+  await plan()
+  await report([2, 3, 4], () => drain(3))
+  assert.deepEqual([routes.hostsOf(LOG), routes.replicaOf(LOG)], [[2, 4, 1, 3], FOUNDERS])
+})
+
+test('a node that is recovered as a new cluster ignores and replaces the assignments that it inherits', async () => {
+  const old = await started()
+  await old.plan()
+  await old.report([2, 3, 4])
+  const { routes, plan } = await started({ voters: [1], clusterId: 'other', placement: old.placement })
+  const answers = new Set([routes.replicaOf(LOG)])
+  routes.watch(() => answers.add(routes.replicaOf(LOG)))
+  await plan()
+  assert.deepEqual([[...answers], routes.isPlaced, routes.hostsOf(LOG)], [[FOUNDERS], true, [1]])
+})
+
+test('replica counts follow the settings, and meta.replicas applies once every voter has it', async () => {
+  const { table, settings, nodeDuties, plan, report } = await started()
+  for (const node of [1, 2, 3, 4]) {
+    nodeDuties.entries.set(String(node), { roles: ['meta', 'engine'], metaReplicas: 3 })
+    await plan()
+    assert.equal(table.assignmentOf(DATA)?.voters.length, node === 4 ? 3 : 4)
+  }
+  settings.replicas = 5
+  await report([2, 3, 4])
+  assert.deepEqual(table.assignmentOf(LOG)?.voters, [2, 3, 4, 1])
+})
+
+test('new logs are spread evenly and need no rows, and a deleted log loses its row', async () => {
+  const { planner, placement, catalogue, plan } = await started({ voters: [1, 2, 3, 4, 5, 6] })
+  await plan()
+  const place = () => planner.place({ replicas: 3, leader: undefined, isReachable: () => true })
+  catalogue.removed(LOG)
+  catalogue.added(Array.from({ length: 600 }, (_, at) => logOf(LOG + 1 + at, place())))
+  await plan()
+  assert.deepEqual([...placement.entries.keys()], ['.state', String(DATA)])
+  assert.deepEqual(planner.place({ replicas: 3, leader: 5, isReachable: (node) => node > 3 }).voters.toSorted(), [4, 5, 6])
+})
