@@ -67,10 +67,6 @@ export interface CreateGroupOptions {
   readonly voters?: readonly NodeId[]
   /** The initial learners. */
   readonly learners?: readonly NodeId[]
-  /** False for a group without which the node can serve: neither the start nor the readiness of the node waits for its leader. */
-  readonly isRequired?: boolean
-  /** `voters` and `learners` apply only to a node without any log. On other nodes a missing group begins empty: it may have been bootstrapped elsewhere since. */
-  readonly onlyAtFirstStart?: boolean
 }
 
 const MEBIBYTE = 1024 * 1024

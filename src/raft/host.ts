@@ -63,7 +63,7 @@ export class RaftHost implements Component {
   readonly #refused: Counter
   readonly #rejections: RejectionReport
   /** Only replicated groups are listed. */
-  readonly #initialMembers = new Map<GroupId, GroupMembers & { readonly onlyAtFirstStart: boolean }>()
+  readonly #initialMembers = new Map<GroupId, GroupMembers>()
   /** The running replicas of replicated groups. */
   readonly #replicas = new Map<GroupId, GroupDriver>()
   /** The groups that are created with the cluster, each of which has gauges. */
@@ -128,16 +128,15 @@ export class RaftHost implements Component {
   }
 
   /** Registers a group before `start`. It is usable once the host has started; if the log store lacks it, it starts empty. */
-  createGroup({ id, machine, store, voters, learners = [], isRequired = true, onlyAtFirstStart = false }: CreateGroupOptions): RaftGroup {
+  createGroup({ id, machine, store, voters, learners = [] }: CreateGroupOptions): RaftGroup {
     assert(this.#phase === 'new', 'groups are created before the host starts')
     const lane = this.#laneOf(store)
     const hub = voters === undefined ? undefined : must(this.#hub, 'a group with other voters has a transport')
     const group = this.#driver(lane, id, machine, hub)
     lane.groups.set(id, group)
-    if (!isRequired) this.#optional.add(id)
     if (voters !== undefined) {
       this.#attach(group)
-      this.#initialMembers.set(id, { voters, learners, onlyAtFirstStart })
+      this.#initialMembers.set(id, { voters, learners })
       this.#registerGauges(id)
     }
     return group
@@ -233,9 +232,6 @@ export class RaftHost implements Component {
     const installed = (await this.#hub?.recover(machineOf)) ?? new Map<GroupId, LogStart>()
     for (const lane of this.#lanes) await lane.open()
     this.#isFirstStart = this.unclaimedGroups().length === 0
-    if (!this.#isFirstStart)
-      for (const [id, members] of this.#initialMembers)
-        if (members.onlyAtFirstStart) this.#initialMembers.set(id, { ...members, voters: [] })
     await this.locations.findAll()
     for (const lane of this.#lanes) await this.#restore(lane, installed)
     await this.#hub?.start()

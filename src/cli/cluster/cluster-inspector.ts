@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Discovers a cluster's nodes and merges their reports into one status, which `ctl cluster status --json` prints as it is.
+import { partitionPoint } from '#base/collection/binary-search'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { hasLogs } from '#base/node-kind'
@@ -83,14 +84,8 @@ export const isPlaced = ({ clusterVersion }: Pick<ClusterStatus, 'clusterVersion
 /** The applied index of a node's replica; undefined if it reports none. A binary search, because a node may have thousands. */
 export function appliedBy(node: NodeSummary | undefined, group: number): number | undefined {
   const groups = node?.groups ?? []
-  for (let low = 0, high = groups.length; low < high; ) {
-    const middle = (low + high) >>> 1
-    const own = groups[middle] as MetaGroupStatus
-    if (own.group === group) return own.applied
-    if (own.group < group) low = middle + 1
-    else high = middle
-  }
-  return undefined
+  const found = groups[partitionPoint(0, groups.length, (at) => (groups[at] as MetaGroupStatus).group < group)]
+  return found?.group === group ? found.applied : undefined
 }
 
 /** True only when the node itself says that it does not have the role. */

@@ -122,11 +122,14 @@ function moveReplicas(groups: readonly PlacedGroup[], active: readonly Host[], m
   const load = loadOf(groups)
   const mean = load.meanOf(active)
   const moves: Moves = new Map()
+  const isBalanced = isEven(load, active)
+  if (isBalanced && (donors === 'any' || active.every(({ machine }) => machine === active[0]?.machine))) return moves
   for (const group of groups) {
     if (moves.size >= movesMax) break
     if (group.leaving.length > 0) continue
     const copies = copiesOf(group)
     const holders = hostsAmong(copies, active)
+    if (isBalanced && holders.every((host) => sharing(host, holders) === 1)) continue
     const free = active.filter((host) => !host.isFull && !holders.includes(host))
     for (const from of holders.toSorted((a, b) => load.of(b.id) - load.of(a.id))) {
       const others = holders.filter((host) => host !== from)
@@ -149,6 +152,7 @@ function moveLeaders(groups: readonly PlacedGroup[], active: readonly Host[], mo
   for (const { voters } of groups) load.add(voters.slice(0, 1))
   const mean = load.meanOf(active)
   const moves: Moves = new Map()
+  if (isEven(load, active)) return moves
   for (const group of groups) {
     if (moves.size >= movesMax) break
     const copies = copiesOf(group)
@@ -186,6 +190,12 @@ export const isActive = ({ mayVote, isDrained }: Host): boolean => mayVote && !i
 
 const isUneven = (load: Load, from: NodeId, to: NodeId, mean: number): boolean =>
   load.of(from) - load.of(to) > Math.max(1, mean * TOLERANCE)
+
+function isEven(load: Load, active: readonly Host[]): boolean {
+  const mean = load.meanOf(active)
+  const least = lowest(active, ({ id }) => [load.of(id)])
+  return least === undefined || !active.some(({ id }) => isUneven(load, id, least.id, mean))
+}
 
 /** How many of `others` are on the host's machine. */
 const sharing = (host: Host, others: readonly Host[]): number =>
