@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerIdAfter, isBrokerNode } from '#base/node-kind'
 import type { KvItem } from '#contract/client/kv-client'
-import { PROGRAM_VERSION } from '../../../../src/meta/program-version.ts'
+import { ASSIGNED_ENGINES_SINCE, PLACEMENT_SINCE } from '../../../../src/meta/program-version.ts'
 import { type AdmissionAccess, admitEngine, type JoiningEngine } from '../../../../src/meta/remote/engine-admission.ts'
 
 class ModelCluster implements AdmissionAccess {
@@ -12,7 +12,7 @@ class ModelCluster implements AdmissionAccess {
   readonly addresses = new Map([[1, 'meta:1228']])
   /** By group. */
   readonly learners: number[][] = [[], [], []]
-  version = PROGRAM_VERSION
+  version = ASSIGNED_ENGINES_SINCE
   writesUntilCrash = Number.POSITIVE_INFINITY
 
   readonly kv: AdmissionAccess['kv'] = {
@@ -65,6 +65,17 @@ test('an engine that crashes after any write finishes joining under the same id'
         learners.toSorted((a, b) => a - b),
         [1_000_001, 1_000_002],
       )
+  }
+})
+
+test('with placement, an engine joins only the root group, also after a crash', async () => {
+  for (let writes = 1; writes <= 3; writes++) {
+    const cluster = new ModelCluster()
+    cluster.version = PLACEMENT_SINCE
+    cluster.writesUntilCrash = writes
+    await assert.rejects(admitEngine(cluster, engine('a')), /crashed/)
+    await admitEngine(cluster, engine('a'))
+    assert.deepEqual(cluster.learners, [[1_000_001], [], []])
   }
 })
 

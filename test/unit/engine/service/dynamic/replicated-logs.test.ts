@@ -103,7 +103,7 @@ test('a publisher knows the log at once, what it sends waits, and the number it 
   await come(node)
   await node.group(FIRST).commit()
   assert.equal(await released, true)
-  assert.deepEqual(directory.logs[0]?.replication, { replicas: 3, voters: [1, 2, 3], learners: [4] })
+  assert.deepEqual(directory.logs[0]?.replication, { replicas: 3, voters: [2, 1, 3], learners: [4] })
 })
 
 test('a log that another node has created meanwhile is the one; batches go there', async () => {
