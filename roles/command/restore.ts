@@ -9,14 +9,17 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Kv, KvPair } from '#base/port/kv'
 import { recordText } from '#cli'
-import { restorePolicyOf } from '#engine'
+import { isNodeRow, restorePolicyOf } from '#engine'
 import { isClusterSpecificKey } from '#meta'
 import { CryptoRandom, NodeClock, NodeDisk, readChunks, sizeOfFile } from '#runtime'
 import { markRestored } from '../cluster/data-directory.ts'
 import { openIdentity } from '../cluster/identity.ts'
 import { openStore } from '../ports.ts'
+import { droppedDirectoryOf } from './log-directory.ts'
 import { reconcile, replayMeta } from './recover/reconcile.ts'
 import { type SurvivorReport, survivorText } from './recover/report.ts'
+import type { Survivor } from './recover/surviving-replicas.ts'
+import { createGroupLogs, finishCollected } from './restored-groups.ts'
 import { RestoredIds } from './restored-ids.ts'
 
 export async function checkBackup(file: string): Promise<string> {
@@ -44,19 +47,22 @@ export async function restoreInto(
   chunks: AsyncIterable<Buffer>,
   loaded: LoadedConfig,
   crash: (reason: Error) => void,
+  otherSurvivors?: AsyncIterable<Survivor>,
 ): Promise<string> {
   const clock = new NodeClock()
   const dataPath = disk.fullPath('')
   const openKv = (): Promise<Kv> => openStore({ clock, disk, crash }, dataPath)
-  /** Set for a backup that was taken without a quorum. */
-  let survivor: BackupHead | undefined
+  let head: BackupHead | undefined
   let report: SurvivorReport | undefined
   let { config } = loaded
   const ids = new RestoredIds()
+  const groups = createGroupLogs({ disk, clock }, config)
   const target = {
+    groups,
+    droppedDirectoryOf,
     nodeId: loaded.config.nodeId,
-    accept: async (head: BackupHead) => {
-      if (head.isAsItIs) survivor = head
+    accept: async (given: BackupHead) => {
+      head = given
       config = withBackupCounts(head, loaded)
       await openIdentity(disk, new CryptoRandom(), config, { dataPath, dataDirectories: [] })
       await markRestored(disk, new CryptoRandom())
@@ -64,14 +70,16 @@ export async function restoreInto(
     // The addresses, ids and replica sets of the old cluster must not reach the new one. `reconcile` reads them first, and removes them itself.
     keeps: (pair: KvPair) => {
       ids.take(pair)
-      return survivor !== undefined || (!isClusterSpecificKey(pair.key) && restorePolicyOf(pair.key) !== 'never')
+      if (head?.isCollected && isNodeRow(pair.key)) return false
+      return head?.isAsItIs || (!isClusterSpecificKey(pair.key) && restorePolicyOf(pair.key) !== 'never')
     },
     openKv,
     finish: async () => {
       const ports = { disk, clock, kv: await openKv() }
       try {
-        if (survivor === undefined) await bootstrapGroups(ports, config.nodeId, await replayMeta(ports, config))
-        else report = await reconcile(ports, config, survivor.nodeId)
+        if (head?.isCollected) await finishCollected(ports.kv, config, head, groups)
+        else if (head?.isAsItIs) report = await reconcile({ ...ports, node: head.nodeId }, config, otherSurvivors)
+        else await bootstrapGroups(ports, config.nodeId, (await replayMeta(ports, config, () => true)).restarted)
         const ends = report?.logs.map(({ log, end }) => [log, Math.min(end, ids.appliedEnds.get(log) ?? 0)] as const)
         await ports.kv.write(ids.pairs(new Map(ends ?? ids.appliedEnds)), { sync: true })
       } finally {

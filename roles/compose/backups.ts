@@ -1,16 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 // Composes disaster recovery: backups, metadata snapshots in archives, and the archive routes of the admin API.
-import { type ArchivesOfNode, archiveRoutes, reportArchiveAlarms, Snapshots } from '#backup'
+import {
+  type ArchivesOfNode,
+  archiveRoutes,
+  ExportService,
+  GroupCollector,
+  GroupExporter,
+  RemoteGroupSource,
+  reportArchiveAlarms,
+  SeriesMarks,
+  Snapshots,
+} from '#backup'
 import type { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import type { KvPair } from '#base/port/kv'
+import { isBrokerNode } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { GroupRoutes } from '#contract/client/cluster/group-routes'
+import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { ApiRoute } from '#contract/http/route'
-import { type EngineService, logTablePairs } from '#engine'
-import { MetaObjectCounter, metaPairs } from '#meta'
+import type { EngineService } from '#engine'
+import { MetaObjectCounter, type MetaService } from '#meta'
 import type { RaftHost } from '#raft'
+import type { DiskGuard } from '../cluster/disk-guard.ts'
+import { backupGroups, groupLayout } from '../wiring/backup-groups.ts'
 import { aboutNode, backupsOf } from '../wiring/backup-source.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
@@ -20,42 +34,49 @@ export interface BackupComponents {
   readonly routes: readonly ApiRoute[]
 }
 
-/**
- * Every node serves the archive routes. An engine holds the metadata and the tables of all logs, and writes snapshots while it leads
- * log 0.
- */
+interface BackupCluster {
+  readonly server: RpcServer
+  readonly client: RpcClient
+  readonly guard?: DiskGuard
+  readonly groupRoutes: Pick<GroupRoutes, 'isPlaced'>
+  readonly others: () => readonly number[]
+}
+
+/** Every node serves the archive routes and exports its replicas. Engines make backups, and the leader of log 0 writes snapshots. */
 export function composeBackups(
   ports: Ports,
   config: Config,
   host: RaftHost,
+  meta: MetaService,
   engine: EngineService | undefined,
   archives: NodeArchives,
   nodes: ClusterQueries,
+  cluster?: BackupCluster,
 ): BackupComponents {
+  const exporter = new GroupExporter(ports, config.nodeId, host, groupLayout(ports.kv, config.nodeId, engine))
+  const exports = cluster ? [new ExportService({ ...ports, random: ports.random.stream('exports') }, cluster.server, exporter)] : []
   const archiving = engine?.archives
-  if (archiving === undefined) return { components: [], routes: archiveRoutes(nodes, undefined) }
+  if (archiving === undefined) return { components: exports, routes: archiveRoutes(nodes, undefined) }
+  const collector = new GroupCollector(
+    ports.clock,
+    exporter,
+    backupGroups(config, meta, () => peersOf(cluster)),
+  )
+  const marks = new SeriesMarks(
+    ports,
+    nodes,
+    (archive) => archiving.seriesMark(archive),
+    () => [...peersOf(cluster).keys()],
+  )
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, archives, {
     about: aboutNode(config),
     isWriter: () => host.isLeader(GROUP.log),
     owner: () => archiving.owner(),
-    seriesMark: (archive) => archiving.seriesMark(archive),
-    pairs: () => pairsOf(ports, host),
+    seriesMark: (archive) => marks.of(archive),
+    records: () => collector.records('tables'),
     inventory: () => new MetaObjectCounter(),
   })
-  const local: ArchivesOfNode = {
-    list: () =>
-      Promise.all(
-        archiving.report().map(async (report) => ({
-          ...report,
-          description: archives.describe(report.name),
-          oldestMs: await archiving.oldestMs(report.name),
-          failures: report.failures.map(({ work, reason }) => `${work} fails: ${reason}`),
-          snapshots: snapshots.report(report.name),
-        })),
-      ),
-    pack: (withinMs) => archiving.packNow(withinMs),
-    snapshot: () => snapshots.writeNow(),
-  }
+  const local = localArchives(archiving, archives, snapshots, collector)
   let isStarted = false
   const start = async (): Promise<void> => {
     isStarted = true
@@ -65,15 +86,46 @@ export function composeBackups(
     const failures = [...archiving.warnings(), ...snapshots.warnings()]
     reportArchiveAlarms(alarms, archives, { failures, backlogs: archiving.report() }, ports.clock.realtime())
   }
+  const collecting = {
+    collector: () => (isStarted && cluster?.groupRoutes.isPlaced ? collector : undefined),
+    clusterId: () => cluster?.guard?.peers.lineage.clusterId,
+  }
   return {
-    components: [snapshots, { name: 'backups', start, reportAlarms, stop: async () => {} }],
-    routes: [...backupsOf(ports, config, host, engine, () => isStarted), ...archiveRoutes(nodes, local)],
+    components: [...exports, snapshots, { name: 'backups', start, reportAlarms, stop: async () => {} }],
+    routes: [...backupsOf(ports, config, host, engine, () => isStarted, collecting), ...archiveRoutes(nodes, local)],
   }
 }
 
-/** The logs are read last, so that they extend past every cursor, committed offset and retained message in the metadata. */
-async function* pairsOf({ kv }: Ports, host: RaftHost): AsyncGenerator<readonly KvPair[], void> {
-  yield* metaPairs(kv, GROUP, (from, to) => host.catchUp((id) => id >= from && id < to))
-  const logs = host.groups().flatMap(({ id }) => (id >= GROUP.log ? [id - GROUP.log] : []))
-  yield* logTablePairs(kv, logs, (some) => host.catchUp((id) => some.has(id - GROUP.log)))
+function localArchives(
+  archiving: NonNullable<EngineService['archives']>,
+  archives: NodeArchives,
+  snapshots: Snapshots,
+  collector: GroupCollector,
+): ArchivesOfNode {
+  return {
+    list: () =>
+      Promise.all(
+        archiving.report().map(async (report) => ({
+          ...report,
+          description: archives.describe(report.name),
+          logs: archiving.totalsByLog(report.name),
+          oldestMs: await archiving.oldestMs(report.name),
+          failures: report.failures.map(({ work, reason }) => `${work} fails: ${reason}`),
+          snapshots: snapshots.report(report.name),
+        })),
+      ),
+    pack: async (withinMs) => {
+      const before = new Set(await collector.allGroups())
+      const packed = await archiving.packNow(withinMs)
+      const logs = (await collector.allGroups()).filter((group) => group >= GROUP.log && before.has(group))
+      return { packed, expected: logs.map((group) => group - GROUP.log) }
+    },
+    snapshot: () => snapshots.writeNow(),
+  }
+}
+
+/** The other nodes that store data. Before placement this node replicates every group, and older nodes cannot export theirs. */
+function peersOf(cluster: BackupCluster | undefined): ReadonlyMap<number, RemoteGroupSource> {
+  if (cluster?.groupRoutes.isPlaced !== true) return new Map()
+  return new Map(cluster.others().flatMap((node) => (isBrokerNode(node) ? [] : [[node, new RemoteGroupSource(cluster.client, node)]])))
 }

@@ -131,7 +131,7 @@ export function composeMember(
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const adminView = viewOf(view, host, messaging.connections)
-  const backups = composeBackups(ports, config, host, engine, stores.archives, nodes)
+  const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, { ...cluster, groupRoutes, others })
   const { engineShortage, isMoving } = placement
   const watched = { ...adminView, engineShortage, isMoving, components: [...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host, cluster.relays)

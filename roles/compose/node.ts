@@ -81,7 +81,7 @@ export function composeNode(
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)
   const adminView = viewOf(view, host, messaging.connections)
-  const backups = composeBackups(ports, config, host, engine, archives, nodes)
+  const backups = composeBackups(ports, config, host, meta, engine, archives, nodes)
   const watched = { ...adminView, components: [...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]

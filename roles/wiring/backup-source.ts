@@ -14,18 +14,20 @@ import { type EngineService, LogInventory } from '#engine'
 import { MetaObjectCounter } from '#meta'
 import type { NodeCopy, RaftHost } from '#raft'
 
-/** Returns the backup routes. Only engines serve them, since other nodes lack the messages. */
+/** Returns the backup routes. Only engines serve them; other nodes forward the request. */
 export function backupsOf(
   ports: Ports,
   config: Config,
   host: RaftHost,
   engine: Pick<EngineService, 'partialLogs'> | undefined,
   isStarted: () => boolean,
+  cluster: Pick<BackupSource, 'collector' | 'clusterId'>,
 ): readonly ApiRoute[] {
   if (!config.roles.includes('engine') || engine === undefined) return []
   const backups = new Backups(
     { ...ports, logger: ports.logger.scope('backup') },
     {
+      ...cluster,
       about: aboutNode(config),
       catchUp: () => (isStarted() ? host.catchUp() : Promise.reject(starting())),
       copy: (view) => (isStarted() ? host.copy(view) : copyWhileWaiting(ports, host, view)),
@@ -59,7 +61,7 @@ export const aboutNode = (config: Config): BackupSource['about'] => ({
 const describeMissing = (partialLogs: number): string | undefined =>
   partialLogs === 0
     ? undefined
-    : `other nodes have the older messages of ${partialLogs} logs: ask a node with engine.keep_all = true, or back up the local data with asItIs=true`
+    : `other nodes have the older messages of ${partialLogs} logs: upgrade all nodes, ask a node with engine.keep_all = true, or back up the local data with asItIs=true`
 
 export function openCensus(): Inventory {
   const parts = [new MetaObjectCounter(), new LogInventory()]

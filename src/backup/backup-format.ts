@@ -7,22 +7,25 @@
 //   head     := JSON of BackupHead                               the first record
 //   pairs    := (key length u32 | value length u32 | key | value)*
 //   file     := JSON {"path", "size"}                            the parts that follow are its bytes
+//   entries  := Raft entries of one group                        see group/group-records.ts
+//   group    := JSON of GroupEnd                                 follows the pairs and entries of a group
 //   contents := JSON of what the backup holds                    the last record
 //   failure  := why the node had to abort it                     in place of the rest
 //
-// Integers are big-endian.
+// Integers are big-endian. Version 1 is an image of one node, with pairs and files. Version 2 is collected group by group, without files.
 import { crc32c } from '#base/binary/crc32c'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KvPair } from '#base/port/kv'
 
 const MAGIC = Buffer.from('RobustMQ backup 1\n')
+export const GROUPS_MAGIC = Buffer.from('RobustMQ backup 2\n')
 const HEADER_BYTES = 8
 const PAIR_BYTES = 8
 /** Larger than any record written. A key-value pair is never split across records. */
 const RECORD_BYTES_MAX = 1 << 30
 
-const KINDS = ['head', 'pairs', 'file', 'part', 'contents', 'failure'] as const
+const KINDS = ['head', 'pairs', 'file', 'part', 'contents', 'failure', 'entries', 'group'] as const
 export type RecordKind = (typeof KINDS)[number]
 
 export interface BackupRecord {
@@ -41,13 +44,17 @@ export interface BackupHead {
   readonly numbers: Readonly<Record<string, number>>
   /** Taken without a quorum, so the Raft groups may be stale and inconsistent with each other. */
   readonly isAsItIs?: true
+  /** Set with `isAsItIs` on a member of a cluster. */
+  readonly clusterId?: string
+  /** The groups were copied one after another, from several nodes. */
+  readonly isCollected?: true
 }
 
 export class BackupWriter {
   #chain = 0
 
   start(head: BackupHead): Buffer {
-    return Buffer.concat([MAGIC, this.json('head', head)])
+    return Buffer.concat([head.isCollected ? GROUPS_MAGIC : MAGIC, this.json('head', head)])
   }
 
   json(kind: RecordKind, value: unknown): Buffer {
@@ -81,7 +88,8 @@ export async function* readBackup(chunks: AsyncIterable<Buffer>): AsyncGenerator
 }
 
 async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, void> {
-  if (!(await source.take(MAGIC.length)).equals(MAGIC))
+  const magic = await source.take(MAGIC.length)
+  if (!magic.equals(MAGIC) && !magic.equals(GROUPS_MAGIC))
     throw new PlatformError(ERROR_CODES.dataDamaged, 'this is not a backup, or it was made by a newer version of RobustMQ')
   for (let chain = 0; ; ) {
     const at = source.position
@@ -100,6 +108,12 @@ async function* readRecords(source: ByteSource): AsyncGenerator<BackupRecord, vo
     if (kind === 'failure') throw new PlatformError(ERROR_CODES.dataDamaged, `the node could not finish the backup: ${bytes}`)
     yield { kind, bytes }
   }
+}
+
+/** Reads only the first record. Fails like `readBackup`. */
+export async function headOf(chunks: AsyncIterable<Buffer>): Promise<BackupHead> {
+  for await (const { kind, bytes } of readBackup(chunks)) if (kind === 'head') return JSON.parse(bytes.toString()) as BackupHead
+  throw corruptAt(MAGIC.length)
 }
 
 /** Verifies a whole backup and resolves with its summary. Fails like `readBackup`. */

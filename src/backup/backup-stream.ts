@@ -28,7 +28,10 @@ export class BackupStream implements AsyncIterableIterator<Buffer> {
     this.#timer?.cancel()
     if (this.#close === undefined)
       throw new PlatformError(ERROR_CODES.stopping, 'the backup was aborted because its reader was idle for a minute')
-    const { value, done } = await this.#chunks.next()
+    const { value, done } = await this.#chunks.next().catch(async (error: unknown) => {
+      await this.#end()
+      throw error
+    })
     if (done === true) {
       await this.#end()
       return { value: undefined, done }

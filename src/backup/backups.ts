@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Online backups. Nothing is copied to the local disk: a backup streams a snapshot of the store, and log files that stay open until
-// they have been read.
+// Online backups. Nothing is copied to the local disk. A node that has all data streams an image: a snapshot of the store, and log files
+// that stay open until they have been read. Any other node collects the groups from their hosts.
 import { assert } from '#base/assert'
 import { pagesOf } from '#base/collection/kv-pages'
 import { isPlatformError, messageOf, PlatformError } from '#base/error'
@@ -10,10 +10,11 @@ import type { Kv, KvIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { CopiedFile, NodeCopy } from '#raft'
-import { type BackupHead, BackupWriter } from './backup-format.ts'
+import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
+import type { GroupCollector } from './group/group-collector.ts'
 import type { Inventory } from './inventory.ts'
-import { pairRecords, RECORD_BYTES, Throttle } from './pair-records.ts'
+import { pairRecords, RECORD_BYTES, throttled } from './pair-records.ts'
 
 export interface BackupSource {
   readonly about: Omit<BackupHead, 'createdAt'>
@@ -24,6 +25,9 @@ export interface BackupSource {
   /** Captures the logs and the result of `view` at a single point in time. */
   copy<View>(view: () => View): Promise<NodeCopy<View>>
   inventory(): Inventory
+  /** Undefined while other nodes cannot export groups. */
+  collector?(): GroupCollector | undefined
+  clusterId?(): string | undefined
 }
 
 export interface Backup {
@@ -34,6 +38,7 @@ export interface Backup {
   readonly chunks: AsyncIterable<Buffer>
 }
 
+type HeadFlags = Pick<BackupHead, 'isAsItIs' | 'clusterId' | 'isCollected'>
 type BackupPorts = { readonly clock: Clock; readonly kv: Kv; readonly logger: Logger }
 
 /** Covers every key, because keys start with the letter of their layer. */
@@ -51,51 +56,84 @@ export class Backups {
 
   /**
    * Starts a backup of everything acknowledged before the call, or with `isAsItIs` of the local data without a quorum check. Rejects
-   * with quotaExceeded during another backup, notReady without a quorum, and conflict if this node lacks data.
+   * with quotaExceeded during another backup, notReady without a quorum, and conflict if this node lacks data and cannot collect it.
    */
   async start(isAsItIs: boolean): Promise<Backup> {
     if (this.#isBusy)
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'this node is making a backup already: wait for that, or ask another node')
     this.#isBusy = true
     try {
-      if (!isAsItIs) await this.#catchUp()
-      const { kv, clock } = this.#ports
-      const copy = await this.#source.copy(() => kv.iterate(ALL))
-      const files = copy.logs.flatMap((log) => log.files)
-      const createdAt = formatRfc3339(clock.realtime())
-      const bytes = files.reduce((sum, { size }) => sum + size, kv.tableBytes?.() ?? 0)
-      const close = async (): Promise<void> => {
-        this.#isBusy = false
-        await copy.view.close()
-        for (const log of copy.logs) await log.close()
-      }
-      return { createdAt, bytes, chunks: new BackupStream(clock, this.#read(copy.view, files, createdAt, isAsItIs), close) }
+      if (!isAsItIs) return await this.#current()
+      const clusterId = this.#source.clusterId?.()
+      return this.#image(await this.#copy(), { isAsItIs, ...(clusterId && { clusterId }) })
     } catch (error) {
       this.#isBusy = false
       throw error
     }
   }
 
-  async #catchUp(): Promise<void> {
+  async #current(): Promise<Backup> {
+    const collector = this.#source.collector?.()
+    if (collector !== undefined) {
+      const copy = await this.#copyIfComplete(collector)
+      return copy === undefined ? await this.#collected(collector) : this.#image(copy)
+    }
+    await this.#source.catchUp().catch(explainNoQuorum)
+    const missing = this.#source.missingData()
+    if (missing !== undefined) throw new PlatformError(ERROR_CODES.conflict, missing)
+    return this.#image(await this.#copy())
+  }
+
+  #copy(): Promise<NodeCopy<KvIterator>> {
+    return this.#source.copy(() => this.#ports.kv.iterate(ALL))
+  }
+
+  /** Checks again after the copy, because a replica may have moved away in between. */
+  async #copyIfComplete(collector: GroupCollector): Promise<NodeCopy<KvIterator> | undefined> {
+    if (!(await collector.isAllLocal().catch(explainNoQuorum))) return undefined
+    await this.#source.catchUp().catch(explainNoQuorum)
+    const copy = await this.#copy()
+    let isComplete = false
     try {
-      await this.#source.catchUp()
-      const missing = this.#source.missingData()
-      if (missing !== undefined) throw new PlatformError(ERROR_CODES.conflict, missing)
-    } catch (error) {
-      if (!isPlatformError(error) || error.code === ERROR_CODES.conflict) throw error
-      const text = `no quorum is reachable, so the data on this node may be stale (${error.message}): try again, or back up the local data with asItIs=true`
-      throw new PlatformError(ERROR_CODES.notReady, text, { cause: error })
+      isComplete = await collector.isAllLocal().catch(explainNoQuorum)
+      return isComplete ? copy : undefined
+    } finally {
+      if (!isComplete) await closeCopy(copy)
     }
   }
 
-  async *#read(view: KvIterator, files: readonly CopiedFile[], createdAt: string, isAsItIs: boolean): AsyncGenerator<Buffer, void> {
+  #image(copy: NodeCopy<KvIterator>, flags: HeadFlags = {}): Backup {
+    const { clock, kv } = this.#ports
+    const files = copy.logs.flatMap((log) => log.files)
+    const bytes = files.reduce((sum, { size }) => sum + size, kv.tableBytes?.() ?? 0)
+    const createdAt = formatRfc3339(clock.realtime())
+    const chunks = throttled(clock, this.#encode(imageRecords(copy.view, files), createdAt, flags))
+    return { createdAt, bytes, chunks: this.#stream(chunks, copy) }
+  }
+
+  async #collected(collector: GroupCollector): Promise<Backup> {
+    const bytes = await collector.estimateBytes().catch(explainNoQuorum)
+    const createdAt = formatRfc3339(this.#ports.clock.realtime())
+    return { createdAt, bytes, chunks: this.#stream(this.#encode(collector.records('everything'), createdAt, { isCollected: true })) }
+  }
+
+  #stream(chunks: AsyncGenerator<Buffer, void>, copy?: NodeCopy<KvIterator>): BackupStream {
+    return new BackupStream(this.#ports.clock, chunks, async () => {
+      this.#isBusy = false
+      if (copy !== undefined) await closeCopy(copy)
+    })
+  }
+
+  async *#encode(records: AsyncIterable<BackupRecord>, createdAt: string, flags: HeadFlags): AsyncGenerator<Buffer, void> {
     const { about, inventory: openInventory } = this.#source
     const writer = new BackupWriter()
     const inventory = openInventory()
     try {
-      yield writer.start({ ...about, createdAt, ...(isAsItIs && { isAsItIs }) })
-      yield* pairRecords(this.#ports.clock, pagesOf(view), writer, inventory)
-      for (const file of files) yield* this.#readFile(file, writer)
+      yield writer.start({ ...about, createdAt, ...flags })
+      for await (const { kind, bytes } of records) {
+        if (kind === 'pairs') for (const pair of decodePairs(bytes)) inventory.count(pair)
+        yield* writer.record(kind, bytes)
+      }
       yield writer.json('contents', { ...about, createdAt, ...inventory.result() })
       yield writer.end()
     } catch (error) {
@@ -103,18 +141,28 @@ export class Backups {
       yield Buffer.concat(writer.record('failure', Buffer.from(messageOf(error))))
     }
   }
+}
 
-  async *#readFile({ path, size, read }: CopiedFile, writer: BackupWriter): AsyncGenerator<Buffer, void> {
-    const throttle = new Throttle(this.#ports.clock)
-    yield writer.json('file', { path, size })
+function explainNoQuorum(error: unknown): never {
+  if (!isPlatformError(error)) throw error
+  const text = `no quorum is reachable, so the data on this node may be stale (${error.message}): try again, or back up the local data with asItIs=true`
+  throw new PlatformError(ERROR_CODES.notReady, text, { cause: error })
+}
+
+async function closeCopy({ view, logs }: NodeCopy<KvIterator>): Promise<void> {
+  await view.close()
+  for (const log of logs) await log.close()
+}
+
+async function* imageRecords(view: KvIterator, files: readonly CopiedFile[]): AsyncGenerator<BackupRecord, void> {
+  yield* pairRecords(pagesOf(view))
+  for (const { path, size, read } of files) {
+    yield { kind: 'file', bytes: Buffer.from(JSON.stringify({ path, size })) }
     for (let at = 0; at < size; ) {
-      throttle.start()
       const bytes = await read(at, RECORD_BYTES)
       assert(bytes.length > 0, 'a log file has the bytes that were written to it')
       at += bytes.length
-      const record = writer.record('part', bytes)
-      await throttle.pause()
-      yield* record
+      yield { kind: 'part', bytes }
     }
   }
 }

@@ -44,3 +44,10 @@ async function withFile<Result>(disk: Disk, path: string, use: (file: DiskFile) 
     await file.close()
   }
 }
+
+/** Removes a directory that has only files, if it exists. */
+export async function removeDirectory(disk: Disk, directory: string): Promise<void> {
+  if (!(await disk.exists(directory))) return
+  for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`)
+  await disk.removeDirectory(directory)
+}

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Encodes key-value pairs as backup records, throttled to leave most of the event loop to clients.
+// Packs key-value pairs into backup records, and throttles a backup to leave most of the event loop to clients.
 
 import { sleep } from '#base/async/sleep'
 import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
-import { type BackupWriter, encodePairs } from './backup-format.ts'
-import type { Inventory } from './inventory.ts'
+import { type BackupRecord, encodePairs } from './backup-format.ts'
 
 export const RECORD_BYTES = 256 * 1024
 /** Milliseconds of pause per millisecond of work. */
@@ -14,50 +13,35 @@ const PAUSE_RATIO = 2
 const PAUSE_MS_MIN = 5
 
 export async function* pairRecords(
-  clock: Clock,
   pages: AsyncIterable<readonly KvPair[]>,
-  writer: BackupWriter,
-  inventory: Inventory,
-): AsyncGenerator<Buffer, void> {
-  const throttle = new Throttle(clock)
+  visit?: (pair: KvPair) => void,
+): AsyncGenerator<BackupRecord, void> {
   let pairs: KvPair[] = []
   let bytes = 0
   for await (const page of pages)
     for (const pair of page) {
-      inventory.count(pair)
+      visit?.(pair)
       pairs.push(pair)
       bytes += pair.key.length + pair.value.length
       if (bytes < RECORD_BYTES) continue
-      const record = writer.record('pairs', encodePairs(pairs))
+      yield { kind: 'pairs', bytes: encodePairs(pairs) }
       pairs = []
       bytes = 0
-      await throttle.pause()
-      yield* record
-      throttle.start()
     }
-  yield* writer.record('pairs', encodePairs(pairs))
+  if (pairs.length > 0) yield { kind: 'pairs', bytes: encodePairs(pairs) }
 }
 
-/** Limits a backup's share of the event loop, however fast its reader is. */
-export class Throttle {
-  readonly #clock: Clock
-  #startedMs: number
-  #owedMs = 0
-
-  constructor(clock: Clock) {
-    this.#clock = clock
-    this.#startedMs = clock.monotonic()
-  }
-
-  start(): void {
-    this.#startedMs = this.#clock.monotonic()
-  }
-
-  async pause(): Promise<void> {
-    this.#owedMs += PAUSE_RATIO * (this.#clock.monotonic() - this.#startedMs)
-    if (this.#owedMs < PAUSE_MS_MIN) return
-    const pauseMs = this.#owedMs
-    this.#owedMs = 0
-    await sleep(this.#clock, pauseMs)
+/** Limits the share of time spent on producing the items, however fast their reader is. */
+export async function* throttled<Item>(clock: Clock, items: AsyncIterable<Item>): AsyncGenerator<Item, void> {
+  let owedMs = 0
+  let startedMs = clock.monotonic()
+  for await (const item of items) {
+    owedMs += PAUSE_RATIO * (clock.monotonic() - startedMs)
+    if (owedMs >= PAUSE_MS_MIN) {
+      await sleep(clock, owedMs)
+      owedMs = 0
+    }
+    yield item
+    startedMs = clock.monotonic()
   }
 }

@@ -9,7 +9,9 @@ import type { Disk, DiskFile } from '#base/port/disk'
 import type { Kv, KvPair } from '#base/port/kv'
 import { FileLogStore, makeSoleMember } from '#raft'
 import { type BackupHead, type BackupRecord, decodePairs, readBackup } from './backup-format.ts'
-import { DEDICATED_LOGS, dedicatedLogDirectories, LOG_FILE, SHARED_LOGS } from './log-files.ts'
+import type { GroupLogs } from './group/group-logs.ts'
+import { decodeEntries, decodeGroupEnd } from './group/group-records.ts'
+import { DEDICATED_LOGS, dedicatedLogDirectories, LOG_FILE, removeDirectory, SHARED_LOGS } from './log-files.ts'
 
 const MARKER = 'restore.unfinished'
 const DIRECTORIES = ['kv', ...SHARED_LOGS]
@@ -25,8 +27,12 @@ export interface RestoreTarget {
   accept(head: BackupHead): Promise<void>
   /** Whether a key-value pair carries over to the new cluster. */
   keeps(pair: KvPair): boolean
+  /** For the marker of a half-deleted replica, the directory of its dedicated store. Neither is restored. */
+  droppedDirectoryOf(pair: KvPair): string | undefined
   /** Opens the store of the node, once. */
   openKv(): Promise<Kv>
+  /** Receives the Raft logs of a collected backup. */
+  readonly groups?: GroupLogs
   /** The last step, with the store and the logs closed. */
   finish?(): Promise<void>
 }
@@ -75,6 +81,7 @@ class Restore {
   #kv: Kv | undefined
   #file: { readonly written: DiskFile; readonly size: number; at: number } | undefined
   readonly #directories = new Set<string>()
+  readonly #dropped = new Set<string>()
   #contents: unknown
 
   constructor(ports: RestorePorts, target: RestoreTarget) {
@@ -90,9 +97,11 @@ class Restore {
     } finally {
       await this.#file?.written.close()
       await this.#kv?.close()
+      await this.#target.groups?.close()
     }
     if (this.#contents === undefined || this.#file !== undefined)
       throw new PlatformError(ERROR_CODES.dataDamaged, 'the backup is not complete')
+    for (const directory of this.#dropped) if (this.#directories.delete(directory)) await removeDirectory(disk, directory)
     for (const directory of this.#directories) {
       await disk.syncDirectory(directory)
       await makeSoleMember(new FileLogStore(disk, clock, { directory }), this.#target.nodeId)
@@ -109,7 +118,7 @@ class Restore {
         return
       case 'pairs':
         await this.#kv?.write(
-          decodePairs(bytes).filter((pair) => this.#target.keeps(pair)),
+          decodePairs(bytes).filter((pair) => this.#keeps(pair)),
           { sync: false },
         )
         return
@@ -119,11 +128,25 @@ class Restore {
       case 'part':
         await this.#write(bytes)
         return
+      case 'entries': {
+        const { group, entries } = decodeEntries(bytes)
+        await this.#target.groups?.append(group, entries)
+        return
+      }
+      case 'group':
+        await this.#target.groups?.end(decodeGroupEnd(bytes))
+        return
       case 'contents':
         this.#contents = JSON.parse(bytes.toString())
         return
       case 'failure':
     }
+  }
+
+  #keeps(pair: KvPair): boolean {
+    const dropped = this.#target.droppedDirectoryOf(pair)
+    if (dropped !== undefined) this.#dropped.add(dropped)
+    return dropped === undefined && this.#target.keeps(pair)
   }
 
   async #startFile({ path, size }: { readonly path: string; readonly size: number }): Promise<void> {
@@ -167,10 +190,6 @@ async function removeMarker(disk: Disk): Promise<void> {
 /** Removes everything that a restore writes. */
 export async function removeRestored(disk: Disk): Promise<void> {
   const dedicated = await dedicatedLogDirectories(disk)
-  for (const directory of [...DIRECTORIES, ...dedicated, DEDICATED_LOGS]) {
-    if (!(await disk.exists(directory))) continue
-    for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`)
-    await disk.removeDirectory(directory)
-  }
+  for (const directory of [...DIRECTORIES, ...dedicated, DEDICATED_LOGS]) await removeDirectory(disk, directory)
   for (const name of ['identity', 'identity.new', 'peers', 'peers.new']) if (await disk.exists(name)) await disk.remove(name)
 }

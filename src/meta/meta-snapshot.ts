@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Exports the metadata for an archive snapshot, and adapts it when a new cluster is restored from one.
+// Describes the stored metadata to backups and archive snapshots, and adapts it when a new cluster is restored from one.
 import { readUint64, uint64Bytes } from '#base/binary/bytes'
-import { pagesOf } from '#base/collection/kv-pages'
-import type { Kv, KvIterator, KvPair } from '#base/port/kv'
+import type { Kv, KvPair, KvRange } from '#base/port/kv'
 import type { StorageType } from '#contract/client/engine-client'
 import { decodeApplied } from './codec/applied-codec.ts'
-import { catalogueLogOf, GroupKeys, groupOfKey, isClusterSpecificKey, META_RANGE } from './codec/key.ts'
+import { decodeCount, encodeCount } from './codec/count-codec.ts'
+import { catalogueLogOf, GROUP_PREFIX_BYTES, GroupKeys, groupOfKey, isClusterSpecificKey, META_RANGE } from './codec/key.ts'
 import { decodePair, encodePair } from './codec/kv-codec.ts'
 import { decodeCatalogueLog, encodeCatalogueLog } from './codec/log-codec.ts'
 
@@ -20,31 +20,35 @@ export interface FirstGroups {
 const PRODUCER_IDS = Buffer.from('kafka-producer-ids')
 /** More ids than the lost cluster can have assigned since its snapshot. */
 const PRODUCER_IDS_SKIPPED = 2 ** 32
+/** More sessions than a data group can have opened between the copies of two groups. */
+const EPOCHS_SKIPPED = 2 ** 32
+
+const APPLIED_TABLE = new GroupKeys(0).applied[GROUP_PREFIX_BYTES]
+const CATALOGUE_TABLE = new GroupKeys(0).catalogueLogs().gte[GROUP_PREFIX_BYTES]
+
+const tableOf = (key: Buffer): number | undefined => (key[0] === META_RANGE.gte[0] ? key[GROUP_PREFIX_BYTES] : undefined)
+
+export const keysOfMetaGroup = (group: number): KvRange => new GroupKeys(group).all()
+
+/** Undefined unless the pair holds the applied index of a meta group. */
+export const metaIndexOf = ({ key, value }: KvPair): number | undefined =>
+  tableOf(key) === APPLIED_TABLE ? decodeApplied(value).index : undefined
+
+/** Undefined unless the pair is an entry of the log catalogue. */
+export const cataloguedLogOf = ({ key, value }: KvPair): { readonly id: number; readonly storage: StorageType } | undefined =>
+  tableOf(key) === CATALOGUE_TABLE ? { id: decodeCatalogueLog(value).id, storage: catalogueLogOf(key).storage } : undefined
 
 /**
- * Yields all metadata pairs. Groups commit independently, so each kind is captured after the kinds that refer to it: cursors refer to
- * sessions, and both refer to logs. `catchUp` resolves when the groups in [from, to) have applied everything committed.
+ * Moves the data groups past every session epoch and uid that a newer copy of a log can contain. That log would otherwise discard QoS 2
+ * messages as duplicates. The root group remembers the value, for a later recovery that has lost the data groups.
  */
-export async function* metaPairs(
-  kv: Kv,
-  first: FirstGroups & { readonly log: number },
-  catchUp: (from: number, to: number) => Promise<void>,
-): AsyncGenerator<readonly KvPair[], void> {
-  const kinds = [
-    [first.offset, first.data],
-    [first.data, first.log],
-    [first.metadata, first.offset],
-  ] as const
-  const views: KvIterator[] = []
-  try {
-    for (const [from, to] of kinds) {
-      await catchUp(from, to)
-      views.push(kv.iterate({ gte: new GroupKeys(from).all().gte, lt: new GroupKeys(to).all().gte }))
-    }
-    for (const view of views) yield* pagesOf(view)
-  } finally {
-    for (const view of views) await view.close()
-  }
+export async function skipSessionEpochs(kv: Kv, root: number, dataGroups: readonly number[]): Promise<void> {
+  const keys = [root, ...dataGroups].map((group) => new GroupKeys(group).sessionCounter)
+  const value = encodeCount(Math.max(...(await kv.getMany(keys)).map(decodeCount)) + EPOCHS_SKIPPED)
+  await kv.write(
+    keys.map((key) => ({ key, value })),
+    { sync: false },
+  )
 }
 
 /** Rewrites a snapshot's pairs for a node that is the only member of a new cluster. */
@@ -55,14 +59,12 @@ export class RestoredMeta {
   readonly logs = new Map<number, { readonly storage: StorageType; readonly topic: string }>()
   readonly #node: number
   readonly #keys: GroupKeys
-  readonly #catalogue: Buffer
   readonly #producerIds: Buffer
   #hasProducerIds = false
 
   constructor(node: number, first: FirstGroups) {
     this.#node = node
     this.#keys = new GroupKeys(first.metadata)
-    this.#catalogue = this.#keys.catalogueLogs().gte
     this.#producerIds = this.#keys.kvPair(PRODUCER_IDS)
   }
 
@@ -70,10 +72,9 @@ export class RestoredMeta {
   take(pair: KvPair): KvPair | undefined {
     const { key, value } = pair
     if (key[0] !== META_RANGE.gte[0] || isClusterSpecificKey(key)) return undefined
-    if (key.length === this.#keys.applied.length && key.at(-1) === this.#keys.applied.at(-1))
-      this.applied.set(groupOfKey(key), decodeApplied(value).index)
+    if (tableOf(key) === APPLIED_TABLE) this.applied.set(groupOfKey(key), decodeApplied(value).index)
     else if (key.equals(this.#producerIds)) return this.#skipProducerIds(value)
-    else if (key.subarray(0, this.#catalogue.length).equals(this.#catalogue)) return this.#rewriteCatalogueEntry(pair)
+    else if (tableOf(key) === CATALOGUE_TABLE) return this.#rewriteCatalogueEntry(pair)
     return pair
   }
 

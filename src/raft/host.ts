@@ -14,7 +14,7 @@ import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers, type LaterStore } from './dynamic-groups.ts'
-import { GroupDriver } from './group/driver.ts'
+import { GroupDriver, type LocalReplica } from './group/driver.ts'
 import {
   type CreateGroupOptions,
   DEFAULT_LIMITS,
@@ -308,10 +308,19 @@ export class RaftHost implements Component {
     return this.#lanes.some(({ groups }) => groups.get(id)?.isLeader === true)
   }
 
+  /** A running group, whether replicated or not. */
+  localReplica(id: GroupId): LocalReplica | undefined {
+    return this.#hub === undefined ? this.#lanes.find(({ groups }) => groups.has(id))?.groups.get(id) : this.#replicas.get(id)
+  }
+
+  /** The size of all log files. */
+  logBytes(): number {
+    return this.#lanes.reduce((sum, { openStore }) => sum + (openStore?.usage?.().bytes ?? 0), 0)
+  }
+
   /** Resolves when everything committed before the call is applied and persisted here. Rejects like `readIndex`. */
-  async catchUp(isWanted: (id: GroupId) => boolean = () => true): Promise<void> {
-    const stored = this.#lanes.flatMap((lane) => (lane.openStore?.hold === undefined ? [] : [...lane.groups.values()]))
-    const groups = stored.filter(({ id }) => isWanted(id))
+  async catchUp(): Promise<void> {
+    const groups = this.#lanes.flatMap((lane) => (lane.openStore?.hold === undefined ? [] : [...lane.groups.values()]))
     await Promise.all(groups.map((group) => group.readIndex()))
     await Promise.all(groups.map((group) => group.machine.persist()))
   }

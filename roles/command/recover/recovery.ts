@@ -15,6 +15,7 @@ import type { Disk } from '#base/port/disk'
 import type { Kv } from '#base/port/kv'
 import { replaceFile } from '#base/replace-file'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import { isDeletionMarker } from '#meta'
 import { NodeClock, NodeDisk, NodeFileReader, statFile } from '#runtime'
 import { identityOf, withStoredCounts } from '../../cluster/cluster-counts.ts'
 import { REFUSAL_FILE, REPLICA_ENTRIES } from '../../cluster/data-directory.ts'
@@ -24,10 +25,11 @@ import { openStore } from '../../ports.ts'
 import { aboutNode, openCensus } from '../../wiring/backup-source.ts'
 import { SILENT } from '../../wiring/silent-logger.ts'
 import { restoreInto } from '../restore.ts'
+import { listSurvivorBackups, SURVIVORS_DIRECTORY, type SurvivorBackup, unpackSurvivors } from './other-survivors.ts'
 import { requireNoQuorum } from './quorum-check.ts'
 
 /** The entries that tie a data directory to its cluster. Other files, such as secrets, are left in place. */
-const CLUSTER_DATA = [...REPLICA_ENTRIES, REFUSAL_FILE, 'admission']
+const CLUSTER_DATA = [...REPLICA_ENTRIES, REFUSAL_FILE, 'admission', SURVIVORS_DIRECTORY]
 const REPORT_FILE = 'report.txt'
 const NODE_EXIT_TIMEOUT_MS = 30_000
 const LOCK_RETRY_MS = 250
@@ -95,7 +97,12 @@ export class Recovery {
       }
       await replacement.commit()
     }
-    await replacement.swap(CLUSTER_DATA, `before-recovery-${formatRfc3339(this.#clock.realtime()).replaceAll(/[^\dTZ]/g, '')}`)
+    // A marker would make the rebuilt node delete its only replica of that group.
+    const markers = (await this.#disk.list('')).filter(isDeletionMarker)
+    await replacement.swap(
+      [...CLUSTER_DATA, ...markers],
+      `before-recovery-${formatRfc3339(this.#clock.realtime()).replaceAll(/[^\dTZ]/g, '')}`,
+    )
     return (await this.#files.read(`${replacement.path}/${REPORT_FILE}`)).toString()
   }
 
@@ -104,7 +111,7 @@ export class Recovery {
     await removeRestored(target)
     const kv = await this.#openWhenFree(this.#disk, NODE_EXIT_TIMEOUT_MS, 'the node did not exit: stop it and repeat the command')
     try {
-      const { old, others } = await this.#check()
+      const { old, others, donors } = await this.#check()
       const files = await closedLogFiles(this.#disk, await logDirectories(this.#disk))
       const backups = new Backups(
         { clock: this.#clock, kv, logger: SILENT },
@@ -116,7 +123,8 @@ export class Recovery {
           inventory: openCensus,
         },
       )
-      const report = await restoreInto(target, (await backups.start(true)).chunks, this.#loaded, this.#crash)
+      const survivors = unpackSurvivors({ clock: this.#clock, crash: this.#crash }, donors, `${this.#replacement.path}/unpacked`)
+      const report = await restoreInto(target, (await backups.start(true)).chunks, this.#loaded, this.#crash, survivors)
       const { nodeId, dataPath } = this.#loaded.config
       const running = others.length === 0 ? '' : `Stop the nodes of the old cluster that still run: ${others.join(', ')}.\n`
       return `node ${nodeId} is now a cluster of its own; start it with the same configuration\n${report}${running}The old data is kept in ${dataPath}/before-recovery-*.\n`
@@ -125,8 +133,8 @@ export class Recovery {
     }
   }
 
-  /** Resolves with the configuration that the data was written with, and the other members that still run. */
-  async #check(): Promise<{ readonly old: Config; readonly others: readonly number[] }> {
+  /** Resolves with the configuration that the data was written with, the other members that still run, and their backups. */
+  async #check(): Promise<{ readonly old: Config; readonly others: readonly number[]; readonly donors: readonly SurvivorBackup[] }> {
     const { config } = await withStoredCounts(this.#files, this.#loaded)
     const { dataPath, roles, join, engine } = config
     if (!(await this.#disk.exists(IDENTITY_FILE))) throw noData(dataPath)
@@ -143,8 +151,9 @@ export class Recovery {
       throw new PlatformError(ERROR_CODES.configInvalid, text)
     }
     await requireNoInstallation(this.#disk)
-    await requireSpace(this.#disk)
-    return { old, others }
+    const donors = await listSurvivorBackups({ disk: this.#disk, clock: this.#clock }, config)
+    await requireSpace(this.#disk, donors)
+    return { old, others, donors }
   }
 
   async #openWhenFree(disk: Disk, waitMs: number, refusal: string): Promise<Kv> {
@@ -175,8 +184,10 @@ async function requireNoInstallation(disk: Disk): Promise<void> {
   throw new PlatformError(ERROR_CODES.conflict, text)
 }
 
-async function requireSpace(disk: Disk): Promise<void> {
-  let bytes = 0
+async function requireSpace(disk: Disk, donors: readonly SurvivorBackup[]): Promise<void> {
+  const sizes = donors.map(({ file }) => statFile(file)?.size ?? 0)
+  // One backup at a time is unpacked beside the result.
+  let bytes = sizes.reduce((sum, size) => sum + size, Math.max(0, ...sizes))
   for (const directory of ['kv', ...(await logDirectories(disk))])
     for (const name of await disk.list(directory)) bytes += statFile(disk.fullPath(`${directory}/${name}`))?.size ?? 0
   const { freeBytes } = await disk.space()

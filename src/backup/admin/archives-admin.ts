@@ -8,14 +8,19 @@ import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { SnapshotReport } from '../snapshot/snapshots.ts'
 
-/** One node's view of an archive. Times are epoch milliseconds. */
-export interface NodeArchiveStatus {
-  readonly name: string
-  /** Undefined when logs name the archive and the configuration of the node does not. */
-  readonly description: { readonly type: string; readonly place: string } | undefined
+interface Totals {
   readonly packs: number
   readonly bytes: number
   readonly records: number
+}
+
+/** One node's view of an archive. Times are epoch milliseconds. */
+export interface NodeArchiveStatus extends Totals {
+  readonly name: string
+  /** Undefined when logs name the archive and the configuration of the node does not. */
+  readonly description: { readonly type: string; readonly place: string } | undefined
+  /** The totals of each log on the node. Absent from older releases, whose engines have all logs. */
+  readonly logs?: readonly (Totals & { readonly log: number; readonly leads: boolean })[]
   readonly oldestMs: number | undefined
   /** Unarchived backlog of the logs that the node leads. */
   readonly waitingBytes: number
@@ -27,10 +32,16 @@ export interface NodeArchiveStatus {
   readonly snapshots: SnapshotReport | undefined
 }
 
+interface PackedLogs {
+  readonly packed: readonly number[]
+  /** The cluster's stored logs, except those created or deleted meanwhile. */
+  readonly expected: readonly number[]
+}
+
 export interface ArchivesOfNode {
   list(): Promise<readonly NodeArchiveStatus[]>
-  /** Packs the backlog of the logs that the node leads, and waits for the other logs. Rejects with notReady on timeout. */
-  pack(withinMs: number): Promise<void>
+  /** Packs the backlog of the logs that the node leads, and waits for its other replicas. Rejects with notReady on timeout. */
+  pack(withinMs: number): Promise<PackedLogs>
   /** False when another node writes the snapshots. */
   snapshot(): Promise<boolean>
 }
@@ -73,16 +84,25 @@ export function archiveRoutes(nodes: ClusterQueries, local: ArchivesOfNode | und
     const { answers, missing } = await part.all('list', [])
     const reports = answers.flatMap(({ node, value }) => value.map((archive) => ({ ...archive, node })))
     const names = [...new Set(reports.map(({ name }) => name))].sort()
-    return { data: names.map((name) => toResponse(reports.filter((archive) => archive.name === name))), meta: missingIn(missing) }
+    return {
+      data: names.map((name) =>
+        toResponse(
+          name,
+          reports.filter((archive) => archive.name === name),
+        ),
+      ),
+      meta: missingIn(missing),
+    }
   }
   const snapshot = async (): Promise<z.input<typeof LIST>> => {
     if ((await list()).data.length === 0) throw new PlatformError(ERROR_CODES.notFound, 'no node has an [[archive]] table')
-    // Each node waits for all logs, so one that is missing does not matter.
     const packed = await part.all('pack', [PACK_MS], { withinMs: PACK_MS + RESPONSE_MARGIN_MS })
     const written = await part.all('snapshot', [], { withinMs: SNAPSHOT_MS })
     const errors = [...packed.answers, ...written.answers].flatMap(({ node, value: { problem } }) =>
       problem === undefined ? [] : [`node ${node}: ${problem}`],
     )
+    const unpacked = unconfirmedLogs(packed.answers.flatMap(({ value }) => value.result ?? []))
+    if (errors.length === 0 && unpacked.size > 0) errors.push(`no host of ${unpacked.size} logs has responded`)
     if (errors.length === 0 && !written.answers.some(({ value }) => value.result === true))
       errors.push('no node has said that it wrote a snapshot; one may still be writing it, or leaders have changed')
     if (errors.length > 0) throw new PlatformError(ERROR_CODES.notReady, `the archives do not have everything yet: ${errors.join('; ')}`)
@@ -105,6 +125,22 @@ export function archiveRoutes(nodes: ClusterQueries, local: ArchivesOfNode | und
   ]
 }
 
+/** Each replica waits until its log is packed, so a missing node matters only if no other host has responded. */
+function unconfirmedLogs(responses: readonly PackedLogs[]): ReadonlySet<number> {
+  const logs = new Set(responses.flatMap(({ expected }) => expected))
+  for (const { packed } of responses) for (const log of packed) logs.delete(log)
+  return logs
+}
+
+/** Counts each log once, preferably at its leader. */
+function totalsOf(reports: readonly NodeReport[]): Totals {
+  if (reports.some(({ logs }) => logs === undefined)) return reports.reduce((most, one) => (one.packs > most.packs ? one : most))
+  const replicas = reports.flatMap(({ logs = [] }) => logs).sort((a, b) => Number(a.leads) - Number(b.leads) || a.packs - b.packs)
+  const latest = [...new Map(replicas.map((replica) => [replica.log, replica])).values()]
+  const sum = (field: keyof Totals): number => latest.reduce((total, log) => total + log[field], 0)
+  return { packs: sum('packs'), bytes: sum('bytes'), records: sum('records') }
+}
+
 /** Returns errors as values: a notReady rejection would count as an unreachable node, and its reason would be lost. */
 async function outcomeOf<Result>(work: () => Promise<Result>): Promise<{ readonly result?: Result; readonly problem?: string }> {
   try {
@@ -115,8 +151,9 @@ async function outcomeOf<Result>(work: () => Promise<Result>): Promise<{ readonl
   }
 }
 
-function toResponse(reports: readonly NodeReport[]): z.input<typeof ARCHIVE> {
-  const { name, packs, bytes, records, oldestMs } = reports.reduce((most, one) => (one.packs > most.packs ? one : most))
+function toResponse(name: string, reports: readonly NodeReport[]): z.input<typeof ARCHIVE> {
+  const { packs, bytes, records } = totalsOf(reports)
+  const oldest = reports.flatMap(({ oldestMs }) => oldestMs ?? [])
   const last = reports.find(({ snapshots }) => snapshots?.last !== undefined)?.snapshots?.last
   const waiting = reports.flatMap(({ waitingSinceMs }) => waitingSinceMs ?? [])
   return {
@@ -126,7 +163,7 @@ function toResponse(reports: readonly NodeReport[]): z.input<typeof ARCHIVE> {
     packs,
     bytes,
     messages: records,
-    ...(oldestMs !== undefined && { oldestAt: formatRfc3339(oldestMs) }),
+    ...(oldest.length > 0 && { oldestAt: formatRfc3339(Math.min(...oldest)) }),
     waitingBytes: reports.reduce((sum, { waitingBytes }) => sum + waitingBytes, 0),
     ...(waiting.length > 0 && { waitingSince: formatRfc3339(Math.min(...waiting)) }),
     ...(last !== undefined && { snapshotAt: formatRfc3339(last.createdAtMs), snapshotBytes: last.bytes }),

@@ -7,13 +7,11 @@ import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvPair } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Archive, Archives } from '#contract/client/pack-store'
-import { type BackupHead, BackupWriter } from '../backup-format.ts'
+import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from '../backup-format.ts'
 import type { Inventory } from '../inventory.ts'
-import { pairRecords } from '../pair-records.ts'
 import { bytesOf, listSnapshots, putSnapshot, removeSnapshot, type StoredSnapshot } from './stored-snapshots.ts'
 
 export interface SnapshotSource {
@@ -24,8 +22,8 @@ export interface SnapshotSource {
   owner(): Promise<string>
   /** Changes when a log starts a series in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined
-  /** The metadata and log tables, including everything committed before the first page is requested. */
-  pairs(): AsyncIterable<readonly KvPair[]>
+  /** The metadata and log tables, including everything committed before the first record is requested. */
+  records(): AsyncIterable<BackupRecord>
   inventory(): Inventory
 }
 
@@ -208,9 +206,11 @@ export class Snapshots implements Component {
     const writer = new BackupWriter()
     const inventory = this.#source.inventory()
     yield writer.start({ ...about, createdAt })
-    for await (const chunk of pairRecords(this.#ports.clock, this.#source.pairs(), writer, inventory)) {
+    for await (const { kind, bytes } of this.#source.records()) {
       if (this.#isStopping) throw new PlatformError(ERROR_CODES.stopping, 'the node is stopping')
-      yield chunk
+      if (kind !== 'pairs') continue
+      for (const pair of decodePairs(bytes)) inventory.count(pair)
+      yield* writer.record(kind, bytes)
     }
     yield writer.json('contents', inventory.result())
     yield writer.end()

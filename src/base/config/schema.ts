@@ -118,7 +118,7 @@ export const SCHEMA = section('', {
     }),
     keepAll: boolean({
       default: false,
-      text: 'Keep a full replica of every log even when the cluster has more engines than replicas. Required on a node that backs up the cluster.',
+      text: 'Keep a full replica of every log even when the cluster has more engines than replicas.',
     }),
     independentLogsMax: integer({
       default: 1024,

@@ -12,7 +12,7 @@ export interface ArchiveReport {
   readonly name: string
   /** False if logs or topics name an archive that this node's configuration lacks. */
   readonly isConfigured: boolean
-  /** Totals over all logs, the same on every node that stores records. */
+  /** Totals over the logs that this node hosts. */
   readonly packs: number
   readonly bytes: number
   readonly records: number
@@ -36,20 +36,36 @@ export function reportArchives(
       byName.get(series.archive)?.push(series)
     }
   return [...byName].map(([name, all]) => {
-    const sum = (of: 'packs' | 'bytes' | 'records'): number => all.reduce((count, { progress }) => count + progress[of], 0)
     const sinceMs = all.reduce((ms, series) => Math.min(ms, packing.waitingSinceMs(series) ?? ms), Number.POSITIVE_INFINITY)
     return {
       name,
       isConfigured: archives.get(name) !== undefined,
-      packs: sum('packs'),
-      bytes: sum('bytes'),
-      records: sum('records'),
+      ...totalsOf(all),
       waitingSinceMs: Number.isFinite(sinceMs) ? sinceMs : undefined,
       waitingBytes: all.reduce((bytes, series) => bytes + packing.waitingBytes(series), 0),
       failures: access.failures.filter(({ archive }) => archive === name),
       damaged: access.damaged.filter(({ series }) => series.archive === name).map(({ pack }) => pack.name),
     }
   })
+}
+
+export interface LogTotals extends Pick<ArchiveReport, 'packs' | 'bytes' | 'records'> {
+  readonly log: number
+  /** Whether this node leads the log, and so has its latest totals. */
+  readonly leads: boolean
+}
+
+/** The totals of each local log that has a series in the archive. */
+export function totalsByLog({ logs }: ArchiveContext, name: string): readonly LogTotals[] {
+  return logs.all.flatMap(({ machine, leading }) => {
+    const all = machine.archive.series.filter(({ archive }) => archive === name)
+    return all.length === 0 ? [] : [{ log: machine.log, leads: leading, ...totalsOf(all) }]
+  })
+}
+
+function totalsOf(all: readonly Series[]): Pick<ArchiveReport, 'packs' | 'bytes' | 'records'> {
+  const sum = (of: 'packs' | 'bytes' | 'records'): number => all.reduce((count, { progress }) => count + progress[of], 0)
+  return { packs: sum('packs'), bytes: sum('bytes'), records: sum('records') }
 }
 
 /** Append time of an archive's oldest record. Costs one store lookup per non-empty series. */
@@ -74,8 +90,8 @@ export interface ArchiveCounts {
 export function registerArchiveGauges(metrics: Metrics, clock: Clock, report: () => readonly ArchiveReport[], counts: ArchiveCounts): void {
   const each = (name: string, help: string, of: (archive: ArchiveReport) => number): void =>
     metrics.gauges?.(name, help, ['archive'], () => report().map((one) => ({ labels: { archive: one.name }, value: of(one) })))
-  each('robustmq_archive_packs', 'Packs stored in an archive.', ({ packs }) => packs)
-  each('robustmq_archive_bytes', 'Bytes of packs stored in an archive.', ({ bytes }) => bytes)
+  each('robustmq_archive_packs', 'Packs stored in an archive, of the logs that this node hosts.', ({ packs }) => packs)
+  each('robustmq_archive_bytes', 'Bytes of packs stored in an archive, of the logs that this node hosts.', ({ bytes }) => bytes)
   each('robustmq_archive_failing', 'Whether calls to an archive fail on this node.', ({ failures }) => Number(failures.length > 0))
   each('robustmq_archive_waiting_seconds', 'Age of the oldest unarchived message in a log led by this node.', ({ waitingSinceMs }) =>
     waitingSinceMs === undefined ? 0 : Math.max(0, clock.realtime() - waitingSinceMs) / 1000,

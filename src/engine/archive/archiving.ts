@@ -22,7 +22,7 @@ import { ArchiveAccess } from './archive-access.ts'
 import type { ArchiveContext, ArchivedLogs } from './archive-context.ts'
 import { ArchiveOwner } from './archive-owner.ts'
 import { ArchivePlan, type TopicArchiving } from './archive-plan.ts'
-import { type ArchiveReport, oldestIn, registerArchiveGauges, reportArchives } from './archive-report.ts'
+import { type ArchiveReport, type LogTotals, oldestIn, registerArchiveGauges, reportArchives, totalsByLog } from './archive-report.ts'
 import { holdsBytes, LocalCopies } from './local-copies.ts'
 import { PackReader } from './pack/pack-reader.ts'
 import { ArchivedReads } from './read/archived-reads.ts'
@@ -153,12 +153,16 @@ export class Archiving {
     return reportArchives(this.#context, this.#packing)
   }
 
+  totalsByLog(archive: string): readonly LogTotals[] {
+    return totalsByLog(this.#context, archive)
+  }
+
   /** Append time of the oldest record in an archive; undefined when it has none. */
   oldestMs(archive: string): Promise<number | undefined> {
     return oldestIn(this.#context, archive)
   }
 
-  /** A hash that changes when a log adds or removes a series in the archive. Undefined while the archive has no series. */
+  /** A hash that changes when a local log adds or removes a series in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined {
     let mark: number | undefined
     for (const { machine } of this.#context.logs.all)
@@ -183,10 +187,10 @@ export class Archiving {
   }
 
   /**
-   * Resolves when every current record is archived. Only locally led logs are flushed, so call this on all nodes at once to cover
-   * leader changes. Rejects with notReady after `timeoutMs`; packing then continues.
+   * Resolves with the local logs once all their current records are archived. Only locally led logs are flushed, so call this on all
+   * nodes at once to cover leader changes. Rejects with notReady after `timeoutMs`; packing then continues.
    */
-  async packNow(timeoutMs: number): Promise<void> {
+  async packNow(timeoutMs: number): Promise<readonly LogId[]> {
     const { clock, logs } = this.#context
     const deadlineMs = clock.monotonic() + timeoutMs
     const ends = logs.all.map((stripe) => [stripe, stripe.machine.end] as const)
@@ -198,6 +202,7 @@ export class Archiving {
       for (const [stripe, end] of left) this.#packing.flush(stripe, end)
       await sleep(clock, PACKED_POLL_MS)
     }
+    return ends.flatMap(([{ machine }]) => (machine.isAbandoned ? [] : [machine.log]))
   }
 
   /**

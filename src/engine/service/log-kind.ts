@@ -3,10 +3,12 @@
 import type { LogId, StorageType } from '#contract/client/engine-client'
 import { stripeNamed } from './dynamic/dynamic-stripe.ts'
 import { STORAGE_TYPES } from './log-table.ts'
+import { partitionNamed } from './partition/partition-name.ts'
 
 export interface LogKind {
   readonly storage: StorageType
   readonly isStripe: boolean
+  readonly isPartition: boolean
 }
 
 /** `entry` is the log's catalogue entry, if any. Returns undefined for an unknown log. */
@@ -16,6 +18,12 @@ export function kindOfLog(
   entry: { readonly storage: StorageType; readonly topic: string } | undefined,
 ): LogKind | undefined {
   const storage = STORAGE_TYPES[Math.floor(log / stripes)]
-  if (storage !== undefined) return { storage, isStripe: true }
-  return entry && { storage: entry.storage, isStripe: stripeNamed(entry.topic) !== undefined }
+  if (storage !== undefined) return { storage, isStripe: true, isPartition: false }
+  return (
+    entry && {
+      storage: entry.storage,
+      isStripe: stripeNamed(entry.topic) !== undefined,
+      isPartition: partitionNamed(entry.topic) !== undefined,
+    }
+  )
 }

@@ -30,9 +30,13 @@ import { type GroupStatus, INITIAL_STATUS, type RaftGroup } from '../raft-group.
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, StandingHeartbeat } from '../wire/peer-message.ts'
 import { EntryLoads } from './entry-loads.ts'
+import { LogPins, type PinnedLog } from './log-pins.ts'
 import type { GroupOptions } from './options.ts'
 import { Pause } from './pause.ts'
 import { GroupRequests } from './requests.ts'
+
+/** A replica as a backup reads it. */
+export type LocalReplica = Pick<GroupDriver, 'id' | 'term' | 'machine' | 'status' | 'readIndex' | 'pinLog'>
 
 export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   readonly pause: Pause
@@ -55,6 +59,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   #announcedTerm: Term = TERM_NONE
   /** The start of the log in the store. */
   #durableStart: LogIndex = 0
+  #pins: LogPins | undefined
   #appliedAtTick: LogIndex = 0
   /** The ticker may have stopped ticking this group, and must be told of the next input. */
   #isQuiescent = false
@@ -327,10 +332,21 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     // The snapshot of a provisional log has all its records, so entries that a follower lacks stay as long as possible.
     const wanted = this.#store.isProvisional === true ? Math.max(required, core.firstUnacknowledged - 1) : core.applied
     // During an apply, the state machine may cover more than it has reported.
-    const index = Math.min(covered, core.applied, wanted, (this.#machine.neededFrom ?? Number.POSITIVE_INFINITY) - 1)
+    const index = Math.min(covered, core.applied, wanted, this.#neededFrom() - 1)
     if (!core.compact(index)) return
     this.#options.schedule(this)
     await this.#conditions.until(() => this.#durableStart >= index)
+  }
+
+  /** Protects the entries that the state now refers to from compaction. */
+  pinLog(): PinnedLog {
+    this.#pins ??= new LogPins()
+    const from = Math.max(this.#machine.neededFrom ?? Number.POSITIVE_INFINITY, this.#durableStart + 1)
+    return this.#pins.add(this.#store, this.id, from)
+  }
+
+  #neededFrom(): LogIndex {
+    return Math.min(this.#machine.neededFrom ?? Number.POSITIVE_INFINITY, this.#pins?.first ?? Number.POSITIVE_INFINITY)
   }
 
   /** Refuses all further proposals and reads. */

@@ -18,16 +18,24 @@ export async function makeSoleMember(store: LogStore, node: NodeId): Promise<voi
  * above 0 so that later members get a snapshot. Opens and closes the store, which must not contain these groups.
  */
 export async function createEmptyLogs(store: LogStore, node: NodeId, applied: ReadonlyMap<GroupId, LogIndex>): Promise<void> {
-  const term = 1
-  const conf = { ...CONF_NONE, voters: [node] }
   const writes = [...applied].map(([group, index]): GroupWrite => {
     assert(index > 0, 'a state without a log has applied something')
-    return { group, entries: [], hardState: { term, vote: NODE_NONE, commit: index }, start: { index, term, conf } }
+    return soleMemberLog(group, node, { index, term: 1 })
   })
   await store.open()
   await store.write(writes, { sync: true })
   await store.close()
 }
+
+type EntryId = Pick<Entry, 'index' | 'term'>
+
+/** The write that makes a single-member log begin after `start`, and commits it up to `last`. */
+export const soleMemberLog = (group: GroupId, node: NodeId, start: EntryId, last = start): GroupWrite => ({
+  group,
+  entries: [],
+  hardState: { term: last.term, vote: NODE_NONE, commit: last.index },
+  start: { index: start.index, term: start.term, conf: { ...CONF_NONE, voters: [node] } },
+})
 
 function soleMemberWrites({ group, hardState, start, lastIndex, confEntries }: RecoveredGroup, node: NodeId): readonly GroupWrite[] {
   let { conf } = new Membership(node, start, lastIndex, confEntries)

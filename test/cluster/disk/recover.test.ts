@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Rebuilding a cluster from a sole survivor, as docs/operate/recovery.md describes it.
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { test } from 'node:test'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { type TestContext, test } from 'node:test'
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { type CommandOutcome, MetaCluster } from '../meta-cluster.ts'
 import { done, refused } from '../operator-command.ts'
@@ -147,18 +148,38 @@ test('a stopped survivor of split roles gives what it has, and new messages are 
   await Promise.all(cluster.nodes.map((node) => cluster.process(node).kill()))
   assert.match((await run(['recover'], [...settingsOf(cluster, 1), 'roles=meta'])).stderr, /add "meta" and "engine" to its roles/)
 
-  for (const { node, report, backlog } of [
-    { node: 1, report: /"own\/a": LOST, this node had no replica/, backlog: ['new'] },
-    { node: 2, report: /"own\/a": kept up to offset 2/, backlog: ['unread', 'new'] },
-    { node: 3, report: /"own\/a": LOST before offset 2/, backlog: ['new'] },
-  ])
+  const rebuild = async (node: number, inner: TestContext): Promise<{ readonly report: string; readonly rebuilt: ServerProcess }> => {
+    const settings = [...settingsOf(cluster, node), `admin.password=${PASSWORD}`]
+    const directory = cluster.directoryOf(node)
+    // As a crash leaves it when the node has just begun to delete its replica of a data group.
+    writeFileSync(`${directory}/deleting-group-512`, '')
+    const report = await done(run(['recover'], settings))
+    return { report, rebuilt: await ServerProcess.start({ directory, settings, config: OWN_LOGS, context: inner }) }
+  }
+
+  for (const node of [1, 3])
     await context.test([...layout.founders, ...layout.joiners][node - 1], async (inner) => {
-      const settings = settingsOf(cluster, node)
-      assert.match(await done(run(['recover'], settings)), report)
-      const rebuilt = await ServerProcess.start({ directory: cluster.directoryOf(node), settings, config: OWN_LOGS, context: inner })
+      const { report, rebuilt } = await rebuild(node, inner)
+      assert.match(report, /"own\/a": LOST, this node had no replica/)
+      assert.doesNotMatch(report, /(data|offset) groups/)
       await assertRetained(rebuilt, 'unread')
       await publish(rebuilt, 'new')
       await assertRetained(rebuilt, 'new')
-      await assertBacklog(rebuilt, 'archive', backlog)
+      await assertBacklog(rebuilt, 'archive', ['new'])
     })
+
+  await context.test('engine', async (inner) => {
+    const { report, rebuilt } = await rebuild(2, inner)
+    assert.match(report, /1 of 1 data groups \(512\): LOST with their sessions.*\n1 of 1 offset groups \(256\): LOST/)
+    assert.match(report, /"own\/a": kept up to offset 2/)
+    await subscribeAndLeave(rebuilt.port, 'archive', 1, '+/a')
+    await publish(rebuilt, 'new')
+    await assertRetained(rebuilt, 'new')
+    await assertBacklog(rebuilt, 'archive', ['new'])
+    const api = await ConnectorApi.login(rebuilt.httpPort)
+    for (const topic of TOPICS) {
+      const { data } = (await api.ask('GET', `/messages?topic=${topic}`)) as { readonly data: readonly { readonly payload: string }[] }
+      assert.deepEqual(data.map(({ payload }) => payload).sort(), ['new', 'read', 'unread'])
+    }
+  })
 })

@@ -347,6 +347,29 @@ test('L28: a retained log keeps what its state machine refers to, whatever it ho
   await host.stop()
 })
 
+test('pinned entries stay readable after their state machine has released them', async () => {
+  const retained = new FakeLogStore()
+  const machine = new ReferringMachine()
+  const host = new RaftHost(fakePorts().ports, { durable: new FakeLogStore(), retained }, { nodeId: 1 })
+  const group = host.createGroup({ id: 7, machine, store: 'retained' })
+  await host.start()
+  for (const name of ['a', 'b', 'c']) group.propose(Buffer.from(name), new Outcomes().waiter(name))
+  retained.held = { bytes: 6000, holders: [{ group: 7, compactTo: 4 }] }
+  await settled()
+  machine.neededFrom = 3
+  const pinned = host.localReplica(7)?.pinLog()
+  assert.ok(pinned)
+  machine.neededFrom = 5
+  await host.reclaimRetained()
+  const read: string[] = []
+  for await (const entries of pinned.entries(4)) read.push(...entries.map(({ data }) => String(data)))
+  assert.deepEqual([retained.content.get(7)?.start.index, read], [2, ['b', 'c']])
+  pinned.release()
+  await host.reclaimRetained()
+  assert.equal(retained.content.get(7)?.start.index, 4)
+  await host.stop()
+})
+
 test('stopping refuses what is new, finishes what was accepted, persists the state and closes the stores', async () => {
   const node = await startNode()
   node.store.manual = true

@@ -30,6 +30,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaGroups',
   'kafkaPartitions',
   'archives',
+  'archiveSeries',
 ] as const)
 export type QueryServiceName = (typeof QUERY_SERVICES)[number]
 

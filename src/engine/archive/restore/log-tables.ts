@@ -16,9 +16,6 @@ import { TrimTable } from '../../log/state/trim-table.ts'
 import { decodeState, isWithin, keysFromLog, kindOfKey, LogKeys, logOfKey, topicNameOf } from '../../log/store/key-layout.ts'
 import { parsePackName } from '../pack-name.ts'
 
-/** Catching up costs a heartbeat round and a synced write per log, and there may be thousands of logs. */
-const LOGS_AT_ONCE = 32
-
 export interface SnapshotSeries {
   readonly definition: SeriesDefinition
   progress: SeriesProgress
@@ -43,19 +40,6 @@ export class SnapshotLog {
     this.log = log
     this.keys = new LogKeys(log)
     this.archiveKeys = new ArchiveKeys(log)
-  }
-}
-
-/** `catchUp` resolves when the store has everything committed to the given logs. */
-export async function* logTablePairs(
-  kv: Kv,
-  logs: readonly LogId[],
-  catchUp: (logs: ReadonlySet<LogId>) => Promise<void>,
-): AsyncGenerator<readonly KvPair[], void> {
-  for (let at = 0; at < logs.length; at += LOGS_AT_ONCE) {
-    const some = new Set(logs.slice(at, at + LOGS_AT_ONCE))
-    await catchUp(some)
-    for (const log of some) yield* pairsOfLog(kv, log)
   }
 }
 
@@ -114,7 +98,7 @@ export const emptySeries = (definition: SeriesDefinition): SnapshotSeries => ({
 })
 
 /** The state is read after the packs, so its end is not before theirs. */
-async function* pairsOfLog(kv: Kv, log: LogId): AsyncGenerator<readonly KvPair[], void> {
+export async function* logTablePairs(kv: Kv, log: LogId): AsyncGenerator<readonly KvPair[], void> {
   const keys = new LogKeys(log)
   for (const range of tableRanges(log, 'always')) yield* pairsOf(kv, range)
   yield* pairsOf(kv, keys.topics)

@@ -10,9 +10,10 @@ import { batchBytesOf } from '../../log/append/append-number.ts'
 import { decodeControl, isBatch } from '../../log/state/control-record.ts'
 import { HoldingTable } from '../../log/state/holding-table.ts'
 import { tableRanges } from '../../log/state/table-set.ts'
+import { DROP_MARKERS, isWithin, LOG_PREFIX_BYTES } from '../../log/store/key-layout.ts'
 import { removeStoredLog } from '../../log/store/log-removal.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
-import { logTablePairs, SnapshotLogs } from './log-tables.ts'
+import { logTablePairs, SnapshotLog, SnapshotLogs } from './log-tables.ts'
 import { RestoredLog } from './restored-log.ts'
 
 export class SurvivingLog {
@@ -77,9 +78,20 @@ export class SurvivingLog {
   async reset(): Promise<void> {
     const { log } = this.#stored
     const known = new SnapshotLogs()
-    for await (const page of logTablePairs(this.#kv, [log], async () => {})) for (const pair of page) known.take(pair)
+    for await (const page of logTablePairs(this.#kv, log)) for (const pair of page) known.take(pair)
     known.of(log).end = this.end
-    await removeStoredLog(this.#kv, log)
-    for (const page of new RestoredLog(known.of(log)).pages()) await this.#kv.write(page, { sync: false })
+    await replaceState(this.#kv, known.of(log))
   }
 }
+
+/** Creates the state of a log without a surviving replica, in place of whatever an interrupted deletion has left. */
+export const createEmptyLog = (kv: Kv, log: LogId): Promise<void> => replaceState(kv, new SnapshotLog(log))
+
+async function replaceState(kv: Kv, known: SnapshotLog): Promise<void> {
+  await removeStoredLog(kv, known.log)
+  for (const page of new RestoredLog(known).pages()) await kv.write(page, { sync: false })
+}
+
+/** The log whose replica the node was deleting, if the key is such a marker. */
+export const droppedLogOf = (key: Buffer): LogId | undefined =>
+  isWithin(key, DROP_MARKERS) ? key.readUInt32BE(LOG_PREFIX_BYTES) : undefined

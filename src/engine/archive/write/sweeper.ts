@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Deletes objects that no log lists: expired packs, packs of a deposed leader, and packs of removed logs. Safety does not depend on
 // clocks: once a series has advanced past an object without listing it, the group can never accept it. The delay only protects readers
-// of an expired pack.
+// of an expired pack. Every engine sweeps the logs that it hosts; only the catalogue can tell that a log was removed.
 import type { LogId } from '#contract/client/engine-client'
 import type { Archive } from '#contract/client/pack-store'
 import { PackList } from '../../log/archived/pack-list.ts'
@@ -14,8 +14,6 @@ const CANDIDATES_MAX = 100_000
 const DELETED_AT_ONCE = 256
 /** Listing interval as a multiple of `delete_after`: daily by default. */
 const LISTING_FACTOR = 96
-/** The leader of this log lists archives for the whole cluster. */
-const LISTING_LOG: LogId = 0
 
 /** 'open' means that the series may still accept the object. */
 type Verdict = 'listed' | 'open' | 'orphan'
@@ -50,11 +48,11 @@ export class Sweeper {
 
   /** Runs due deletions and listings. Calls for one archive must not overlap. */
   async run(archive: Archive): Promise<void> {
-    const { clock, logs } = this.#context
+    const { clock } = this.#context
     await this.#deleteDue(archive)
     const dueMs = this.#listingDueMs.get(archive.name) ?? clock.monotonic() + archive.deleteAfterMs
     this.#listingDueMs.set(archive.name, dueMs)
-    if (logs.get(LISTING_LOG)?.leading !== true || clock.monotonic() < dueMs) return
+    if (clock.monotonic() < dueMs) return
     this.#listingDueMs.set(archive.name, clock.monotonic() + archive.deleteAfterMs)
     await this.#list(archive)
     if (this.#listingDueMs.has(archive.name))
@@ -97,13 +95,13 @@ export class Sweeper {
     }
   }
 
-  /** Foreign objects count as listed, so they are never deleted. */
+  /** Foreign objects and those of logs on other nodes count as listed, so this node never deletes them. */
   async #classify(name: string, isGone: (log: LogId) => boolean): Promise<Verdict> {
     const parsed = parsePackName(name)
     if (parsed === undefined || parsed.owner !== (await this.#context.owner())) return 'listed'
     if (isGone(parsed.log)) return 'orphan'
     const machine = this.#context.logs.get(parsed.log)?.machine
-    if (machine?.stored === undefined) return 'open'
+    if (machine?.stored === undefined) return 'listed'
     const verdict = await machine.replacement.read(() => this.#classifyBy(machine, name, parsed))
     return machine.isAbandoned ? 'open' : verdict
   }

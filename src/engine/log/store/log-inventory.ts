@@ -10,6 +10,9 @@ export interface LogOffsets {
   readonly endOffset: number
 }
 
+/** Undefined unless the pair holds the applied index of a log. */
+export const logIndexOf = ({ key, value }: KvPair): number | undefined => (isStateKey(key) ? decodeState(value).appliedIndex : undefined)
+
 export class LogInventory {
   readonly #logs: LogOffsets[] = []
 
@@ -21,6 +24,6 @@ export class LogInventory {
 
   /** Logs that nothing was ever written to are left out. */
   result(): { readonly logs: readonly LogOffsets[] } {
-    return { logs: this.#logs }
+    return { logs: this.#logs.toSorted((a, b) => a.log - b.log) }
   }
 }

@@ -17,7 +17,8 @@ import { RoutedGroup } from './routed-group.ts'
 const DRAIN_TICKS = 10
 
 /** The file that exists while a replica is being deleted. Without it, state whose log is gone would look like a corrupt disk. */
-export const deletionMarker = (group: number): string => `deleting-group-${group}`
+const deletionMarker = (group: number): string => `deleting-group-${group}`
+export const isDeletionMarker = (name: string): boolean => /^deleting-group-\d+$/.test(name)
 
 export type CreateMachine = (signal: AppliedSignal) => StateMachine
 

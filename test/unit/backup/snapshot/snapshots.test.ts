@@ -5,6 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { chooseCluster, findClusters, Snapshots, type SnapshotVisitor } from '#backup'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
+import { encodePairs } from '../../../../src/backup/backup-format.ts'
 import { listSnapshots, PART_BYTES } from '../../../../src/backup/snapshot/stored-snapshots.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { MemoryStore } from '../../engine/archive/memory-store.ts'
@@ -36,8 +37,9 @@ class Bucket {
         isWriter: () => state.isWriter,
         owner: async () => owner,
         seriesMark: () => state.mark,
-        pairs: async function* () {
-          for (const value of state.values) yield [{ key: Buffer.from('k'), value: Buffer.from(value) }]
+        records: async function* () {
+          for (const value of state.values)
+            yield { kind: 'pairs', bytes: encodePairs([{ key: Buffer.from('k'), value: Buffer.from(value) }]) }
         },
         inventory: () => ({ count: () => {}, result: () => ({ sessions: 0 }) }),
       },

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lists a cluster's Raft groups and their keys, for backups, archive snapshots and restores.
+import type { BackupGroups, GroupLayout } from '#backup'
+import type { Config } from '#base/config/schema'
+import type { Kv } from '#base/port/kv'
+import { type EngineService, keysOfLog, kindOfLog, logIndexOf, logTablePairs, STORAGE_TYPES } from '#engine'
+import { cataloguedLogOf, keysOfMetaGroup, type MetaGroupKind, type MetaService, metaIndexOf } from '#meta'
+import { GROUP } from './group-ids.ts'
+
+/** Cursors refer to sessions, and both refer to the catalogue. */
+export const META_COPY_ORDER: readonly MetaGroupKind[] = ['offset', 'data', 'metadata']
+
+export function metaGroupsOf({ meta }: Config, kind: MetaGroupKind): readonly number[] {
+  const length = { metadata: 1, offset: meta.offsetGroups, data: meta.dataGroups }[kind]
+  return Array.from({ length }, (_, ordinal) => GROUP[kind] + ordinal)
+}
+
+/** The ids of the logs that are created with the cluster, including those in memory. */
+export const initialLogsOf = ({ engine }: Config): readonly number[] =>
+  Array.from({ length: STORAGE_TYPES.length * engine.stripes }, (_, log) => log)
+
+export const backupGroups = (config: Config, meta: Pick<MetaService, 'logs'>, peers: BackupGroups['peers']): BackupGroups => ({
+  meta: META_COPY_ORDER.map((kind) => metaGroupsOf(config, kind)),
+  stripes: initialLogsOf(config)
+    .filter((log) => kindOfLog(log, config.engine.stripes, undefined)?.storage !== 'memory')
+    .map((log) => GROUP.log + log),
+  cataloguedBy: (pair) => {
+    const log = cataloguedLogOf(pair)
+    return log === undefined || log.storage === 'memory' ? undefined : GROUP.log + log.id
+  },
+  catalogued: async () => (await meta.logs()).logs.filter(({ storage }) => storage !== 'memory').map(({ id }) => GROUP.log + id),
+  peers,
+})
+
+export const groupLayout = (kv: Kv, node: number, engine: Pick<EngineService, 'holdingOf'> | undefined): GroupLayout => ({
+  keysOf: (group) => (group < GROUP.log ? keysOfMetaGroup(group) : keysOfLog(group - GROUP.log)),
+  appliedIndexOf: (pair) => metaIndexOf(pair) ?? logIndexOf(pair),
+  tablesOf: (group) => logTablePairs(kv, group - GROUP.log),
+  isPartial: (group) => group >= GROUP.log && engine?.holdingOf(group - GROUP.log, node) !== 'whole',
+})

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copies groups between nodes. The reader pulls one page per call, which gives backpressure and a deadline for a stalled host. The
+// pages form a stream in the backup format, so truncation and corruption are detected.
+//
+//   leaders := nothing -> JSON of LedGroups          open  := tables only u8 | count u16 | group u32 * -> id
+//   read    := id -> page, empty at the end          close := id -> nothing
+import { ByteReader } from '#base/binary/byte-reader'
+import { ByteWriter } from '#base/binary/byte-writer'
+import type { Component } from '#base/component'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Ports } from '#base/port/ports'
+import type { RpcClient, RpcServer, UnaryHandler } from '#contract/client/cluster/rpc'
+import type { GroupId, NodeId } from '#raft'
+import { type BackupRecord, BackupWriter, GROUPS_MAGIC, readBackup } from '../backup-format.ts'
+import { BackupStream } from '../backup-stream.ts'
+import type { GroupContent, GroupSource, LedGroups } from './group-exporter.ts'
+
+const SERVICE = 'GroupExport'
+const PAGE_BYTES = 1024 * 1024
+/** Each export pins a view of the store. */
+const EXPORTS_MAX = 16
+const QUERY_MS = 3_000
+const READ_MS = 30_000
+const EMPTY = Buffer.alloc(0)
+
+export class ExportService implements Component {
+  readonly name = 'group exports'
+  readonly #ports: Pick<Ports, 'clock' | 'random'>
+  readonly #source: GroupSource
+  readonly #exports = new Map<string, BackupStream>()
+  #isRunning = false
+
+  constructor(ports: Pick<Ports, 'clock' | 'random'>, server: RpcServer, source: GroupSource) {
+    this.#ports = ports
+    this.#source = source
+    const unary = new Map<string, UnaryHandler>([
+      ['leaders', async () => Buffer.from(JSON.stringify(await this.#runningSource().ledGroups()))],
+      ['open', async (request) => this.#open(request)],
+      ['read', (id) => this.#read(id.toString())],
+      ['close', (id) => this.#close(id.toString())],
+    ])
+    server.register(SERVICE, { unary, serverStream: new Map() })
+  }
+
+  async start(): Promise<void> {
+    this.#isRunning = true
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false
+    await Promise.all([...this.#exports.values()].map((stream) => stream.return()))
+  }
+
+  #runningSource(): GroupSource {
+    if (!this.#isRunning) throw new PlatformError(ERROR_CODES.notReady, 'the node is starting or stopping')
+    return this.#source
+  }
+
+  #open(request: Buffer): Buffer {
+    if (this.#exports.size >= EXPORTS_MAX)
+      throw new PlatformError(ERROR_CODES.quotaExceeded, `the node already serves ${EXPORTS_MAX} backups and snapshots`)
+    const { groups, content } = decodeOpenRequest(request)
+    const pages = paged(encoded(this.#runningSource().records(groups, content)))
+    const id = this.#ports.random.bytes(8).toString('hex')
+    this.#exports.set(id, new BackupStream(this.#ports.clock, pages, async () => void this.#exports.delete(id)))
+    return Buffer.from(id)
+  }
+
+  async #read(id: string): Promise<Buffer> {
+    const stream = this.#exports.get(id)
+    if (stream === undefined) throw new PlatformError(ERROR_CODES.notReady, 'the node was stopped, or the reader was idle for a minute')
+    return (await stream.next()).value ?? EMPTY
+  }
+
+  async #close(id: string): Promise<Buffer> {
+    await this.#exports.get(id)?.return()
+    return EMPTY
+  }
+}
+
+export class RemoteGroupSource implements GroupSource {
+  readonly #client: Pick<RpcClient, 'unary'>
+  readonly #node: NodeId
+
+  constructor(client: Pick<RpcClient, 'unary'>, node: NodeId) {
+    this.#client = client
+    this.#node = node
+  }
+
+  async ledGroups(): Promise<LedGroups> {
+    return JSON.parse((await this.#call('leaders', EMPTY, QUERY_MS)).toString()) as LedGroups
+  }
+
+  records(groups: readonly GroupId[], content: GroupContent): AsyncIterable<BackupRecord> {
+    return readBackup(this.#pages(encodeOpenRequest(groups, content)))
+  }
+
+  async *#pages(request: Buffer): AsyncGenerator<Buffer, void> {
+    const id = await this.#call('open', request, QUERY_MS)
+    try {
+      for (let page = await this.#call('read', id, READ_MS); page.length > 0; page = await this.#call('read', id, READ_MS)) yield page
+    } finally {
+      // An export that cannot be closed expires.
+      await this.#call('close', id, QUERY_MS).catch((error: unknown) => {
+        if (!isPlatformError(error)) throw error
+      })
+    }
+  }
+
+  #call(method: string, request: Buffer, deadlineMs: number): Promise<Buffer> {
+    return this.#client.unary(this.#node, `${SERVICE}/${method}`, request, deadlineMs)
+  }
+}
+
+function encodeOpenRequest(groups: readonly GroupId[], content: GroupContent): Buffer {
+  const writer = new ByteWriter().uint8(Number(content === 'tables')).uint16(groups.length)
+  for (const group of groups) writer.uint32(group)
+  return writer.take()
+}
+
+function decodeOpenRequest(request: Buffer): { readonly groups: readonly GroupId[]; readonly content: GroupContent } {
+  const reader = new ByteReader(request, () => new PlatformError(ERROR_CODES.invalid, 'malformed request for a group export'))
+  const content = reader.uint8() === 0 ? 'everything' : 'tables'
+  const groups = reader.list(reader.uint16(), () => reader.uint32())
+  reader.end()
+  return { groups, content }
+}
+
+async function* encoded(records: AsyncIterable<BackupRecord>): AsyncGenerator<Buffer, void> {
+  const writer = new BackupWriter()
+  yield GROUPS_MAGIC
+  for await (const { kind, bytes } of records) yield* writer.record(kind, bytes)
+  yield writer.end()
+}
+
+/** Yields pages that are neither empty nor larger than PAGE_BYTES. */
+async function* paged(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  let parts: Buffer[] = []
+  let bytes = 0
+  for await (let chunk of chunks) {
+    while (bytes + chunk.length >= PAGE_BYTES) {
+      yield Buffer.concat([...parts, chunk], PAGE_BYTES)
+      chunk = chunk.subarray(PAGE_BYTES - bytes)
+      parts = []
+      bytes = 0
+    }
+    parts.push(chunk)
+    bytes += chunk.length
+  }
+  if (bytes > 0) yield Buffer.concat(parts, bytes)
+}

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+// Collects a copy of every Raft group, each from the local replica if there is one, and otherwise from its leader (D-1050).
+//
+// Groups commit independently, so each kind is copied after the kinds that refer to it. The logs come last, and therefore extend past
+// every cursor, committed offset and retained message. They are those of the copied catalogue, whatever is created meanwhile.
+import { sleep } from '#base/async/sleep'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { KvPair } from '#base/port/kv'
+import type { GroupId, NodeId } from '#raft'
+import { type BackupRecord, decodePairs } from '../backup-format.ts'
+import type { GroupContent, GroupExporter, GroupSource } from './group-exporter.ts'
+import { decodeGroupEnd, groupEndRecord } from './group-records.ts'
+
+export interface BackupGroups {
+  /** The metadata groups by kind, in the order in which they are copied. */
+  readonly meta: readonly (readonly GroupId[])[]
+  /** The stored logs that are created with the cluster. */
+  readonly stripes: readonly GroupId[]
+  /** Undefined unless the pair is the catalogue entry of a stored log. */
+  cataloguedBy(pair: KvPair): GroupId | undefined
+  /** The stored logs in the current catalogue. Rejects without a quorum. */
+  catalogued(): Promise<readonly GroupId[]>
+  /** The other nodes that can export groups. */
+  peers(): ReadonlyMap<NodeId, GroupSource>
+}
+
+type LocalSource = GroupSource & Pick<GroupExporter, 'node' | 'has'>
+
+interface Host {
+  readonly node: NodeId
+  readonly source: GroupSource
+}
+
+/** The groups of one request share the round trips and synced writes of catching up. */
+const GROUPS_PER_REQUEST = 32
+/** How long groups may be unavailable, which covers an election. */
+const UNAVAILABLE_MS_MAX = 10_000
+const RETRY_MS = 250
+const GROUPS_NAMED_MAX = 10
+
+export class GroupCollector {
+  readonly #clock: Clock
+  readonly #local: LocalSource
+  readonly #groups: BackupGroups
+  /** May be stale: a former leader either still serves the group or omits it. */
+  #leaders: ReadonlyMap<GroupId, Host> = new Map()
+
+  constructor(clock: Clock, local: LocalSource, groups: BackupGroups) {
+    this.#clock = clock
+    this.#local = local
+    this.#groups = groups
+  }
+
+  /** Whether this node has a full replica of every group. */
+  async isAllLocal(): Promise<boolean> {
+    return (await this.allGroups()).every((group) => this.#local.has(group, 'everything'))
+  }
+
+  /** Resolves with the estimated size of all groups, once each has a leader. Rejects with notReady. */
+  async estimateBytes(): Promise<number> {
+    for (const sinceMs = this.#clock.monotonic(); ; ) {
+      const groups = await this.allGroups()
+      const bytes = await this.#findLeaders()
+      const leaderless = groups.filter((group) => !this.#leaders.has(group))
+      if (leaderless.length === 0) return bytes
+      await this.#pauseOrFail(sinceMs, leaderless)
+    }
+  }
+
+  /** Throws notReady if a group stays unavailable, or if its host fails after sending a part of it. */
+  async *records(logContent: GroupContent): AsyncGenerator<BackupRecord, void> {
+    const catalogued = new Set<GroupId>()
+    for (const groups of this.#groups.meta)
+      for await (const record of this.#collect(groups, 'everything', catalogued)) {
+        for (const pair of record.kind === 'pairs' ? decodePairs(record.bytes) : []) {
+          const group = this.#groups.cataloguedBy(pair)
+          if (group !== undefined) catalogued.add(group)
+        }
+        yield record
+      }
+    const logs = [...this.#groups.stripes, ...catalogued].sort((a, b) => a - b)
+    yield* this.#collect(logs, logContent, catalogued)
+  }
+
+  async *#collect(groups: readonly GroupId[], content: GroupContent, deletable: ReadonlySet<GroupId>): AsyncGenerator<BackupRecord, void> {
+    const pending = new Set(groups)
+    let progressMs = this.#clock.monotonic()
+    for (let attempt = 0; ; attempt++) {
+      const count = pending.size
+      let failure: string | undefined
+      for (const [host, hosted] of this.#byHost(pending, content, attempt === 0))
+        failure = (yield* this.#copyFrom(host, hosted, content, pending)) ?? failure
+      yield* this.#skipDeleted(pending, deletable)
+      if (pending.size === 0) return
+      if (pending.size < count) progressMs = this.#clock.monotonic()
+      if (attempt > 0) await this.#pauseOrFail(progressMs, [...pending], failure)
+      await this.#findLeaders()
+    }
+  }
+
+  /** Retries prefer the leader, because the local replica may be far behind. */
+  #byHost(groups: Iterable<GroupId>, content: GroupContent, prefersLocal: boolean): ReadonlyMap<Host, readonly GroupId[]> {
+    const self = { node: this.#local.node, source: this.#local }
+    const byHost = new Map<Host, GroupId[]>()
+    for (const group of groups) {
+      const host = prefersLocal && this.#local.has(group, content) ? self : (this.#leaders.get(group) ?? self)
+      const hosted = byHost.get(host) ?? []
+      hosted.push(group)
+      byHost.set(host, hosted)
+    }
+    return byHost
+  }
+
+  /** Removes the copied groups from `pending`. Returns the reason if the host fails between two groups, so that another can continue. */
+  async *#copyFrom(
+    { node, source }: Host,
+    groups: readonly GroupId[],
+    content: GroupContent,
+    pending: Set<GroupId>,
+  ): AsyncGenerator<BackupRecord, string | undefined> {
+    let isInsideGroup = false
+    try {
+      for (let at = 0; at < groups.length; at += GROUPS_PER_REQUEST)
+        for await (const record of source.records(groups.slice(at, at + GROUPS_PER_REQUEST), content)) {
+          isInsideGroup = record.kind !== 'group'
+          if (!isInsideGroup) pending.delete(decodeGroupEnd(record.bytes).group)
+          yield record
+        }
+      return undefined
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      if (!isInsideGroup) return `node ${node}: ${error.message}`
+      throw new PlatformError(ERROR_CODES.notReady, `node ${node} failed while sending its data: ${error.message}`, { cause: error })
+    }
+  }
+
+  /** Only the catalogue can tell a deleted log from an unavailable one. */
+  async *#skipDeleted(pending: Set<GroupId>, deletable: ReadonlySet<GroupId>): AsyncGenerator<BackupRecord, void> {
+    const candidates = [...pending].filter((group) => deletable.has(group))
+    if (candidates.length === 0) return
+    const current = new Set(await this.#groups.catalogued())
+    for (const group of candidates) {
+      if (current.has(group)) continue
+      pending.delete(group)
+      yield groupEndRecord({ group })
+    }
+  }
+
+  /** Resolves with the estimated size of the groups that have a leader. */
+  async #findLeaders(): Promise<number> {
+    const leaders = new Map<GroupId, Host>()
+    const peers = this.#groups.peers()
+    let total = 0
+    const ask = async (host: Host): Promise<void> => {
+      try {
+        const { groups, bytes } = await host.source.ledGroups()
+        for (const group of groups) leaders.set(group, host)
+        total += bytes
+      } catch (error) {
+        if (!isPlatformError(error)) throw error
+      }
+    }
+    await Promise.all([[this.#local.node, this.#local] as const, ...peers].map(([node, source]) => ask({ node, source })))
+    this.#leaders = leaders
+    return total
+  }
+
+  async allGroups(): Promise<readonly GroupId[]> {
+    return [...this.#groups.meta.flat(), ...this.#groups.stripes, ...(await this.#groups.catalogued())]
+  }
+
+  async #pauseOrFail(sinceMs: number, groups: readonly GroupId[], reason = 'no leader with a quorum is reachable'): Promise<void> {
+    if (this.#clock.monotonic() - sinceMs < UNAVAILABLE_MS_MAX) return await sleep(this.#clock, RETRY_MS)
+    const more = groups.length > GROUPS_NAMED_MAX ? ` and ${groups.length - GROUPS_NAMED_MAX} more` : ''
+    throw new PlatformError(
+      ERROR_CODES.notReady,
+      `cannot copy raft groups ${groups.slice(0, GROUPS_NAMED_MAX).join(', ')}${more}: ${reason}`,
+    )
+  }
+}

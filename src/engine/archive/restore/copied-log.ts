@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Adapts a log that was copied later than the metadata with which it is restored (D-1051).
+import type { Kv } from '#base/port/kv'
+import type { LogId } from '#contract/client/engine-client'
+import { RecordBatch } from '#contract/record/record-batch'
+import type { Entry } from '#raft'
+import { batchBytesOf } from '../../log/append/append-number.ts'
+import { decodeControl, isBatch } from '../../log/state/control-record.ts'
+import { HoldingTable } from '../../log/state/holding-table.ts'
+import { WriterTable } from '../../log/state/writer-table.ts'
+import { encodeState, kindOfKey } from '../../log/store/key-layout.ts'
+import { StoredLog } from '../../log/store/stored-log.ts'
+
+/**
+ * The tables that name nodes. The metadata may not know their latest incarnations and would issue them again, so the log would take new
+ * batches for duplicates, or for those of a fenced broker.
+ */
+const NODE_TABLES = [WriterTable, HoldingTable]
+
+export const isNodeRow = (key: Buffer): boolean => NODE_TABLES.some(({ keyKind }) => kindOfKey(key) === keyKind)
+
+/** Removes all mention of nodes from an entry, because replicas that join later replay it. */
+export function withoutNodes(entry: Entry): Entry {
+  if (entry.kind === 'normal') {
+    if (isBatch(entry.data)) return { ...entry, data: batchBytesOf(entry.data) }
+    const { kind } = decodeControl(entry.data)
+    if (!NODE_TABLES.some(({ commandKinds }) => commandKinds.includes(kind))) return entry
+  }
+  return { ...entry, kind: 'empty', data: Buffer.alloc(0) }
+}
+
+export const appendTimeOf = ({ kind, data }: Entry): number | undefined =>
+  kind === 'normal' && isBatch(data) ? RecordBatch.parseVerified(batchBytesOf(data)).appendTimeMs : undefined
+
+/** Makes the log write the retained messages that were appended since `timeMs` to the metadata again. */
+export async function rewindRetainedMark(kv: Kv, log: LogId, isSegment: boolean, timeMs: number): Promise<void> {
+  const stored = new StoredLog(log, kv, isSegment)
+  const state = await stored.state()
+  if (state === undefined) return
+  let low = state.start
+  let mark = state.retainedUpTo
+  while (low < mark) {
+    const middle = low + Math.floor((mark - low) / 2)
+    const chunk = await stored.chunkUpTo(middle)
+    if (chunk !== undefined && chunk.appendTimeMs >= timeMs) mark = Math.max(chunk.base, low)
+    else low = middle + 1
+  }
+  await kv.write([{ key: stored.keys.state, value: encodeState({ ...state, retainedUpTo: mark }) }], { sync: false })
+}
