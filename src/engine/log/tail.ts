@@ -3,6 +3,7 @@
 // log has nothing else. Tails that share a budget evict the oldest batch first, whichever log it belongs to.
 import { assert } from '#base/assert'
 import { partitionPoint } from '#base/collection/binary-search'
+import { Heap } from '#base/collection/heap'
 import { Ring } from '#base/collection/ring'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Position } from '#contract/client/engine-client'
@@ -24,12 +25,19 @@ export interface TailEntry {
   readonly order: number
 }
 
+/** A tail's place in the eviction queue. It is stale once the tail has dropped the batch by itself. */
+interface Candidate {
+  readonly tail: Tail
+  /** The `order` of the tail's oldest batch when it was queued. Undefined while it is not queued. */
+  order: number | undefined
+}
+
 /** Bounds the bytes of several tails together. */
 export class TailBudget {
   readonly #bytesMax: number
   readonly #onEvict: (sizeBytes: number) => void
-  /** The non-empty tails, pruned lazily. Most of a node's thousands of logs are idle. */
-  readonly #tails = new Set<Tail>()
+  /** Every tail that has an evictable batch. A heap, because a node can have thousands. */
+  readonly #candidates = new Heap<Candidate>((a, b) => (a.order as number) < (b.order as number))
   #bytes = 0
   #order = 0
 
@@ -42,13 +50,11 @@ export class TailBudget {
     return this.#bytes
   }
 
-  /** Call when a tail gets its first batch. */
-  join(tail: Tail): void {
-    this.#tails.add(tail)
-  }
-
-  leave(tail: Tail): void {
-    this.#tails.delete(tail)
+  /** Call when a batch of the tail may have become evictable. */
+  offer(candidate: Candidate): void {
+    if (candidate.order !== undefined) return
+    candidate.order = candidate.tail.oldestEvictable()?.order
+    if (candidate.order !== undefined) this.#candidates.push(candidate)
   }
 
   /** Accounts for a new entry and returns its `order`. */
@@ -65,19 +71,15 @@ export class TailBudget {
   /** Evicts the oldest evictable batches until the budget is met. */
   trim(): void {
     while (this.#bytes > this.#bytesMax) {
-      let oldest: Tail | undefined
-      let order = Number.POSITIVE_INFINITY
-      for (const tail of this.#tails) {
-        if (tail.count === 0) this.#tails.delete(tail)
-        const candidate = tail.oldestEvictable()
-        if (candidate === undefined || candidate.order >= order) continue
-        oldest = tail
-        order = candidate.order
-      }
+      const oldest = this.#candidates.pop()
       if (oldest === undefined) return
-      const freed = oldest.evictOldest()
-      this.#bytes -= freed
-      this.#onEvict(freed)
+      if (oldest.tail.oldestEvictable()?.order === oldest.order) {
+        const freed = oldest.tail.evictOldest()
+        this.#bytes -= freed
+        this.#onEvict(freed)
+      }
+      oldest.order = undefined
+      this.offer(oldest)
     }
   }
 }
@@ -85,6 +87,7 @@ export class TailBudget {
 export class Tail {
   readonly #budget: TailBudget
   readonly #entries = new Ring<TailEntry>()
+  readonly #candidate: Candidate = { tail: this, order: undefined }
   #first: Position
   #end: Position
   /** Batches that end at or before this position may be evicted. */
@@ -134,10 +137,10 @@ export class Tail {
     assert(base === this.#end, 'batches enter the tail without a gap')
     const sizeBytes = batch.bytes.length + BATCH_OVERHEAD_BYTES + TOPIC_OVERHEAD_BYTES * batch.topics.length
     const order = this.#budget.add(sizeBytes)
-    if (this.count === 0) this.#budget.join(this)
     this.#entries.push({ batch, base, end, writer, sizeBytes, order })
     this.#sizeBytes += sizeBytes
     this.#end = end
+    this.#budget.offer(this.#candidate)
     this.#budget.trim()
   }
 
@@ -150,6 +153,7 @@ export class Tail {
   /** Batches that end at or below `position` may be evicted from now on. */
   storedTo(position: Position): void {
     this.#storedEnd = position
+    this.#budget.offer(this.#candidate)
     this.#budget.trim()
   }
 
@@ -175,7 +179,6 @@ export class Tail {
 
   /** Frees the batches of a deleted log. */
   abandon(): void {
-    this.#budget.leave(this)
     this.#budget.release(this.#sizeBytes)
     this.#entries.clear()
     this.#sizeBytes = 0

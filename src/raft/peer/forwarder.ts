@@ -150,7 +150,8 @@ export class Forwarder {
       this.#forwarded.delete(request)
       proposal.waiter.failed(unknownError())
     }
-    if (this.#forwarded.size === 0) this.#replies.clear()
+    // Clearing allocates a new table, and this runs on every tick.
+    if (this.#forwarded.size === 0 && this.#replies.size > 0) this.#replies.clear()
     for (const [request, read] of this.#reads) {
       if (!isFailed(read)) continue
       this.#reads.delete(request)

@@ -31,7 +31,8 @@ export type PlacementRow = Assignment | PlacementState
 
 const LOG_START: LogPoint = Object.freeze({ term: 0, index: 0 })
 
-export const firstAssignment = (group: PlacedGroup): Assignment => ({ ...group, released: LOG_START, joined: [] })
+/** Runs for every log in every round, and V8 is slow to add properties after a spread. */
+export const firstAssignment = (group: PlacedGroup): Assignment => ({ released: LOG_START, joined: [], ...group })
 
 export const hostsIn = ({ voters, learners, leaving }: Omit<PlacedGroup, 'id' | 'replicas'>): readonly NodeId[] => [
   ...voters,
