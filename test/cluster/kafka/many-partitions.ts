@@ -81,7 +81,8 @@ export class ManyPartitions {
   }
 
   async #restart(node: number): Promise<void> {
-    await (await this.#nodes.cluster.spawn(node)).untilReady()
+    const started = await this.#nodes.cluster.spawn(node)
+    await until(() => (started.stdout + started.stderr).includes(' ready: '), WAIT)
     this.#running.add(node)
   }
 
