@@ -6,6 +6,17 @@ const EXPECTED = ['sessions', 'state', 'liveness', 'assertion']
 
 export const META_MUTANTS: readonly Mutant[] = [
   {
+    hunt: 'meta',
+    seedFirst: 1,
+    seedsMax: 30,
+    name: 'session-index-is-rebuilt-without-sessions',
+    rule: 'R41',
+    file: 'src/meta/machine/apply/data-index.js',
+    from: '[source.sessions(), ',
+    to: '[',
+    expected: ['state', 'assertion', 'node'],
+  },
+  {
     name: 'session-writes-do-not-check-the-epoch',
     rule: 'Q9',
     file: 'src/meta/machine/session.js',

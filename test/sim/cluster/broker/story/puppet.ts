@@ -6,6 +6,7 @@ import type { BrokerNode } from '../broker-cluster.ts'
 import { type Stage, StoryFailure } from './stage.ts'
 
 const FIRST_ERROR_CODE = 0x80
+const DISCONNECT_WITH_WILL = 0x04
 
 export class Puppet {
   readonly #stage: Stage
@@ -24,6 +25,11 @@ export class Puppet {
 
   /** Goes on with its session there. An earlier connection is left to itself. */
   async connect(node: BrokerNode, will?: IConnectPacket['will']): Promise<void> {
+    this.startConnecting(node, will)
+    await this.gets('connack')
+  }
+
+  startConnecting(node: BrokerNode, will?: IConnectPacket['will']): void {
     const answers: Packet['cmd'][] = []
     const connection: ClientConnection = this.#stage.connect(this.#id, node.id, {
       opened: () =>
@@ -48,7 +54,10 @@ export class Puppet {
     })
     this.#connection = connection
     this.#answers = answers
-    await this.gets('connack')
+  }
+
+  disconnectWithWill(): void {
+    this.#connection?.send({ cmd: 'disconnect', reasonCode: DISCONNECT_WITH_WILL })
   }
 
   /** By default at QoS 0, so that it gets each record of a log once. */

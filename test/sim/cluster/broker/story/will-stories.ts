@@ -20,7 +20,7 @@ const FATES = [
   { fate: 'stands still, is fenced when the device has left it', awayMs: PAUSE_MS, moves: true },
 ] as const
 
-export const WILL_STORIES: readonly BrokerStory[] = FATES.map(
+const FENCE_STORIES: readonly BrokerStory[] = FATES.map(
   ({ fate, awayMs, moves }): BrokerStory => ({
     name: `the node of a device ${fate}, and comes back with a message from before the will`,
     settings: ['engine.default_storage=segment'],
@@ -52,6 +52,49 @@ export const WILL_STORIES: readonly BrokerStory[] = FATES.map(
     },
   }),
 )
+
+const DELAY_SECONDS = 30
+const HOUR_MS = 3_600_000
+
+export const WILL_STORIES: readonly BrokerStory[] = [
+  ...FENCE_STORIES,
+  {
+    name: 'all wall clocks are set and the leader is cut off while a will message waits for its delay',
+    play: async (stage) => {
+      const leader = must(stage.cluster.leaderOf(GROUP.data), 'the sessions have a leader')
+      const node = stage.random.pick(stage.others(leader))
+      const listener = await listen(stage, 'listener', node)
+      const device = new Puppet(stage, 'device')
+      await device.connect(node, { ...OFFLINE, properties: { willDelayInterval: DELAY_SECONDS } })
+      device.disconnectWithWill()
+      await stage.runFor(2_000)
+      const stepMs = stage.random.pick([-HOUR_MS, HOUR_MS])
+      for (const { time } of stage.cluster.nodes()) time.step(stepMs)
+      await stage.runFor(8_000)
+      await stage.act(() => stage.isolate(leader))
+      await stage.runFor(DELAY_SECONDS * 1_000 - 12_000)
+      listener.checkGot()
+      await stage.runFor(4_000)
+      listener.checkGot('offline')
+      stage.cluster.peers.heal()
+      await stage.runFor(5_000)
+      listener.checkGot('offline')
+    },
+  },
+  {
+    name: 'a node takes a session over and cannot reach the previous owner',
+    play: async (stage) => {
+      const leader = must(stage.cluster.leaderOf(GROUP.data), 'the sessions have a leader')
+      const [previous, next] = stage.others(leader) as [BrokerNode, BrokerNode]
+      const device = new Puppet(stage, 'device')
+      await device.connect(previous)
+      await stage.act(() => stage.cutBoth(previous, next))
+      new Puppet(stage, 'device').startConnecting(next)
+      await stage.until('the displaced connection is closed', () => device.isLost, 3_000)
+      stage.cluster.peers.heal()
+    },
+  },
+]
 
 async function listen(stage: Stage, id: string, node: BrokerNode): Promise<Puppet> {
   const listener = new Puppet(stage, id)
