@@ -333,7 +333,7 @@ export const SCHEMA = section('', {
       min: 0,
       max: 10_000_000,
       reload: true,
-      text: 'Maximum pending delayed messages; more are rejected. Each takes about 200 bytes of memory plus its size on disk.',
+      text: 'Maximum pending delayed messages; more are rejected. They are stored on disk and take no memory.',
     }),
     ...MQTT_OPERATION,
     rewrite: REWRITE,
