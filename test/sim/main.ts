@@ -6,6 +6,7 @@
 import { runArchives, runLongHistory } from './archive/archive-main.ts'
 import { runBrokerClusters } from './cluster/broker/broker-main.ts'
 import { runClusters, runTopologies } from './cluster/cluster-main.ts'
+import { runMetaClients } from './cluster/meta/client/client-simulation.ts'
 import { runMetaClusters } from './cluster/meta/meta-main.ts'
 import { composeProduction } from './composition.ts'
 import { runEngines } from './engine/engine-main.ts'
@@ -37,6 +38,7 @@ const FLAGS: readonly string[] = [
   '--single',
   '--brief',
   '--meta',
+  '--meta-clients',
   '--brokers',
   '--scaling',
   '--fixed-roles',
@@ -56,6 +58,8 @@ interface Arguments {
   readonly topologies: boolean
   /** Only clusters that share metadata. */
   readonly meta: boolean
+  /** Only the hosts and clients of one data group. */
+  readonly metaClients: boolean
   /** Only clusters that serve MQTT clients. */
   readonly brokers: boolean
   /** Only such clusters that an operator changes meanwhile. */
@@ -94,8 +98,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --brokers | --scaling | --archive | --history | --partitions | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --brokers | --scaling | --archive | --partitions] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -108,6 +112,7 @@ async function main(): Promise<number> {
   if (given.cluster) return runClusters(given)
   if (given.brokers) return runBrokerClusters(given)
   if (given.meta) return runMetaClusters(given)
+  if (given.metaClients) return runMetaClients(given)
   if (given.engine) return runEngines(given)
   if (given.archive) return runArchives(given)
   if (given.history) return runLongHistory(given)
@@ -119,6 +124,7 @@ async function main(): Promise<number> {
     (await runTopologies({ ...given, count: 1 })) ||
     (await runClusters(given)) ||
     (await runMetaClusters({ ...given, count: Math.ceil(given.count / META_SHARE) })) ||
+    (await runMetaClients({ ...given, count: Math.ceil(given.count / META_SHARE) })) ||
     (await runBrokerClusters({ ...given, count: Math.ceil(given.count / BROKERS_SHARE) })) ||
     (await runArchives({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runPartitions({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
@@ -205,6 +211,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     minimize: flags.has('--minimize'),
     topologies: flags.has('--topologies'),
     meta: flags.has('--meta'),
+    metaClients: flags.has('--meta-clients'),
     brokers: flags.has('--brokers') || flags.has('--scaling') || story !== undefined,
     drawsRoles: !flags.has('--fixed-roles'),
     scales: flags.has('--scaling'),

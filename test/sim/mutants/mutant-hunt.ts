@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
+import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { MQTT_MUTANTS } from './mqtt-mutants.ts'
 import type { Hunt, Mutant, Replacement } from './mutant.ts'
@@ -18,6 +19,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
   ...MQTT_MUTANTS,
   ...META_MUTANTS,
+  ...META_CLIENT_MUTANTS,
   ...ENGINE_MUTANTS,
   ...BROKER_MUTANTS,
   ...ARCHIVE_MUTANTS,
@@ -38,6 +40,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   topology: ['--topologies'],
   mqtt: ['--single'],
   meta: ['--meta'],
+  metaClients: ['--meta-clients'],
   engine: ['--engine'],
   brokers: ['--brokers', '--fixed-roles'],
   archive: ['--archive'],

@@ -75,18 +75,19 @@ export class MemoryKv implements Kv {
   iterate(range: KvRange): KvIterator {
     this.iterations++
     const view = this.#map.fork()
-    let { gte } = range
+    let { gte, lt } = range
     let left = range.limit ?? Number.POSITIVE_INFINITY
     return {
       next: async (count) => {
         const pairs: KvPair[] = []
         const wanted = Math.min(count, left)
-        view.walk(gte.toString('latin1'), range.lt.toString('latin1'), false, (key, value) => {
+        view.walk(gte.toString('latin1'), lt.toString('latin1'), range.reverse ?? false, (key, value) => {
           if (pairs.length < wanted) pairs.push({ key: Buffer.from(key, 'latin1'), value })
           return pairs.length < wanted
         })
         const last = pairs.at(-1)
-        if (last !== undefined) gte = Buffer.concat([last.key, Buffer.of(0)])
+        if (last !== undefined && range.reverse === true) lt = last.key
+        else if (last !== undefined) gte = Buffer.concat([last.key, Buffer.of(0)])
         left -= pairs.length
         return pairs
       },
