@@ -7,7 +7,7 @@ import { BROKER_NODES_FROM } from '#base/node-kind'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
 import { directSocket } from '#runtime'
-import { type ClusterTls, checkClusterTls, createClusterGrpc, type GrpcServerOptions, PeerFile } from '#server'
+import { type ClusterTls, type GrpcServerOptions, loadGrpc, PeerFile } from '#server'
 import type { ClusterLinks } from '../compose/member.ts'
 import type { RealPorts } from '../ports.ts'
 import { readClusterSecret } from './cluster-secret.ts'
@@ -37,6 +37,7 @@ export async function openClusterGrpc(ports: RealPorts, config: Config, isStanda
     address,
     numbers: groupCountsOf(config),
   }
+  const { createClusterGrpc } = await loadGrpc()
   const { server, transport, client, joins, relays } = createClusterGrpc(ports, { ...self, observer: guard }, peerFile, {
     host: config.nodeIp,
     port: config.grpcPort,
@@ -63,6 +64,7 @@ export async function readTls(files: FileReader, { nodeId, cluster, broker }: Co
   if (tlsCert === '') return undefined
   const read = async (path: string): Promise<PemFile> => ({ path, bytes: await files.read(path) })
   const tls = { cert: await read(tlsCert), key: await read(tlsKey), ca: await read(tlsCa) }
+  const { checkClusterTls } = await loadGrpc()
   checkClusterTls(tls, nodeId)
   // Workers present the node's certificate.
   if (broker.workers > 1) checkClusterTls(tls, BROKER_NODES_FROM)

@@ -5,7 +5,7 @@ import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { createSecretFile } from '#runtime'
-import { JoinRequest } from '#server'
+import { loadGrpc } from '#server'
 import { readTls } from './cluster-grpc.ts'
 import { retryUntilAnswered, type StartupPorts } from './member-query.ts'
 
@@ -16,6 +16,7 @@ export async function redeemJoinToken(ports: StartupPorts, config: Config): Prom
   const { joinToken, secretFile } = config.cluster
   const token = readJoinToken(joinToken)
   if (token === undefined || (await ports.files.stamp(secretFile)) !== undefined) return
+  const { JoinRequest } = await loadGrpc()
   const request = new JoinRequest(ports.clock, token, await readTls(ports.files, config))
   try {
     const secret = await retryUntilAnswered(ports, config, WAITING, () => request.send())

@@ -10,7 +10,7 @@ import type { Clock } from '#base/port/clock'
 import type { FileReader } from '#base/port/file-reader'
 import type { Logger } from '#base/port/logger'
 import { CryptoRandom, ownAddressTowards } from '#runtime'
-import { createOperatorClient, type OperatorClient } from '#server'
+import { loadGrpc, type OperatorClient } from '#server'
 import { SILENT } from '../wiring/silent-logger.ts'
 import { withHealth } from '../wiring/startup-health.ts'
 import { linkOptions } from './cluster-grpc.ts'
@@ -46,6 +46,7 @@ export async function queryMembers<Answer>(
 ): Promise<Answer> {
   const self = { clusterName: config.clusterName, nodeId: isBrokerOnly(config.roles) ? BROKER_NODES_FROM : config.nodeId }
   const clientPorts = { clock: ports.clock, random: new CryptoRandom(), logger: SILENT }
+  const { createOperatorClient } = await loadGrpc()
   const operator = createOperatorClient(clientPorts, self, await linkOptions(ports.files, { ...config, ...self }))
   try {
     return await retryUntilAnswered(ports, config, waiting, () => query(operator))

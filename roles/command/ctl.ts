@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { type CtlCommand, type CtlOutput, runCtl } from '#cli'
 import { RpcAdminClient, RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeClock, NodeFileReader } from '#runtime'
-import { createOperatorClient, generateJoinToken } from '#server'
+import { loadGrpc } from '#server'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { SILENT } from '../wiring/silent-logger.ts'
 
@@ -26,6 +26,7 @@ export async function runOperatorCommand(command: CtlCommand, config: Config, ou
   const clock = new NodeClock()
   const ports = { clock, random: new CryptoRandom(), logger: SILENT }
   const links = await linkOptions(new NodeFileReader(), config)
+  const { createOperatorClient, generateJoinToken } = await loadGrpc()
   const operator = createOperatorClient(ports, config, links)
   const joinToken = (validMs: number, members: ReadonlyMap<number, string>): string => {
     const { secret } = links.protection

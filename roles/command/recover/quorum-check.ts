@@ -7,7 +7,7 @@ import type { Disk } from '#base/port/disk'
 import type { MetaGroupStatus } from '#contract/client/meta-admin-client'
 import { RpcAdminClient } from '#meta'
 import { CryptoRandom, NodeClock, NodeFileReader } from '#runtime'
-import { createOperatorClient, PeerFile } from '#server'
+import { loadGrpc, PeerFile } from '#server'
 import { linkOptions } from '../../cluster/cluster-grpc.ts'
 import { GROUP } from '../../wiring/group-ids.ts'
 import { SILENT } from '../../wiring/silent-logger.ts'
@@ -40,6 +40,7 @@ async function queryAll(disk: Disk, config: Config): Promise<ReadonlyMap<number,
     ...(await PeerFile.inspect(disk, ports.clock)).addresses,
     ...config.metaAddrs.map(({ node, address }) => [node, address] as const),
   ])
+  const { createOperatorClient } = await loadGrpc()
   const operator = createOperatorClient(ports, config, await linkOptions(new NodeFileReader(), config))
   const responses = new Map<number, MetaGroupStatus>()
   const query = async (node: number): Promise<void> => {

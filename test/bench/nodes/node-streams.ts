@@ -6,7 +6,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
-import { createClusterGrpc } from '#server'
+import { createClusterGrpc } from '../../../src/server/grpc/index.ts'
 import { RememberedPeers } from '../../unit/server/grpc/grpc-bench.ts'
 
 const MIB = 1024 * 1024

@@ -6,15 +6,8 @@ import type { Metrics } from '#base/port/metrics'
 import type { NodeId, PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { CryptoRandom, directSocket, NodeClock } from '#runtime'
-import {
-  type ClusterProtection,
-  type ClusterTls,
-  createClusterGrpc,
-  type GrpcServer,
-  type HandshakeObserver,
-  type KnownPeers,
-  refusalText,
-} from '#server'
+import { type ClusterProtection, type ClusterTls, type GrpcServer, type HandshakeObserver, type KnownPeers, refusalText } from '#server'
+import { createClusterGrpc } from '../../../../src/server/grpc/index.ts'
 import { type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from '../../../../src/server/grpc/trust/disk-evidence.ts'
 
 /** Remembers disks but no incarnations, so that a test can restart a node without carrying its memory over. */
