@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Manages the membership of stateless brokers. They are admitted on request, join every meta group as learners, and are removed when
-// they leave or have been dead for a minute. Log groups copy their membership from the metadata.
+// Manages the membership of stateless brokers. They are admitted on request, join the root group as learners, and are removed when
+// they leave or have been dead for a minute. Until the cluster is placed, they also join the other meta groups.
 //
 // A broker registers and sends heartbeats only once it has caught up, which can take much longer than a minute. Until then, answering
 // a probe counts as liveness.

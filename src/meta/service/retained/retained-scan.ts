@@ -39,7 +39,7 @@ export async function searchRetained(kv: Kv, keys: GroupKeys, { filter, after, c
 }
 
 /** Visits each match after the topic `after` until `visit` returns false. `count` is a page size hint. Writes may occur between pages. */
-export async function scanRetained(
+async function scanRetained(
   kv: StateReads,
   keys: GroupKeys,
   tenant: string,
