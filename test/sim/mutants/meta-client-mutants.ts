@@ -2,7 +2,7 @@
 // Injected bugs in remote access to meta groups, and in the switch between a replica and the remote leader.
 import type { Mutant } from './mutant.ts'
 
-const COMMON = { hunt: 'metaClients', expected: ['meta client', 'liveness', 'ended itself'], seedsMax: 40 } as const
+const COMMON = { hunt: 'metaClients', expected: ['meta client', 'liveness', 'ended itself'], seedsMax: 120 } as const
 
 export const META_CLIENT_MUTANTS: readonly Mutant[] = [
   {
@@ -21,7 +21,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/routed-group.js',
     from: 'if (this.#inFlight > 0)',
     to: 'if (false)',
-    seedFirst: 1,
+    seedFirst: 38,
   },
   {
     ...COMMON,
@@ -30,7 +30,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/remote-group.js',
     from: 'if (term < this.#term)',
     to: 'if (false)',
-    seedFirst: 1,
+    seedFirst: 3,
   },
   {
     ...COMMON,
@@ -48,7 +48,7 @@ export const META_CLIENT_MUTANTS: readonly Mutant[] = [
     file: 'src/meta/service/group/group-server.js',
     from: 'await local.readIndex()',
     to: 'undefined',
-    seedFirst: 1,
+    seedFirst: 15,
   },
   {
     ...COMMON,
