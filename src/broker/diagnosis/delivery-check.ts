@@ -116,7 +116,7 @@ export class DeliveryCheck {
     const rate = seen?.find((flow) => flow.topic === topic)?.messageRate ?? (seen && 0)
     if (last !== undefined || (rate ?? 0) > 0) return { rate, last, near: [] }
     const now = nearNames(topic, seen?.map((flow) => flow.topic) ?? [])
-    return { rate, last, near: now.length > 0 ? now : await this.#storedNear(topic) }
+    return { rate, last, near: now.length > 0 ? now : ((await this.#storedNear(topic).catch(ignoreUnavailable)) ?? []) }
   }
 
   /** Measures all topics, since the intended one may be misspelled. Undefined if too many measurements are running. */

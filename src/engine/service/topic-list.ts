@@ -30,7 +30,7 @@ const defineQueries = (queries: LogQueries) => ({
   locate: queries.define('locateTopic', [isString], locateTopic),
 })
 
-/** Methods reject with notReady, and never omit topics, if a log has no reachable replica. */
+/** Methods reject with notReady instead of omitting the topics of a log that has no reachable replica. */
 export class TopicList implements TopicDirectory {
   readonly #table: LogTable
   readonly #queries: ReturnType<typeof defineQueries>
