@@ -186,11 +186,6 @@ export class LogTable {
     return [this.sharedOf(storage, topic), ...dynamic]
   }
 
-  /** The local replicas among `stripeIdsOf`. */
-  stripesOf(storage: StorageType, topic: string): readonly Stripe[] {
-    return this.stripeIdsOf(storage, topic).flatMap((log) => this.get(log) ?? [])
-  }
-
   /** Finds a log by catalogue name. A dedicated log is named after its topic. */
   idOf(storage: StorageType, name: string): LogId | undefined {
     return this.#byName[storage].get(name)?.description.id
@@ -212,11 +207,6 @@ export class LogTable {
     })
     const partitions = this.#partitions.get(filter)
     return partitions === undefined ? logs : [...logs, ...partitions]
-  }
-
-  /** The local replicas among `matchingIds`. */
-  matching(filter: string): readonly Stripe[] {
-    return this.matchingIds(filter).flatMap((log) => this.get(log) ?? [])
   }
 
   setReplica(log: LogId, stripe: Stripe | undefined): void {

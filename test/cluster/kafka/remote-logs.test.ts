@@ -227,7 +227,8 @@ test('browsing, searches, backlogs and the diagnosis include a message that was 
     const checks: readonly ((node: Node) => Promise<void>)[] = [
       async ({ api }) => assert.deepEqual(await column(api, `/messages?topic=${topic}`, 'payload'), [topic]),
       async ({ api }) => assert.deepEqual(await column(api, `/messages?topic=${topic}&order=oldest`, 'payload'), [topic]),
-      async ({ api }) => assert.equal(((await api.ask('GET', '/sessions/offline')) as { waiting: { messages: number } }).waiting.messages, at + 1),
+      async ({ api }) =>
+        assert.equal(((await api.ask('GET', '/sessions/offline')) as { waiting: { messages: number } }).waiting.messages, at + 1),
       async ({ api }) =>
         assert.match(JSON.stringify(await api.ask('GET', `/diagnosis?clientId=offline&topic=${topic}&seconds=0`)), /"code":"published"/),
     ]
