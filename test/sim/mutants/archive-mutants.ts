@@ -73,6 +73,14 @@ const PLANTED: readonly ArchiveMutant[] = [
     seedFirst: 34,
   },
   {
+    name: 'archive-of-a-log-on-other-nodes-is-swept',
+    file: 'src/engine/archive/write/sweeper.js',
+    from: 'if (isGone(parsed.log))',
+    to: 'if (isGone(parsed.log) || this.#context.logs.get(parsed.log) === undefined)',
+    expected: ['objects', 'report'],
+    seedFirst: 33,
+  },
+  {
     name: 'archive-is-never-listed',
     file: 'src/engine/archive/write/sweeper.js',
     from: 'await this.#list(archive);',
