@@ -223,10 +223,17 @@ export class RaftCore {
    */
   step(message: Message): Rejection | undefined {
     if (this.#isQuarantined) return isFromLeader(message) ? 'conflictingState' : undefined
+    if (this.#candidacy.isRejoining && this.#isForPredecessor(message)) return undefined
     const rejection = this.#validator.validate(message) ?? this.#checkAcknowledged(message)
     if (rejection === 'conflictingLeader' && this.leader === message.from) this.#election.stepDown()
     if (rejection === undefined && message.kind !== 'logLost') this.#dispatch(message)
     return rejection
+  }
+
+  /** A delayed message may refer to what an earlier replica on this node acknowledged before it left the group. That proves no loss. */
+  #isForPredecessor(message: Message): boolean {
+    if (message.kind === 'logLost') return this.#candidacy.isOfPredecessor(message.index)
+    return message.kind === 'heartbeatRequest' && this.#follower.lacksCommit(message) && this.#candidacy.isOfPredecessor(message.commit)
   }
 
   /** Compares what a message claims to be acknowledged with this log. */
@@ -245,7 +252,6 @@ export class RaftCore {
 
   /** Entries are lost only while a process is down. One that has caught up since stays up, and is merely careful with its vote (D-061). */
   #onLossClaimed(acknowledged: LogIndex): Rejection {
-    if (this.#candidacy.isOfPredecessor(acknowledged)) return 'unfoundedLoss'
     if (!this.#hasCaughtUp) throw new LogLost(acknowledged, this.lastIndex)
     this.#guard.arm()
     return 'unfoundedLoss'

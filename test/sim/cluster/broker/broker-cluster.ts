@@ -94,8 +94,8 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
         drain: (node, isDrained) => this.#operator().drain(node, isDrained),
       })
     const scales = configuration.scaling !== undefined
-    this.holdings = configuration.moves || scales ? new HoldingChecker(world, () => this.#nodes) : undefined
-    this.placement = this.holdings && new PlacementChecker(world, () => this.#nodes)
+    this.placement = configuration.moves || scales ? new PlacementChecker(world, () => this.#nodes) : undefined
+    this.holdings = this.placement && new HoldingChecker(world, () => this.#nodes, this.placement)
     new Supervisor(
       world,
       this.#random,

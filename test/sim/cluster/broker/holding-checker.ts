@@ -4,6 +4,7 @@ import { GROUP } from '../../../../roles/wiring/group-ids.ts'
 import { SimFailure, type World } from '../../world/world.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import { type BrokerProgram, sharedGroupsOf } from './broker-program.ts'
+import type { PlacementChecker } from './placement-checker.ts'
 
 const LOOK_MS = 50
 
@@ -12,6 +13,7 @@ type BrokerNode = ClusterNode<BrokerProgram>
 export class HoldingChecker {
   readonly #world: World
   readonly #nodes: () => readonly BrokerNode[]
+  readonly #placement: PlacementChecker
   /** Each stored log has so many voters at all times, on machines that are not switched off for good. */
   votersMin = 1
   /** Replicas that were seen without all records, by group and node. */
@@ -19,7 +21,8 @@ export class HoldingChecker {
   /** Of these, those that were seen with all of them later. */
   readonly #filled = new Set<string>()
 
-  constructor(world: World, nodes: () => readonly BrokerNode[]) {
+  constructor(world: World, nodes: () => readonly BrokerNode[], placement: PlacementChecker) {
+    this.#placement = placement
     this.#world = world
     this.#nodes = nodes
     this.#lookLater()
@@ -46,7 +49,8 @@ export class HoldingChecker {
       const name = `${group} ${node}`
       if (holding !== 'whole') this.#partial.add(name)
       else if (this.#partial.has(name)) this.#filled.add(name)
-      if (holding !== 'whole' && [...conf.voters, ...conf.outgoing].includes(node))
+      // A returning replica replays configurations in which its predecessor voted, and does not vote meanwhile (D-1002).
+      if (holding !== 'whole' && [...conf.voters, ...conf.outgoing].includes(node) && this.#placement.isVoter(node, group))
         throw new SimFailure(`node ${node} votes in group ${group} and does not have all of its records`)
       if (leader !== node) continue
       const voters = this.#nodes().filter(({ id, ruined }) => !ruined && conf.voters.includes(id))

@@ -61,7 +61,7 @@ export class PlacementChecker {
     this.#seen.set(node, seen)
     for (const [group, { term, isDeleted }] of seen) {
       if (isDeleted || groups.some(({ id }) => id === group)) continue
-      if (this.#isVoter(node, group)) throw new SimFailure(`node ${node} has deleted its replica of group ${group}, in which it votes`)
+      if (this.isVoter(node, group)) throw new SimFailure(`node ${node} has deleted its replica of group ${group}, in which it votes`)
       seen.set(group, { term, isDeleted: true })
       this.#count(group < GROUP.log ? 'replicas.deleted.meta' : 'replicas.deleted.log')
     }
@@ -70,11 +70,12 @@ export class PlacementChecker {
       if (before.isDeleted) this.#count('replicas.returned')
       if (before.isDeleted && term < before.term)
         throw new SimFailure(`node ${node} returns to group ${id} in term ${term}, after voting in term ${before.term}`)
-      seen.set(id, { term: leader !== 0 && this.#isVoter(node, id) ? term : before.term, isDeleted: false })
+      seen.set(id, { term: leader !== 0 && this.isVoter(node, id) ? term : before.term, isDeleted: false })
     }
   }
 
-  #isVoter(node: number, group: number): boolean {
+  /** According to the latest committed configuration. */
+  isVoter(node: number, group: number): boolean {
     const { voters = [], outgoing = [] } = this.#latest.get(group)?.conf ?? {}
     return voters.includes(node) || outgoing.includes(node)
   }

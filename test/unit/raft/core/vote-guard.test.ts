@@ -65,3 +65,13 @@ test('the only voter campaigns at once after a torn tail, but not while it rejoi
   })
   assert.deepEqual(roles, ['candidate', 'follower'])
 })
+
+test('a returning replica ignores claims about what its predecessor acknowledged, but not later ones', () => {
+  const core = restarted({ rejoinIndex: 9 }).up
+  const envelope = { from: 2, to: 1, term: core.term }
+  const { commit } = core
+  assert.equal(core.step({ ...envelope, kind: 'logLost', index: 9 }), undefined)
+  assert.equal(core.step({ ...envelope, kind: 'heartbeatRequest', commit: 9, commitTerm: 1, readRound: 0 }), undefined)
+  assert.equal(core.commit, commit)
+  assert.throws(() => core.step({ ...envelope, kind: 'logLost', index: 10 }), { name: 'LogLost' })
+})
