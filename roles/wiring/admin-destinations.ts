@@ -7,6 +7,7 @@ import type { Destination } from '#server'
 const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'bans',
   'clients',
+  'connections',
   'connector-preview',
   'connector-types',
   'connectors',
