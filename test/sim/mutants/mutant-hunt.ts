@@ -9,6 +9,7 @@ import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
 import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
+import { FEED_MUTANTS } from './feed-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
 import { MQTT_MUTANTS } from './mqtt-mutants.ts'
 import type { Hunt, Mutant, Replacement } from './mutant.ts'
@@ -24,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BROKER_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...PARTITION_MUTANTS,
+  ...FEED_MUTANTS,
 ]
 
 /** Of the repository: what is compiled, and where copies of it go. */

@@ -214,7 +214,7 @@ class FeedSession implements DuplexListener {
 
   /** Moves a cursor towards the end of its log, until the stream is full. */
   pump(cursor: Cursor): void {
-    const { tail } = cursor.log.machine
+    const { tail, retained } = cursor.log.machine
     if (!this.#isFull && cursor.position < tail.first) {
       cursor.position = tail.first
       this.send({ kind: 'progress', advances: [advanceOf(cursor, true)] })
@@ -223,6 +223,8 @@ class FeedSession implements DuplexListener {
       const entry = tail.entry(index)
       if (entry === undefined) break
       const { writer } = entry
+      // The log notes its newest batch only after the listeners have run.
+      if (entry.batch.hasRetained) retained.confirmations.markUnconfirmed(entry.end)
       const batch = this.#filter.atPositions(entry.batch, this.#interest)
       cursor.position = entry.end
       if (batch !== undefined) this.send({ kind: 'records', advance: advanceOf(cursor), writer, batch })

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // All stories of clusters that serve MQTT clients.
 import { DISK_STORIES } from './disk-stories.ts'
+import { FEED_STORIES } from './feed-stories.ts'
 import { LATE_STORIES } from './late-stories.ts'
 import { LINK_STORIES } from './link-stories.ts'
 import { LOG_STORIES } from './log-stories.ts'
@@ -21,4 +22,5 @@ export const BROKER_STORIES: readonly BrokerStory[] = [
   ...SHARE_STORIES,
   ...DISK_STORIES,
   ...LINK_STORIES,
+  ...FEED_STORIES,
 ]

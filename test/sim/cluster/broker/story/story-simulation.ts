@@ -70,11 +70,11 @@ export class StorySimulation {
 }
 
 /** Nothing but the story happens, on quick disks and ways, with the elections of production. */
-const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, identified = false, host }: BrokerStory): BrokerConfiguration => ({
+const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, brokers = 0, identified = false, host }: BrokerStory): BrokerConfiguration => ({
   ...drawn,
   moves: false,
   voters: nodes,
-  brokers: 0,
+  brokers,
   votersServe: true,
   identified,
   faults: {},

@@ -11,6 +11,8 @@ export interface BrokerStory {
   readonly host?: Partial<HostSettings>
   /** Three, unless it needs more. */
   readonly nodes?: number
+  /** Additional broker-only nodes; none by default. */
+  readonly brokers?: number
   /** Nodes look at each other's identity. */
   readonly identified?: boolean
   /** The story destroys all evidence of a stale disk, so nodes may report conflicting histories. */
