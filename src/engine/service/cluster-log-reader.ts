@@ -59,12 +59,12 @@ export class ClusterLogReader implements ClientReads {
       if (remote === undefined) return await read(this.#local, log)
       if (from >= remote.end) return { batches: [], next: from, atEnd: true, from }
       this.#cluster.expectGrowth(remote.log)
-      return this.#cutAt(await read(this.#cluster.reads, remote.log), remote.end)
+      return await read(this.#cluster.reads, remote.log)
     })
-    return page.atEnd && page.next < this.#table.extent(log).end ? { ...page, atEnd: false } : page
+    return this.#cutAt(page, this.#table.extent(log).end)
   }
 
-  /** A host can be ahead of the feed, which will deliver the later records. */
+  /** A host can be ahead of the feed or of a partial replica, which will deliver the later records. */
   #cutAt(page: ReadResult, end: Position): ReadResult {
     if (page.next <= end) return { ...page, atEnd: page.next === end }
     const before = { filters: EVERYTHING, from: 0, to: end }

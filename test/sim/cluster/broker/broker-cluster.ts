@@ -85,7 +85,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
       count: configuration.brokers,
       admit: () => this.#operator().admitBroker('broker:1228'),
       create: this.#createNode,
-      isDisturbed: () => this.#isUnderFire && this.#hasRandomFaults,
+      isDisturbed: () => this.#isUnderFire && configuration.sparesBrokers !== true,
     })
     if (configuration.moves)
       new Moves(world, world.random.stream('moves'), {
@@ -178,15 +178,10 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   /** From now on the ways are as bad as they were drawn. */
   disturb(): void {
-    const { peers, rpc } = this.configuration
+    const { peers, rpc, faults, scaling } = this.configuration
     this.peers.conditions = peers
     this.rpc.conditions = rpc
-    this.#isUnderFire = this.#hasRandomFaults
-  }
-
-  get #hasRandomFaults(): boolean {
-    const { faults, scaling } = this.configuration
-    return Object.keys(faults).length > 0 || scaling !== undefined
+    this.#isUnderFire = Object.keys(faults).length > 0 || scaling !== undefined
   }
 
   /** What clients forgive after a disturbance, they forgive at any time until all is healed. */

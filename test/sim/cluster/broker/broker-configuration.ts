@@ -25,6 +25,8 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   readonly settings: readonly string[]
   /** Nodes without data, which serve clients. */
   readonly brokers: number
+  /** Broker-only nodes suffer no random faults. */
+  readonly sparesBrokers?: boolean
   /** Without it only those without data do. */
   readonly votersServe: boolean
   /** The roles of nodes 1, 2, ..., in place of `votersServe`. The first `voters` of them are the founders, and the others join. */

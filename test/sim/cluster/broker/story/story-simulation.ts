@@ -70,11 +70,15 @@ export class StorySimulation {
 }
 
 /** Nothing but the story happens, on quick disks and ways, with the elections of production. */
-const settled = (drawn: BrokerConfiguration, { settings = [], nodes = 3, brokers = 0, identified = false, host }: BrokerStory): BrokerConfiguration => ({
+const settled = (
+  drawn: BrokerConfiguration,
+  { settings = [], nodes = 3, brokers = 0, identified = false, host }: BrokerStory,
+): BrokerConfiguration => ({
   ...drawn,
   moves: false,
   voters: nodes,
   brokers,
+  sparesBrokers: true,
   votersServe: true,
   identified,
   faults: {},
