@@ -83,7 +83,8 @@ for (const reasonCode of [0x04, 0x80, 0x81, 0x98]) {
     const { topic, watcher } = await watch()
     const client = await broker.client(withWill(topic))
     await client.disconnect(reasonCode)
-    assert.deepEqual(await arrivedBeforeMarker(watcher, topic), ['will'])
+    assert.equal((await watcher.receive()).payload, 'will')
+    assert.deepEqual(await arrivedBeforeMarker(watcher, topic), [])
   })
 }
 
