@@ -44,11 +44,11 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'expected' | 'seedsMax'>[] = [
     seedFirst: 3,
   },
   {
-    name: 'quiescent-leader-ignores-a-returning-node',
-    rule: 'R23',
+    name: 'quiescent-leader-ignores-a-silent-node',
+    rule: 'R14',
     file: 'src/raft/peer/quiescence/group-ticker.js',
     from: 'sender.isUp !== wasUp',
-    to: 'wasUp && !sender.isUp',
+    to: '!wasUp && sender.isUp',
     seedFirst: 3,
   },
   {
