@@ -115,6 +115,7 @@ export class DataIndex {
       if (before !== undefined && after !== undefined) this.#notify('share', after)
       return
     }
+    if (before !== undefined && after !== undefined && hasSameRows(before, after)) return
     if (before !== undefined) this.#indexSession(before, -1)
     if (after !== undefined) this.#indexSession(after, 1)
     if (before === undefined) return
@@ -165,3 +166,7 @@ export class DataIndex {
     notices[kind].trimmedTo = indexOfNotice(oldest)
   }
 }
+
+/** An epoch has one uid and at most one owner. */
+const hasSameRows = (a: Session, b: Session): boolean =>
+  a.epoch === b.epoch && a.owner?.node === b.owner?.node && nextDueMs(a) === nextDueMs(b)
