@@ -79,7 +79,7 @@ test('subscriptions and clients are refused before the heap is full, and taken a
   while (!(await subscribeMore(greedy, from)).includes(quotaExceeded)) from += count
   context.diagnostic(`${from} subscriptions were taken`)
   assert.ok(from > 5_000, `${from} subscriptions`)
-  await server.untilWritten('a subscription is refused: the heap has no room for it')
+  await server.untilWritten('a subscription is refused: not enough heap memory')
   assert.deepEqual(await greedy.drain(), [], 'it stays connected')
   await greedy.disconnect()
   for (;;) {
