@@ -52,4 +52,10 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasKafka: true,
     hasArchives: true,
   },
+  {
+    commit: '536731e725ac0b0a9ba293b4a96b49a4f880d702',
+    reason: 'Format 5: replica placement, session and topic indexes, partitions in the write-ahead log, and sharded Kafka groups.',
+    hasKafka: true,
+    hasArchives: true,
+  },
 ]
