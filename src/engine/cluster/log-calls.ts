@@ -57,7 +57,7 @@ export class LogCalls {
   async #call(log: LogId, call: string, request: Buffer, fallbacks: LogCallsOptions['hostsOf']): Promise<Buffer> {
     const { node: self, leaderOf, isWanted } = this.#options
     const deadlineMs = this.#clock.monotonic() + TOTAL_TIMEOUT_MS
-    const mayRetry = (): boolean => this.#clock.monotonic() < deadlineMs && isWanted(log) && leaderOf(log) !== self
+    const mayRetry = (): boolean => this.#clock.monotonic() < deadlineMs && isWanted(log)
     let reason = 'it has no leader'
     do {
       for (const node of new Set([leaderOf(log), ...fallbacks(log)])) {
@@ -71,7 +71,7 @@ export class LogCalls {
         if (!mayRetry()) break
       }
       await sleep(this.#clock, RETRY_MS)
-    } while (mayRetry())
+    } while (mayRetry() && leaderOf(log) !== self)
     throw new PlatformError(ERROR_CODES.notReady, `no other node could serve the records of log ${log}: ${reason}`)
   }
 }

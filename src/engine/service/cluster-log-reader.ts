@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes a clustered node's reads to its own replica or to a log's hosts. A replica can be dropped during a read, which then returns
 // nothing, so such a result is never passed on.
-import { PlatformError } from '#base/error'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KeyReadRequest, LogId, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
@@ -56,12 +56,25 @@ export class ClusterLogReader implements ClientReads {
     read: (reads: ClientReads, log: LogId) => Promise<ReadResult>,
   ): Promise<ReadResult> {
     const page = await this.#table.acrossSwitches(log, async (remote) => {
-      if (remote === undefined) return await read(this.#local, log)
+      if (remote === undefined) {
+        try {
+          return await read(this.#local, log)
+        } catch (error) {
+          if (!this.#isCorruptReplica(log, error)) throw error
+          return await read(this.#cluster.reads, log).catch(() => Promise.reject(error))
+        }
+      }
       if (from >= remote.end) return { batches: [], next: from, atEnd: true, from }
       this.#cluster.expectGrowth(remote.log)
       return await read(this.#cluster.reads, remote.log)
     })
     return this.#cutAt(page, this.#table.extent(log).end)
+  }
+
+  /** Whether the read hit corruption in a partition that another host can serve while the scrubber repairs it. */
+  #isCorruptReplica(log: LogId, error: unknown): boolean {
+    const isPartition = this.#table.describe(log)?.partition !== undefined
+    return isPartition && isPlatformError(error, ERROR_CODES.dataDamaged) && this.#cluster.hostsOf(log).length > 0
   }
 
   /** A host can be ahead of the feed or of a partial replica, which will deliver the later records. */

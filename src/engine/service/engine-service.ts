@@ -187,7 +187,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
     await this.archives?.start()
     this.#replicas?.start()
     this.#scheduleRetention()
-    this.#maintenance.scrubber.start(this.#options.scrubRate ?? 0)
+    this.#maintenance.scrubber.start(this.#options.scrubRate ?? 0, this.#cluster?.reads)
   }
 
   async stop(): Promise<void> {

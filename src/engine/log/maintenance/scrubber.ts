@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Continuously re-reads stored data at a limited rate, to find corruption while a good copy may still exist. Covers closed Raft log
-// files, the engine's records and indexes, and other layers' ranges of the store. The scrubber only reports: corrupt data is never
-// served, because every read verifies checksums too.
+// files, the engine's records and indexes, and other layers' ranges of the store. What another replica cannot repair is only
+// reported: corrupt data is never served, because every read verifies checksums too.
 import { must } from '#base/assert'
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -12,6 +12,8 @@ import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { Throttle } from '#raft'
+import type { FullReplica } from '../replica/backfill.ts'
+import { repairInlineChunk } from '../replica/inline-repair.ts'
 import { type Chunk, isRunKey, runBaseOf } from '../store/key-layout.ts'
 import type { StripeMachine } from '../stripe-machine.ts'
 import { type CorruptPart, corruptEntries, findCorruptRuns } from './chunk-verification.ts'
@@ -87,6 +89,7 @@ export class Scrubber {
   readonly #verifications = new Set<Promise<unknown>>()
   /** Logs with an on-demand search in flight. */
   readonly #examined = new Set<LogId>()
+  #peers: FullReplica | undefined
   #bytesPerSecond = 0
   #running = false
   /** Bytes read since the last rate-limit pause. */
@@ -101,8 +104,9 @@ export class Scrubber {
     this.#metrics = metrics
   }
 
-  /** A rate of 0 disables scrubbing. */
-  start(bytesPerSecond: number): void {
+  /** A rate of 0 disables scrubbing. Corrupt inline records are repaired from `peers`. */
+  start(bytesPerSecond: number, peers?: FullReplica): void {
+    this.#peers = peers
     this.#running = true
     this.setRate(bytesPerSecond)
   }
@@ -118,6 +122,7 @@ export class Scrubber {
     this.#running = false
     this.#sleeper.wake()
     await this.#rounds
+    await Promise.allSettled(this.#verifications)
   }
 
   add(machine: StripeMachine): void {
@@ -241,16 +246,16 @@ export class Scrubber {
     }
   }
 
-  /** Verifies a chunk and records the findings. Resolves with whether the chunk is corrupt. */
+  /** Verifies a chunk and records the findings. Resolves with whether the chunk was corrupt, even if it is now repaired. */
   async #verifyChunk(machine: StripeMachine, chunk: Chunk): Promise<boolean> {
     // The files of a log that was removed since its chunks were listed are closed, or about to be.
     if (!this.#machines.includes(machine)) return false
-    const { log, dictionary } = must(machine.stored, 'only stored logs are scrubbed')
-    const { entries, replacement } = machine
+    const { dictionary } = must(machine.stored, 'only stored logs are scrubbed')
+    const { replacement } = machine
     const { count } = replacement
-    const verification = entries === undefined ? findCorruptRuns(log, chunk) : corruptEntries(log, entries, chunk)
+    const verification = this.#verifyAndRepair(machine, chunk)
     this.#verifications.add(verification)
-    const parts = await verification.finally(() => this.#verifications.delete(verification))
+    const { parts, wasCorrupt } = await verification.finally(() => this.#verifications.delete(verification))
     const names = await dictionary.namesOf(parts.flatMap(({ topicIds }) => topicIds))
     if (!this.#machines.includes(machine) || replacement.count !== count) return false
     const ranges = parts.map(({ from, to, topicIds }: CorruptPart) => {
@@ -258,7 +263,29 @@ export class Scrubber {
       return { log: machine.log, from, to, topics }
     })
     this.#recordFindings(machine.log, chunk, ranges)
-    return ranges.length > 0
+    return wasCorrupt
+  }
+
+  /** `parts` are those that remain corrupt. */
+  async #verifyAndRepair(
+    machine: StripeMachine,
+    chunk: Chunk,
+  ): Promise<{ readonly parts: readonly CorruptPart[]; readonly wasCorrupt: boolean }> {
+    const { log } = must(machine.stored, 'only stored logs are scrubbed')
+    const { entries } = machine
+    let parts = await (entries === undefined ? findCorruptRuns(log, chunk) : corruptEntries(log, entries, chunk))
+    const wasCorrupt = parts.length > 0
+    if (wasCorrupt && this.#running && this.#peers !== undefined && (await repairInlineChunk(machine, chunk, this.#peers))) {
+      parts = await findCorruptRuns(log, chunk)
+      const fields = {
+        log: machine.log,
+        from: chunk.base,
+        to: chunk.end,
+        remedy: 'rejoin this node, because RocksDB keeps a corrupt block',
+      }
+      if (parts.length === 0) this.#ports.logger.log('warn', 'repaired corrupt records from another replica', fields)
+    }
+    return { parts, wasCorrupt }
   }
 
   #recordFindings(log: LogId, chunk: Chunk, ranges: readonly CorruptRange[]): void {
