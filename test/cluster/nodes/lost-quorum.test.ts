@@ -43,6 +43,8 @@ test('an isolated node disconnects and refuses MQTT and Kafka clients, and a wil
   await until(() => [2, 3].some((node) => cluster.process(node).stderr.includes('broker heartbeat timed out')))
   links.repair()
   await isolated.untilWritten('has fenced this broker')
+  // Until it is ready again, the node keeps sweeping its connections.
+  await until(async () => (await fetch(`http://127.0.0.1:${isolated.httpPort}/health/ready`)).ok)
   const { client: returned } = await RawClient.connectPatiently(isolated.port, 'device', PERSISTENT)
   returned.send({ cmd: 'publish', topic: 'status', payload: 'online', qos: 1, retain: false, dup: false, messageId: 1 })
   assert.equal(String((await watcher.next('publish')).payload), 'online')
