@@ -88,7 +88,12 @@ test('a fourth engine joins under load and gets its share, and another one is dr
   await fourth.untilReady()
   const votesOf = async (node: number): Promise<number> => (await logsOf(cluster)).filter(({ voters }) => voters.includes(node)).length
   await until(async () => (await votesOf(4)) >= LOGS / 2, { what: 'node 4 votes in its share of the logs' })
-  for (const { group, voters } of await logsOf(cluster)) assert.equal(voters.length, 3, `log ${group} has three replicas that count`)
+  // While the remaining voters lag, a move promotes the new voter first and demotes the old one later.
+  await until(async () => {
+    const logs = await logsOf(cluster)
+    for (const { group, voters } of logs) assert.ok(voters.length >= 3, `log ${group} never has fewer than three voters`)
+    return logs.length === LOGS && logs.every(({ voters }) => voters.length === 3)
+  })
   done(await cluster.ctl('drain', '3'))
   assert.equal(await votesOf(3), 0)
   done(await cluster.ctl('wait'))
