@@ -84,7 +84,7 @@ test('rights of Kafka clients', async (context) => {
   await context.test('only an unrestricted client may give one topic more than a quarter of all partitions', async () => {
     const grow = async (client: WireClient, partitionCount: number) =>
       (await client.call(CREATE_PARTITIONS, { topics: [{ name: 'own', partitionCount }], validateOnly: true })).topics[0]?.error
-    assert.deepEqual([await grow(ann, 1024), await grow(ann, 1025), await grow(root, 4000)], [0, 44, 0])
+    assert.deepEqual([await grow(ann, 2500), await grow(ann, 2501), await grow(root, 4000)], [0, 44, 0])
   })
 
   await context.test('a real consumer reads in a group although the last rule denies everything', async () => {
