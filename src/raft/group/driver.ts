@@ -322,7 +322,13 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     for (;;) {
       await this.#conditions.until(() => isKnown() || this.#requests.isClosed)
       if (this.#requests.isClosed) throw this.#requests.unavailable()
-      if (this.isLeader || (await this.#hasCaughtUp())) return
+      if (this.isLeader) return
+      // A replica that is quarantined meanwhile never reaches the read index, and must still be able to stop.
+      let isWaiting = true
+      const closed = this.#conditions.until(() => !isWaiting || this.#requests.isClosed).then(() => false)
+      const hasCaughtUp = await Promise.race([this.#hasCaughtUp(), closed])
+      isWaiting = false
+      if (hasCaughtUp) return
     }
   }
 
