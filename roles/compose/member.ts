@@ -184,6 +184,7 @@ const featuresOf = (service: MetaService) => ({
   supportsForwardingProbes: () => service.supportsForwardingProbes,
   supportsPartitions: () => service.supportsPartitions,
   supportsQueues: () => service.supportsQueues,
+  supportsRangeQueues: () => service.supportsRangeQueues,
 })
 
 /** What placement asks the engine about a log's group. */

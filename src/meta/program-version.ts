@@ -4,19 +4,22 @@
 import { COMMAND } from './command/command.ts'
 
 /** Increment once per release that adds a command or snapshot format. */
-export const PROGRAM_VERSION = 8
+export const PROGRAM_VERSION = 9
 
 /** Earlier versions would ignore Kafka ACL bindings, client quotas, and users with two SCRAM credentials. */
-export const KAFKA_SECURITY_SINCE = 8
+export const KAFKA_SECURITY_SINCE = 9
+
+/** Earlier versions would stop at the first queue command in a topic's log. */
+export const RANGE_QUEUES_SINCE = 9
+
+/** Earlier versions would deliver the records of aborted Kafka transactions, and stop at the first entry that begins one. */
+export const TRANSACTIONS_SINCE = 9
+
+/** Earlier versions would rebalance the logs that an operator has placed. */
+export const MANUAL_PLACEMENT_SINCE = 9
 
 /** Earlier versions would mistake queue logs for topic logs and stop at the first queue command. */
 export const QUEUES_SINCE = 8
-
-/** Earlier versions would deliver the records of aborted Kafka transactions, and stop at the first entry that begins one. */
-export const TRANSACTIONS_SINCE = 8
-
-/** Earlier versions would rebalance the logs that an operator has placed. */
-export const MANUAL_PLACEMENT_SINCE = 8
 
 /** Earlier versions would close a Raft stream at the first node heartbeat. */
 export const NODE_HEARTBEATS_SINCE = 7

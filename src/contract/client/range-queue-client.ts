@@ -65,7 +65,7 @@ export interface RangeProgress {
 
 /** 'deleted': the queue or its log does not exist. */
 export interface RangeQueueClient {
-  /** False during a rolling upgrade from a version without queues. */
+  /** False during a rolling upgrade from a version without range queues. */
   readonly isSupported: boolean
   /** The queue has the records from `start` on that match `filter`. An existing queue is kept unless `replaces` is set. */
   create(queue: RangeQueueId, options: { filter: string; start: Position; replaces: boolean }): Promise<'done' | 'full' | 'deleted'>

@@ -57,6 +57,8 @@ export interface EngineClusterOptions {
   readonly supportsPartitions: () => boolean
   /** Whether every member's version supports queue logs. */
   readonly supportsQueues: () => boolean
+  /** Whether every member's version supports queues over the logs of topics. */
+  readonly supportsRangeQueues: () => boolean
   /** Whether every member's version supports probes on forwarding streams. */
   readonly supportsForwardingProbes: () => boolean
 }

@@ -11,7 +11,7 @@ import { LogSession, type SessionDeps } from './client/log-session.ts'
 const IDLE_MS = 30_000
 
 export interface RangeServiceDeps extends SessionDeps {
-  readonly logs: { readonly isSupported: boolean }
+  readonly isSupported: () => boolean
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
 }
 
@@ -44,7 +44,7 @@ export class RangeQueueService implements RangeQueueClient {
   }
 
   get isSupported(): boolean {
-    return this.#deps.logs.isSupported
+    return this.#deps.isSupported()
   }
 
   async create({ log, name }: RangeQueueId, options: Parameters<RangeQueueClient['create']>[1]): ReturnType<RangeQueueClient['create']> {

@@ -22,7 +22,7 @@ export interface RangeQueueWiring extends QueueWiring {
 }
 
 export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring): RangeQueueService {
-  const { node, table, logs, cluster, peers, server, queries, engine } = wiring
+  const { node, table, cluster, peers, server, queries, engine } = wiring
   const isTopicLog = (log: LogId): boolean => table.describe(log) !== undefined && !table.holdsQueues(log)
   let isWatching = false
   server.openOnDemand = (log) => {
@@ -36,7 +36,7 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
   const connect = peers && multiplexedConnector(peers.client)
   return new RangeQueueService({
     ports,
-    logs,
+    isSupported: () => peers?.supportsRangeQueues() ?? true,
     boot: peers?.boot,
     incarnation: () => peers?.incarnations.own() ?? 0,
     ...locatorOf(node, cluster, isTopicLog),

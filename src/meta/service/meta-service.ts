@@ -41,6 +41,7 @@ import {
   PARTITIONS_SINCE,
   type ProgramVersion,
   QUEUES_SINCE,
+  RANGE_QUEUES_SINCE,
   THIS_PROGRAM,
   TRANSACTIONS_SINCE,
 } from '../program-version.ts'
@@ -209,6 +210,10 @@ export class MetaService implements MetaClient, Component {
 
   get supportsQueues(): boolean {
     return this.#gate.clusterVersion >= QUEUES_SINCE
+  }
+
+  get supportsRangeQueues(): boolean {
+    return this.#gate.clusterVersion >= RANGE_QUEUES_SINCE
   }
 
   get supportsTransactions(): boolean {

@@ -72,9 +72,11 @@ test('aborted and undecided records reach only read-uncommitted Kafka consumers'
   await channel.consume('copies', (message) => void queued.push(String(message?.content)), { noAck: true })
 
   const posted: string[] = []
-  const sink = createServer(async (request, response) => {
-    posted.push(await text(request))
-    response.writeHead(204).end()
+  const sink = createServer((request, response) => {
+    void text(request).then((body) => {
+      posted.push(body)
+      response.writeHead(204).end()
+    })
   })
   context.after(() => void sink.close())
   await once(sink.listen(0, '127.0.0.1'), 'listening')

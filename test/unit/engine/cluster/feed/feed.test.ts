@@ -15,7 +15,12 @@ import { decodeFeedEvent, decodeFeedRequest, encodeFeedEvent } from '../../../..
 import { firstDropMarker, storedLogs } from '../../../../../src/engine/log/store/log-removal.ts'
 import { batchOf, EngineNode, ManualClock, recordsOf, settled } from '../../engine-node.ts'
 
-const CURRENT_VERSION = { supportsPartitions: () => true, supportsQueues: () => true, supportsForwardingProbes: () => true }
+const CURRENT_VERSION = {
+  supportsPartitions: () => true,
+  supportsQueues: () => true,
+  supportsRangeQueues: () => true,
+  supportsForwardingProbes: () => true,
+}
 const HOST = 1
 const CLIENT = 2
 const LOG = 0

@@ -70,6 +70,7 @@ const startNode = (
       replicas,
       supportsPartitions: () => directory.knowsPartitions,
       supportsQueues: () => directory.knowsQueues,
+      supportsRangeQueues: () => true,
       supportsForwardingProbes: () => true,
     },
   })
