@@ -47,3 +47,13 @@ export function connectionOutcome(error: unknown): Extract<WriteOutcome, { reado
 export function answerWithin<T>(clock: Clock, timeoutMs: number, response: Promise<T>): Promise<T> {
   return withTimeout(clock, timeoutMs, response, () => new Error(`no answer within ${timeoutMs} ms`))
 }
+
+/** The settings for mutual TLS. */
+export const CLIENT_CERTIFICATE = {
+  client_cert: z
+    .string()
+    .includes('-----BEGIN')
+    .optional()
+    .describe('Client certificate for the remote broker, in PEM: "${file:client.pem}".'),
+  client_key: z.string().includes('-----BEGIN').optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
+}

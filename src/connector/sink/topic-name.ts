@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fills topic templates. A value fills at most one level, so a message cannot escape the template's topic hierarchy.
+import { z } from 'zod'
 import { isValidTopic } from '#base/topic-filter'
 import { RecordError } from './record-error.ts'
 import { utf8Text } from './scalar.ts'
@@ -8,12 +9,20 @@ import { fillTemplate, type Placeholder, placeholderName, type Template } from '
 
 const LEVELS_MAX = 256
 
+export const STRIP_PREFIX = z.string().optional().describe('Removed from the start of ${topic} in `topic`, such as "site-7/".')
+
 /** Throws a RecordError when the result is not a valid topic. */
-export function topicFor(template: Template, record: SinkRecord): string {
-  const topic = fillTemplate(template, record, levelText)
+export function topicFor(template: Template, record: SinkRecord, stripPrefix?: string): string {
+  const isStripped = stripPrefix !== undefined && record.topic.startsWith(stripPrefix)
+  const topic = fillTemplate(template, record, isStripped ? withoutPrefix(stripPrefix) : levelText)
   if (!isValidTopic(topic, LEVELS_MAX) || topic.startsWith('$')) throw new RecordError(`'${topic}' is not a valid topic name`)
   return topic
 }
+
+const withoutPrefix =
+  (prefix: string): typeof levelText =>
+  (value, placeholder) =>
+    levelText(value, placeholder).slice(placeholder.join() === 'topic' ? prefix.length : 0)
 
 function levelText(value: unknown, placeholder: Placeholder): string {
   const text = utf8Text(value)

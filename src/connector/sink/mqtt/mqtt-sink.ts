@@ -7,12 +7,12 @@ import { loadOptional } from '#base/optional-package'
 import { byName } from '../headers.ts'
 import { type BridgeRoute, markLeaving, mayLeave } from '../loop-detection.ts'
 import { encodeEach } from '../record-error.ts'
-import { CA_CERTIFICATE, connectionOutcome } from '../server.ts'
+import { CA_CERTIFICATE, CLIENT_CERTIFICATE, connectionOutcome } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { TEMPLATE } from '../template.ts'
 import { payloadFor } from '../template-bytes.ts'
-import { topicFor } from '../topic-name.ts'
+import { STRIP_PREFIX, topicFor } from '../topic-name.ts'
 import { ConnectionLock } from './connection-lock.ts'
 
 const SCHEMA = z.strictObject({
@@ -30,6 +30,7 @@ const SCHEMA = z.strictObject({
   topic: TEMPLATE.prefault('${topic}').describe(
     'Remote topic: site-7/${topic}. Values other than the topic must not contain "/", "+" or "#".',
   ),
+  strip_prefix: STRIP_PREFIX,
   payload: TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
   qos: z
     .union([z.literal(0), z.literal(1), z.literal(2)])
@@ -38,6 +39,7 @@ const SCHEMA = z.strictObject({
   retain: z.boolean().default(true).describe('Preserve the retain flag.'),
   hops_max: z.number().int().min(1).max(100).default(1).describe('Messages that were already forwarded this many times are skipped.'),
   ca: CA_CERTIFICATE,
+  ...CLIENT_CERTIFICATE,
   timeout: DURATION.prefault('30s').describe('Messages without an acknowledgement are published again after this time.'),
 })
 type Settings = z.output<typeof SCHEMA>
@@ -211,11 +213,22 @@ class MqttSink implements Sink {
     // A CommonJS package's exports are under `default`, in the bundle too.
     const { default: mqtt } = await loadOptional('mqtt', () => import('mqtt'))
     const { name, cluster } = this.#services
-    const { url, username, password, ca, client_id: clientId = `robustmq-${cluster}-${name}`, timeout } = this.#settings
+    const {
+      url,
+      username,
+      password,
+      ca,
+      client_cert: cert,
+      client_key: key,
+      client_id: clientId = `robustmq-${cluster}-${name}`,
+      timeout,
+    } = this.#settings
     const options = { clientId, protocolVersion: 5, clean: true, reconnectPeriod: 0, connectTimeout: timeout } as const
     const client = mqtt.connect(url, {
       ...options,
       ...(ca !== undefined && { ca }),
+      ...(cert !== undefined && { cert }),
+      ...(key !== undefined && { key }),
       ...(username !== undefined && { username }),
       ...(password !== undefined && { password }),
     })
@@ -239,11 +252,15 @@ class MqttSink implements Sink {
 const refusalsOf = (refused: Refused, count: number): Refusal[] => [...refused.values()].filter(({ index }) => index < count)
 
 /** Throws a RecordError when a template cannot be filled. */
-function messageOf({ topic, payload, qos, retain }: Settings, record: SinkRecord, route: BridgeRoute): Omit<Message, 'index'> {
+function messageOf(
+  { topic, strip_prefix: stripPrefix, payload, qos, retain }: Settings,
+  record: SinkRecord,
+  route: BridgeRoute,
+): Omit<Message, 'index'> {
   const { contentType, responseTopic, correlationData, isText } = record.properties
   const userProperties = byName(markLeaving(record.properties, route))
   return {
-    topic: topicFor(topic, record),
+    topic: topicFor(topic, record, stripPrefix),
     payload: payloadFor(payload, record),
     options: {
       qos,
@@ -289,8 +306,11 @@ export const MQTT_SINK = sinkType({
   type: 'mqtt',
   summary: 'Publishes messages at another MQTT broker (bridge).',
   schema: SCHEMA,
-  secrets: ['password'],
-  defects: ({ url, ca }) => (ca !== undefined && /^(mqtt|ws):/.test(url) ? ['ca: needs a URL that begins with mqtts:// or wss://'] : []),
+  secrets: ['password', 'client_key'],
+  defects: (settings) =>
+    (['ca', 'client_cert'] as const)
+      .filter((key) => settings[key] !== undefined && /^(mqtt|ws):/.test(settings.url))
+      .map((key) => `${key}: needs a URL that begins with mqtts:// or wss://`),
   batch: () => ({ records: 100, waitMs: 0 }),
   open: (settings, services) => new MqttSink(settings, services),
   preview: (settings, record) => {

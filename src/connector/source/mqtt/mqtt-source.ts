@@ -44,8 +44,8 @@ export const MQTT_SOURCE = sourceType({
   schema: MQTT_SETTINGS,
   secrets: ['password', 'client_key'],
   open: (settings, filters, services) => new MqttSource(settings, filters, services),
-  publishedAs: ({ topic, payload, retain, url, hops_max: hopsMax }, message, cluster) => ({
-    topic: topicFor(topic, message),
+  publishedAs: ({ topic, strip_prefix: stripPrefix, payload, retain, url, hops_max: hopsMax }, message, cluster) => ({
+    topic: topicFor(topic, message, stripPrefix),
     payload: payloadFor(payload, message),
     qos: message.qos as 0 | 1 | 2,
     retain: retain && message.retain,

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the MQTT source.
 import { z } from 'zod'
-import { CA_CERTIFICATE, serverUrl } from '../../sink/server.ts'
+import { CA_CERTIFICATE, CLIENT_CERTIFICATE, serverUrl } from '../../sink/server.ts'
 import { DURATION } from '../../sink/setting.ts'
 import { TEMPLATE } from '../../sink/template.ts'
+import { STRIP_PREFIX } from '../../sink/topic-name.ts'
 
 export const MQTT_SETTINGS = z.strictObject({
   url: serverUrl(['mqtt', 'mqtts'], 'mqtt://host:1883').describe('The remote broker: mqtt://host:1883, mqtts://host:8883.'),
@@ -19,6 +20,7 @@ export const MQTT_SETTINGS = z.strictObject({
   topic: TEMPLATE.prefault('${topic}').describe(
     'Local topic: site-7/${topic}. Values other than the topic must not contain "/", "+" or "#".',
   ),
+  strip_prefix: STRIP_PREFIX,
   payload: TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
   qos: z
     .union([z.literal(0), z.literal(1), z.literal(2)])
@@ -32,11 +34,6 @@ export const MQTT_SETTINGS = z.strictObject({
     .default('5')
     .describe('MQTT version. 3.1.1 has no loop detection: use different topics in each direction.'),
   ca: CA_CERTIFICATE,
-  client_cert: z
-    .string()
-    .includes('-----BEGIN')
-    .optional()
-    .describe('Client certificate for the remote broker, in PEM: "${file:client.pem}".'),
-  client_key: z.string().includes('-----BEGIN').optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
+  ...CLIENT_CERTIFICATE,
 })
 export type Settings = z.output<typeof MQTT_SETTINGS>
