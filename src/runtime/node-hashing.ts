@@ -4,7 +4,7 @@ import { createHash, createHmac, pbkdf2, scrypt, timingSafeEqual } from 'node:cr
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { loadOptional } from '#base/optional-package'
-import type { ForeignHash, HashDigest, Hashing, ScryptCost } from '#base/port/hashing'
+import type { ForeignHash, HashDigest, Hashing, LegacyDigest, ScryptCost } from '#base/port/hashing'
 
 /** Derivations in the thread pool at a time: each occupies a core. */
 const RUNNING_MAX = 4
@@ -43,7 +43,7 @@ export class NodeHashing implements Hashing {
     return createHmac(digest, key).update(content).digest()
   }
 
-  hash(digest: HashDigest, content: Buffer): Buffer {
+  hash(digest: HashDigest | LegacyDigest, content: Buffer): Buffer {
     return createHash(digest).update(content).digest()
   }
 

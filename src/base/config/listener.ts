@@ -5,6 +5,8 @@ import { type Config, rowPath } from './schema.ts'
 
 /** A listener's authentication overrides. Undefined members fall back to the node's settings. */
 export interface ListenerAdmission {
+  /** The name of a [[listener]], to which users and ACL rules can be restricted. */
+  readonly name?: string
   readonly allowAnonymous: boolean | undefined
   /** The client certificate field that becomes the user name. */
   readonly identity: 'none' | 'cn' | 'dn' | undefined
@@ -165,7 +167,14 @@ function proxyOf(
 export const adminTlsOf = ({ admin, tls }: Config): TlsSettings | undefined =>
   admin.tls ? tlsOf({}, { ...tls, ca: '', verifyClient: 'none' }) : undefined
 
-export const admissionOf = ({ allowAnonymous, identity, authenticators, sources }: Config['listener'][number]): ListenerAdmission => ({
+export const admissionOf = ({
+  name,
+  allowAnonymous,
+  identity,
+  authenticators,
+  sources,
+}: Config['listener'][number]): ListenerAdmission => ({
+  name,
   allowAnonymous,
   identity,
   authenticators,

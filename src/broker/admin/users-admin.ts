@@ -35,7 +35,15 @@ const RULE_BODY = z.strictObject({
   retain: z.boolean().optional(),
 })
 const RULE_EXAMPLE = { order: 1, permission: 'allow', action: 'all', users: ['meter-7'], topics: ['meters/%u/#'] }
-const RULE = z.object({ name: z.string().optional(), source: SOURCE, ...RULE_BODY.partial().shape }).meta({ id: 'Rule' })
+const RULE = z
+  .object({
+    name: z.string().optional(),
+    source: SOURCE,
+    ...RULE_BODY.partial().shape,
+    anonymous: z.boolean().optional().describe('Only in rules of the configuration file.'),
+    listeners: z.array(z.string()).optional().describe('Only in rules of the configuration file.'),
+  })
+  .meta({ id: 'Rule' })
 
 type PasswordPorts = Pick<Ports, 'hashing' | 'random'>
 

@@ -17,11 +17,13 @@ export interface SubscribeDecision {
   readonly place: number | 'binding' | undefined
 }
 
-export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> & { readonly bindings?: readonly AclBinding[] }
+export type AccessSettings = Pick<Config['security'], 'acl' | 'aclDefault'> &
+  Partial<Pick<Config['security'], 'deniedSubscribe'>> & { readonly bindings?: readonly AclBinding[] }
 
 /** Rules indexed by user and client id: a large ACL typically has only one or two rules for each. */
 export class RuleSet {
   readonly bindings = new AclBindings()
+  readonly filtersDelivery: boolean
   readonly #fallback: boolean
   readonly #rules: AccessRule[] = []
   /** Indexes of the rules that name neither users nor client ids. */
@@ -33,7 +35,8 @@ export class RuleSet {
   /** Built lazily, for clients that have only the common rules. */
   #commonIndex: RuleIndex | undefined
 
-  private constructor({ aclDefault }: AccessSettings) {
+  private constructor({ aclDefault, deniedSubscribe }: AccessSettings) {
+    this.filtersDelivery = deniedSubscribe === 'filter'
     this.#fallback = aclDefault === 'allow'
   }
 
@@ -126,6 +129,11 @@ export class AccessList {
 
   get bindings(): AclBindings {
     return this.#rules.bindings
+  }
+
+  /** Whether a subscription that is not allowed in full is accepted, and filtered on delivery. */
+  get filtersDelivery(): boolean {
+    return this.#rules.filtersDelivery
   }
 
   replace(rules: RuleSet): void {

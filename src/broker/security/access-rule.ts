@@ -14,6 +14,8 @@ export interface Principal {
   readonly userName: string | undefined
   /** IP address, without a port. */
   readonly address: string
+  /** The name of the client's [[listener]], if it uses one. */
+  readonly listener?: string | undefined
 }
 
 export interface TopicPattern {
@@ -65,7 +67,8 @@ export class AccessRule {
 
   /** The resolved rule, if it applies identically to every client. */
   get forAllClients(): ClientRule | undefined {
-    return this.users === undefined && this.clientIds === undefined && this.#networks === undefined ? this.#common : undefined
+    const { users, clientIds, ip, anonymous, listeners } = this.#settings
+    return (users ?? clientIds ?? ip ?? anonymous ?? listeners) === undefined ? this.#common : undefined
   }
 
   /** Undefined when the rule does not apply to the client. */
@@ -78,7 +81,10 @@ export class AccessRule {
     return patterns?.length === 0 ? undefined : this.#rule(patterns)
   }
 
-  #appliesTo({ clientId, userName, address }: Principal): boolean {
+  #appliesTo({ clientId, userName, address, listener }: Principal): boolean {
+    const { anonymous, listeners } = this.#settings
+    if (anonymous !== undefined && anonymous !== (userName === undefined)) return false
+    if (!includesListener(listeners, listener)) return false
     if (this.users !== undefined && (userName === undefined || !this.users.has(userName))) return false
     if (this.clientIds !== undefined && !this.clientIds.has(clientId)) return false
     if (this.#networks === undefined) return true
@@ -102,6 +108,10 @@ export class AccessRule {
     }
   }
 }
+
+/** Evaluates the `listeners` key of a rule or user. Without the key, every listener is included. */
+export const includesListener = (listeners: readonly string[] | undefined, name: string | undefined): boolean =>
+  listeners === undefined || (name !== undefined && listeners.includes(name))
 
 function patternOf(written: string): TopicPattern {
   const filter = written.replace(DOTTED_NAME, (_, prefix: string, name: string) => prefix + name.replaceAll('.', '/'))

@@ -4,7 +4,7 @@ import { DEFAULT_ADMISSION, type ListenerAdmission } from '#base/config/listener
 import { isInternalTopic } from '#base/topic-filter'
 import type { AccessList } from './access-list.ts'
 import type { Principal } from './access-rule.ts'
-import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit } from './client-permissions.ts'
+import { type ClientPermissions, PUBLISH_ALL, PUBLISH_NONE, type PublishMask, publishBit, TOPICS_MAX } from './client-permissions.ts'
 import type { Account } from './user-table.ts'
 
 const SHARE_PREFIX = '$share/'
@@ -23,6 +23,9 @@ export class Access {
   /** Caches the last decision, because clients usually publish to the same topic repeatedly. */
   #topic = ''
   #mask: PublishMask = PUBLISH_NONE
+  /** The decisions of `mayReceive`, by QoS and name. Exists once a subscription was accepted that is not allowed in full. */
+  #receivable: readonly Map<string, boolean>[] | undefined
+  #hasExclusive = false
 
   /** `account` is undefined for an anonymous client. */
   constructor(list: AccessList, principal: Principal, account: Account | undefined, admission = DEFAULT_ADMISSION) {
@@ -67,6 +70,49 @@ export class Access {
     return this.#permissions.maySubscribe(innerFilter(name), qos, name)
   }
 
+  /**
+   * Decides an MQTT subscription. With security.denied_subscribe = "filter" it may be accepted although `maySubscribe` is false, and the
+   * caller must then check every message with `mayReceive`.
+   */
+  admitSubscription(filter: string, qos: number, exclusive = false): boolean {
+    if (this.maySubscribe(filter, qos, exclusive)) {
+      this.#hasExclusive ||= exclusive
+      return true
+    }
+    const inner = innerFilter(filter)
+    if (!this.#list.filtersDelivery || exclusive || isInternalTopic(inner)) return false
+    this.#refresh()
+    // A member of a shared subscription that may read none of it would only take messages away from the others.
+    if (inner !== filter && (this.bindingDeniesSubscribe(inner) || this.#permissions?.maySubscribePartly(inner, qos, filter) === false))
+      return false
+    this.#receivable ??= [new Map(), new Map(), new Map()]
+    return true
+  }
+
+  /** False while all of the client's subscriptions are allowed in full, so that delivery needs no check. */
+  get isFiltered(): boolean {
+    return this.#receivable !== undefined
+  }
+
+  /**
+   * Whether a message that matches an admitted subscription may be delivered: the client could subscribe to exactly its topic. `qos` is
+   * the subscription's, and `shared` its full name if it is shared.
+   */
+  mayReceive(topic: string, qos: number, shared?: string): boolean {
+    const decisions = this.#receivable?.[qos]
+    if (decisions === undefined) return true
+    this.#refresh()
+    const name = shared === undefined ? topic : shared.slice(0, -innerFilter(shared).length) + topic
+    let isAllowed = decisions.get(name)
+    if (isAllowed === undefined) {
+      if (decisions.size >= TOPICS_MAX) decisions.clear()
+      isAllowed = this.maySubscribe(name, qos)
+      decisions.set(name, isAllowed)
+    }
+    // Rules can allow a topic to exclusive subscriptions only.
+    return isAllowed || (this.#hasExclusive && shared === undefined && this.maySubscribe(topic, qos, true))
+  }
+
   /** Whether a Kafka ACL binding denies reading a topic that the filter matches. */
   bindingDeniesSubscribe(filter: string): boolean {
     return this.#account?.superuser !== true && this.#list.bindings.deniesSubscribe(this.principal, filter)
@@ -109,6 +155,7 @@ export class Access {
     if (this.#version === version) return
     this.#version = version
     this.#topic = ''
+    for (const decisions of this.#receivable ?? []) decisions.clear()
     this.#permissions =
       this.#account?.superuser === true ? undefined : this.#list.permissionsOf(this.principal, this.#account?.outside?.rules)
   }

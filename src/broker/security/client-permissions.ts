@@ -16,7 +16,7 @@ export const PUBLISH_ALL: PublishMask = 0b111111
 export const publishBit = (qos: number, retain: boolean): number => 1 << (retain ? qos + 3 : qos)
 
 /** The cache is cleared when it reaches this size. */
-const TOPICS_MAX = 1024
+export const TOPICS_MAX = 1024
 /** From this many distinct topics, indexing the rules is cheaper than scanning them. */
 const INDEX_FROM = 64
 
@@ -68,6 +68,12 @@ export class ClientPermissions {
     return rule?.allows
   }
 
+  /** Like `maySubscribe`, but an allow rule need only overlap the filter, and a deny rule must cover it. */
+  maySubscribePartly(filter: string, qos: number, name: string): boolean {
+    const [levels, whole] = [filterLevels(filter), filterLevels(name)]
+    return this.#rules.find((rule) => decidesSubscribe(rule, levels, whole, qos, rule.allows ? overlaps : covers))?.allows ?? this.#fallback
+  }
+
   /** See `Access.ruleOnPublish`. */
   ruleOnPublish(topic: string, qos: number): boolean | undefined {
     const applies = (rule: ClientRule): boolean =>
@@ -112,9 +118,14 @@ export class ClientPermissions {
 }
 
 /** Whether the rule matches the subscription. `whole` is the filter including its prefix. */
-export function decidesSubscribe(rule: ClientRule, levels: FilterLevels, whole: FilterLevels, qos: number): boolean {
+export function decidesSubscribe(
+  rule: ClientRule,
+  levels: FilterLevels,
+  whole: FilterLevels,
+  qos: number,
+  relation = rule.allows ? covers : overlaps,
+): boolean {
   if (!rule.subscribe || (rule.qosMask & (1 << qos)) === 0) return false
-  const relation = rule.allows ? covers : overlaps
   return rule.patterns?.some((pattern) => relation(pattern.levels, pattern.hasModePrefix ? whole : levels)) ?? true
 }
 

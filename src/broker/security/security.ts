@@ -169,7 +169,7 @@ export class Security {
 
   /** Whether the listener has any source against which to verify a user name. */
   hasUsers(admission: ListenerAdmission): boolean {
-    return this.#orderOf(admission).some((name) => name !== BUILT_IN_USERS || this.#users.size > 0)
+    return this.#orderOf(admission).some((name) => name !== BUILT_IN_USERS || this.#users.hasUsersOn(admission.name))
   }
 
   /** Whether the listener accepts a JWT as the password. */
@@ -220,10 +220,10 @@ export class Security {
   }
 
   /** One step of an exchange, under the same limits as passwords. */
-  async step(exchange: Exchange, data: Buffer | undefined, address: string): Promise<LoginStep> {
+  async step(exchange: Exchange, data: Buffer | undefined, address: string, admission = DEFAULT_ADMISSION): Promise<LoginStep> {
     try {
       const { userName } = exchange
-      if (userName !== undefined) return await this.#proof(exchange, userName, data, address)
+      if (userName !== undefined) return await this.#proof(exchange, userName, data, address, admission)
       const step = await exchange.respond(data)
       const isBlocked = exchange.userName !== undefined && this.#throttle.isBlocked(address, exchange.userName)
       return isBlocked ? this.#count({ kind: 'throttled' }) : step
@@ -234,12 +234,18 @@ export class Security {
   }
 
   /** Verifies the client's proof. Only this step counts as a login attempt. */
-  async #proof(exchange: Exchange, userName: string, data: Buffer | undefined, address: string): Promise<LoginStep> {
+  async #proof(
+    exchange: Exchange,
+    userName: string,
+    data: Buffer | undefined,
+    address: string,
+    admission: ListenerAdmission,
+  ): Promise<LoginStep> {
     const turn = await this.#throttle.begin(address, userName)
     if (turn !== 'go') return this.#count({ kind: turn === 'busy' ? 'busy' : 'throttled' })
     let outcome: AttemptOutcome = 'undecided'
     try {
-      const step = this.#revalidate(await exchange.respond(data))
+      const step = this.#revalidate(await exchange.respond(data), admission)
       outcome = outcomeOf(step)
       return this.#count(step)
     } finally {
@@ -248,10 +254,11 @@ export class Security {
   }
 
   /** Users may change during authentication. Returns the current account, or a refusal if its password has changed. */
-  #revalidate<V extends ChainVerdict | ExchangeStep>(verdict: V, admission = DEFAULT_ADMISSION): V | { readonly kind: 'refused' } {
+  #revalidate<V extends ChainVerdict | ExchangeStep>(verdict: V, admission: ListenerAdmission): V | { readonly kind: 'refused' } {
     if (verdict.kind !== 'accepted') return verdict
     const { userName, source, revision, outside } = verdict.account
     if (outside !== undefined) return this.#statusOf(verdict.account, outside, admission) === 'good' ? verdict : { kind: 'refused' }
+    if (!this.#users.isValidOn(userName, admission.name)) return { kind: 'refused' }
     const account = this.#currentAccount(userName, source, true)
     return account?.revision === revision ? { ...verdict, account } : { kind: 'refused' }
   }
@@ -291,6 +298,7 @@ export class Security {
     if (account === undefined) return this.allowsAnonymous(admission) ? 'good' : 'removed'
     if (account.outside !== undefined) return this.#statusOf(account, account.outside, admission)
     if (account.source === 'users' && !this.#orderOf(admission).includes(BUILT_IN_USERS)) return 'removed'
+    if (account.source === 'users' && !this.#users.isValidOn(account.userName, admission.name)) return 'removed'
     const now = this.#currentAccount(account.userName, account.source, this.#identityOf(admission) !== 'none')
     if (now === undefined) return 'removed'
     if (now.revision !== account.revision) return 'changed'
@@ -303,7 +311,9 @@ export class Security {
     const { userName, source, address } = author ?? ANONYMOUS_AUTHOR
     const account = userName === undefined ? undefined : this.#currentAccount(userName, source, this.#certifiesAnywhere)
     const isKnown = userName === undefined ? this.#anonymousAnywhere : account !== undefined
-    if (isKnown && this.accessOf({ clientId, userName, address }, account).mayPublish(topic, qos, retain)) return true
+    const isAllowedOn = ({ name: listener }: ListenerAdmission): boolean =>
+      this.accessOf({ clientId, userName, address, listener }, account).mayPublish(topic, qos, retain)
+    if (isKnown && (isAllowedOn(DEFAULT_ADMISSION) || this.#settings.admissions.some(isAllowedOn))) return true
     this.metrics.denied[kind].add(1)
     const what = kind === 'will' ? 'a will' : 'a delayed message'
     this.#refusals.refused({ clientId, address }, `${what} is dropped: its publisher is no longer authorised`, { user: userName, topic })

@@ -5,7 +5,7 @@ import type { Config } from '#base/config/schema'
 import { parseStoredPassword, type StoredPassword } from '#base/password'
 import { userNameOf } from '#base/text/saslprep'
 import type { WillAuthor } from '#contract/record/session'
-import type { AccessRule } from './access-rule.ts'
+import { type AccessRule, includesListener } from './access-rule.ts'
 
 /** A user who can log in. */
 export interface Account {
@@ -45,6 +45,8 @@ export class UserTable {
   /** Indexes into `#users`, by name. */
   readonly #indexes = new Map<string, number>()
   readonly #accounts = new Map<number, Account>()
+  /** The listeners that have users. Contains undefined if any user is valid everywhere. */
+  readonly #listeners = new Set<string | undefined>()
   #plainCount = 0
   #firstPlain = ''
   #firstStored = -1
@@ -57,7 +59,8 @@ export class UserTable {
 
   /** Adds the user at this index of the settings. */
   load(index: number): void {
-    const { userName, passwordHash } = must(this.#users[index], 'the user index is in range')
+    const { userName, passwordHash, listeners } = must(this.#users[index], 'the user index is in range')
+    for (const listener of listeners ?? [undefined]) this.#listeners.add(listener)
     this.#indexes.set(userNameOf(userName), index)
     if (passwordHash === undefined) {
       if (this.#plainCount++ === 0) this.#firstPlain = userName
@@ -72,6 +75,16 @@ export class UserTable {
   find(userName: string): Account | undefined {
     const index = this.#indexes.get(userName)
     return index === undefined ? undefined : this.#account(index)
+  }
+
+  hasUsersOn(listener: string | undefined): boolean {
+    return this.#listeners.has(undefined) || this.#listeners.has(listener)
+  }
+
+  /** Whether the user exists, and its password is valid on the listener. */
+  isValidOn(userName: string, listener: string | undefined): boolean {
+    const index = this.#indexes.get(userName)
+    return index !== undefined && includesListener(this.#users[index]?.listeners, listener)
   }
 
   /** The first password hash, used as a timing decoy for unknown users. */

@@ -2,7 +2,7 @@
 // The Hashing port on virtual time. Slow derivations take their time and none of the processor's: one plain hash over all that they depend on
 // stands for them.
 import { createHash, createHmac } from 'node:crypto'
-import type { ForeignHash, HashDigest, Hashing, ScryptCost } from '#base/port/hashing'
+import type { ForeignHash, HashDigest, Hashing, LegacyDigest, ScryptCost } from '#base/port/hashing'
 import { type Life, never } from '../world/life.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
@@ -37,7 +37,7 @@ export class SimHashing implements Hashing {
     return createHmac(digest, key).update(content).digest()
   }
 
-  hash(digest: HashDigest, content: Buffer): Buffer {
+  hash(digest: HashDigest | LegacyDigest, content: Buffer): Buffer {
     return createHash(digest).update(content).digest()
   }
 

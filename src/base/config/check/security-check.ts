@@ -8,7 +8,25 @@ import { findDuplicates } from './duplicates.ts'
 const USERS = 'security.users'
 const ACL = 'security.acl'
 
-export const checkSecurity = ({ security }: Config): readonly Conflict[] => [...checkUsers(security), ...checkRules(security)]
+export const checkSecurity = ({ security, listener }: Config): readonly Conflict[] => [
+  ...checkUsers(security),
+  ...checkRules(security),
+  ...checkListenerNames(USERS, security.users, listener),
+  ...checkListenerNames(ACL, security.acl, listener),
+]
+
+/** A misspelled name would turn a deny rule off. */
+const checkListenerNames = (
+  path: string,
+  rows: readonly { readonly listeners?: readonly string[] }[],
+  known: Config['listener'],
+): readonly Conflict[] =>
+  rows.flatMap(({ listeners }, index) => {
+    const unknown = listeners?.find((name) => !known.some((listener) => listener.name === name))
+    return unknown === undefined
+      ? []
+      : [{ path: `${rowPath(path, index)}.listeners`, expected: `names of [[listener]] tables, but none is named "${unknown}"` }]
+  })
 
 const checkUsers = ({ users }: Config['security']): readonly Conflict[] => [
   ...users.flatMap(({ password, passwordHash }, index) =>

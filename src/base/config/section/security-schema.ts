@@ -20,6 +20,8 @@ const NAME = {
   expected: '1 to 1024 characters without control characters',
 } as const
 
+const LISTENER = { example: ['gateway'], pattern: /./, expected: 'the name of a [[listener]]' } as const
+
 const EXAMPLE_HASH = 'scrypt$32768$8$1$AAAAAAAAAAAAAAAAAAAAAA==$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA='
 
 const USERS = tables(
@@ -43,6 +45,7 @@ const USERS = tables(
       }),
     ),
     superuser: optional(boolean({ example: false, text: 'A superuser bypasses all ACL rules.' })),
+    listeners: optional(texts({ ...LISTENER, text: 'The password is valid only on these listeners. Default: everywhere.' })),
   },
   { reload: true },
 )
@@ -65,6 +68,8 @@ const ACL = tables(
       }),
     ),
     users: optional(texts({ example: ['meter-7'], ...NAME, text: 'User names.' })),
+    anonymous: optional(boolean({ example: false, text: 'true matches only anonymous clients, false only authenticated ones.' })),
+    listeners: optional(texts({ ...LISTENER, text: 'Listeners that the client connected to.' })),
     clientIds: optional(texts({ example: ['line-1'], pattern: /^.{1,1024}$/su, expected: '1 to 1024 characters', text: 'Client ids.' })),
     ip: optional(
       texts({
@@ -99,6 +104,12 @@ export const SECURITY = section('Client authentication and authorization.', {
     values: ['ignore', 'disconnect'],
     reload: true,
     text: 'Response to an unauthorized publish in MQTT 3, which has no error code for it: acknowledge and drop the message, or disconnect.',
+  }),
+  deniedSubscribe: choice({
+    default: 'reject',
+    values: ['reject', 'filter'],
+    reload: true,
+    text: 'Response to an MQTT subscription that the ACL does not allow in full: reject it, or accept it and deliver only the allowed topics, as Mosquitto does.',
   }),
   bindSessions: boolean({
     default: true,

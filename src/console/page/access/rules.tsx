@@ -111,9 +111,11 @@ const actionText = (action = 'all', topics: readonly string[] = []) => (
   </>
 )
 
-function conditionsText({ users, clientIds, ip, qos, retain }: Rule): string {
+function conditionsText({ users, anonymous, listeners, clientIds, ip, qos, retain }: Rule): string {
   const conditions = [
     users && `user ${users.join(', ')}`,
+    anonymous !== undefined && (anonymous ? 'anonymous clients' : 'authenticated clients'),
+    listeners && `on listener ${listeners.join(', ')}`,
     clientIds && `client ${clientIds.join(', ')}`,
     ip && `from ${ip.join(', ')}`,
     qos && `at QoS ${qos.join(', ')}`,

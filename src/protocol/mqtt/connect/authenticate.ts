@@ -160,7 +160,7 @@ export class Authentication {
     try {
       let data = first
       for (let round = 0; round < ROUNDS_MAX; round++) {
-        const step = await this.#security.step(exchange, data, this.#address)
+        const step = await this.#security.step(exchange, data, this.#address, this.#admission)
         if (step.kind !== 'challenge') return step
         const answer = this.#ended ? undefined : await this.#challenge(exchange.method, step.data)
         if (answer === undefined) return { kind: 'invalid', why: 'the client left' }
@@ -191,7 +191,7 @@ export class Authentication {
   }
 
   #admitted(clientId: string, account: Account | undefined, proof: ServerProof | undefined): Admission {
-    const principal: Principal = { clientId, userName: account?.userName, address: this.#address }
+    const principal: Principal = { clientId, userName: account?.userName, address: this.#address, listener: this.#admission.name }
     return { kind: 'admitted', access: this.#security.accessOf(principal, account, this.#admission), proof }
   }
 

@@ -106,7 +106,9 @@ async function keepAllowed(context: MqttContext, opened: OpenedSession, access: 
   const { meta, security, refusals, changes } = context
   const allowed: Subscription[] = []
   const denied: Subscription[] = []
-  await changes.each(opened.subscriptions, (one) => (access.maySubscribe(one.filter, one.qos, one.exclusive) ? allowed : denied).push(one))
+  await changes.each(opened.subscriptions, (one) =>
+    (access.admitSubscription(one.filter, one.qos, one.exclusive) ? allowed : denied).push(one),
+  )
   if (denied.length === 0) return allowed
   security.metrics.denied.subscribe.add(denied.length)
   const filters = denied.map(({ filter }) => filter)

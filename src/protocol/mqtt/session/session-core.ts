@@ -142,7 +142,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
       this.consumer.postpone(log, cursor.position)
       return
     }
-    if (this.#isExpired(batch, cursor)) return
+    if (this.#isDenied(claim, batch, cursor, 0) || this.#isExpired(batch, cursor)) return
     if (cursor.retain) this.feeds.touch(batch.topics[cursor.topic] as string)
     if (claim.qos > 0 && cursor.qos > 0) this.consumer.live(target, log, batch, cursor)
     else if (!this.consumer.liveQos0(claim.qos, log, batch, cursor.position)) return
@@ -164,6 +164,9 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     if (claim === undefined) return true
     if (this.#isExpired(batch, cursor)) return true
     const qos = Math.min(claim.qos, cursor.qos)
+    const isDenied = this.#isDenied(claim, batch, cursor, group)
+    // A shared subscription waits for the end of each message above QoS 0, so a denied one passes through the window.
+    if (isDenied && (group === 0 || qos === 0)) return true
     if (qos === 0) {
       if (!this.#acceptsQos0()) return false
       this.#sendQos0(claim, batch, cursor)
@@ -171,9 +174,15 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     }
     if (this.outbound.full || !this.link.isBelowHighWater || this.#resends?.pending === true) return false
     const packetId = this.outbound.push(log, cursor.position, qos as 1 | 2, group)
-    if (!this.#send(claim, batch, cursor, qos, packetId, false)) this.finish(packetId)
+    if (isDenied || !this.#send(claim, batch, cursor, qos, packetId, false)) this.finish(packetId)
     else if (claim.offsets !== true) this.sample.sent(packetId, qos, batch, cursor)
     return true
+  }
+
+  /** Whether the ACL withholds the message from a subscription that it does not allow in full. */
+  #isDenied({ qos }: DeliveryGrant, batch: RecordBatch, cursor: RecordCursor, group: number): boolean {
+    const { access } = this
+    return access.isFiltered && !access.mayReceive(batch.topics[cursor.topic] as string, qos, this.shared.nameOf(group))
   }
 
   /** Reports and returns whether the message has expired [MQTT-3.3.2-5]. */
@@ -186,6 +195,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   offerRetained(subscription: Subscription, value: RetainedValue): boolean {
     const { publisher, qos: stored } = value
     if (subscription.noLocal && publisher === this.uid) return true
+    if (!this.access.mayReceive(value.topic, subscription.qos)) return true
     const qos = Math.min(subscription.qos, stored)
     if (!this.link.isBelowHighWater || (qos > 0 && (this.outbound.full || this.#resends?.pending === true))) return false
     const packetId = qos === 0 ? 0 : this.outbound.push(value.log, value.position, qos as 1 | 2, 0, true)
@@ -302,7 +312,8 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
   }
 
   targetFor(topic: string, log: LogId, position: Position): Target | undefined {
-    return this.subscriptions.claim(topic, log, position)
+    const target = this.subscriptions.claim(topic, log, position)
+    return target !== undefined && this.access.mayReceive(topic, target.qos) ? target : undefined
   }
 
   queuedFrom(log: LogId, subscriber: Subscriber = this): Position | undefined {

@@ -89,7 +89,8 @@ export class SessionResends implements ResendOutlet {
     // Without a matching subscription the ACL is checked again, because the permissions or the user may have changed.
     if (share !== undefined) {
       const claim = session.shared.claimOf(share)
-      if (claim === undefined && !access.maySubscribe(topic, qos)) {
+      const name = session.shared.nameOf(session.outbound.group(packetId))
+      if (claim === undefined ? !access.maySubscribe(topic, qos) : !access.mayReceive(topic, claim.qos, name)) {
         session.context.saver.mark(session)
         return session.shared.returnToGroup(entry)
       }
@@ -99,7 +100,7 @@ export class SessionResends implements ResendOutlet {
     const replay = session.replays.claim(topic, log)
     const claim = session.targetFor(topic, log, position) ?? replay
     const current = claim ?? session.targetFor(topic, log, Number.POSITIVE_INFINITY)
-    if (current === undefined && !access.maySubscribe(topic, qos)) return false
+    if (current === undefined ? !access.maySubscribe(topic, qos) : !access.mayReceive(topic, current.qos)) return false
     const retain = retained ?? (claim?.retainAsPublished === true && cursor.retain)
     const identifiers = current?.identifiers ?? NO_IDENTIFIERS
     return link.sendRecord(batch, cursor, qos, packetId, true, retain, identifiers, replay?.offsets === true ? position : NO_OFFSET)

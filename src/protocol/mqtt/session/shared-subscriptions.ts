@@ -264,6 +264,13 @@ export class SharedSubscriptions implements SessionMember {
     return undefined
   }
 
+  /** The '$share/GROUP/FILTER' of the group with this number, if the session is a member. */
+  nameOf(number: number): string | undefined {
+    if (number !== 0 && this.#memberships !== undefined)
+      for (const [name, { group }] of this.#memberships) if (group.number === number) return name
+    return undefined
+  }
+
   /** The stored form of an in-flight message from a group. */
   stored(entry: InFlight, number: number): InFlight {
     // Searches the session's own set, because the node may have closed the group before the final save.

@@ -28,7 +28,7 @@ export function reauthorizeSession(session: SessionCore): void {
 /** The first subscription that is not allowed any more. */
 function deniedFilter({ access, subscriptions, shared, replays }: SessionCore): string | undefined {
   for (const all of [subscriptions.values(), shared.subscriptions(), replays.subscriptions()])
-    for (const { filter, qos, exclusive } of all) if (!access.maySubscribe(filter, qos, exclusive)) return filter
+    for (const { filter, qos, exclusive } of all) if (!access.admitSubscription(filter, qos, exclusive)) return filter
   return undefined
 }
 

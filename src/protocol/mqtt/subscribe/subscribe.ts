@@ -204,7 +204,7 @@ function refuse(session: SessionCore, { request, refusal, exclusive }: ResolvedR
     if (parseShared(request.filter) === undefined) return REASON.topicFilterInvalid
     if (!context.config.sharedAvailable) return REASON.sharedSubscriptionsNotSupported
   }
-  if (!access.maySubscribe(request.filter, Math.min(request.qos, context.config.maxQos), exclusive)) {
+  if (!access.admitSubscription(request.filter, Math.min(request.qos, context.config.maxQos), exclusive)) {
     context.security.metrics.denied.subscribe.add(1)
     logDeniedSubscription(session, request.filter)
     return REASON.notAuthorized

@@ -257,3 +257,47 @@ test('a client with more topics than are remembered may do the same', () => {
     { numRuns: 60, seed: 1 },
   )
 })
+
+const filtering = (...acl: readonly RuleSettings[]) => ({ acl, aclDefault: 'deny', deniedSubscribe: 'filter' }) as const
+
+test('delivery is filtered only after a subscription that is not allowed in full, and follows rule changes', () => {
+  const list = new AccessList(filtering(rule('deny', 'all', 'a/secret'), rule('allow', 'subscribe', 'a/#')))
+  const access = new Access(list, PRINCIPAL, undefined)
+  const received = () => ['a/1', 'a/secret', 'b'].filter((topic) => access.mayReceive(topic, 1))
+  assert.deepEqual([access.admitSubscription('a/1', 1), access.isFiltered], [true, false])
+  assert.deepEqual([access.admitSubscription('#', 1), access.isFiltered, access.maySubscribe('#', 1)], [true, true, false])
+  assert.deepEqual(received(), ['a/1'])
+  list.replace(RuleSet.of(filtering(rule('allow', 'subscribe', 'b'))))
+  assert.deepEqual(received(), ['b'])
+})
+
+test('filtered delivery keeps the rules on shared and exclusive subscriptions', () => {
+  const rules = filtering(rule('deny', 'all', '$share/closed/#'), rule('allow', 'subscribe', 'a/1', '$share/g/b/1', '$exclusive/c'))
+  const access = new Access(new AccessList(rules), PRINCIPAL, undefined)
+  const filters = ['$share/closed/a/1', '$share/g/x/#', '$share/g/b/#', '$share/h/b/#', '$robustmq-internal/#']
+  assert.deepEqual(
+    filters.filter((filter) => access.admitSubscription(filter, 1)),
+    ['$share/g/b/#'],
+  )
+  assert.deepEqual(
+    [access.mayReceive('b/1', 1, '$share/g/b/#'), access.mayReceive('b/2', 1, '$share/g/b/#'), access.mayReceive('b/1', 1)],
+    [true, false, false],
+  )
+  assert.deepEqual([access.admitSubscription('a/#', 1, true), access.mayReceive('c', 1)], [false, false])
+  assert.deepEqual([access.admitSubscription('c', 1, true), access.mayReceive('c', 1)], [true, true])
+})
+
+test('a rule can be limited to anonymous clients or to listeners', () => {
+  const acl = [
+    { ...rule('allow', 'all', 'open'), anonymous: true },
+    { ...rule('allow', 'all', 'local'), listeners: ['inside'] },
+  ]
+  const allowed = (client: Partial<Principal>) =>
+    ['open', 'local'].filter((topic) => accessOf(acl, 'deny', { ...PRINCIPAL, ...client }).mayPublish(topic, 0, false))
+  assert.deepEqual([{}, { userName: undefined }, { listener: 'inside' }, { listener: 'outside' }].map(allowed), [
+    [],
+    ['open'],
+    ['local'],
+    [],
+  ])
+})
