@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and prunes a replica's index of aborted transactions, and filters their records out of batches (D-1202).
 import { must } from '#base/assert'
-import { groupBy } from '#base/collection/group-by'
 import type { Kv } from '#base/port/kv'
+import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { AbortedTransaction, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -66,10 +66,8 @@ export type RecordPredicate = (record: RecordCursor) => boolean
 
 /** Matches the records of these transactions, including their markers. */
 export function belongsTo(transactions: readonly AbortedTransaction[]): RecordPredicate {
-  const byProducer = groupBy(transactions, ({ producer }) => producer)
-  return ({ packed, position }) =>
-    packed?.transaction !== undefined &&
-    (byProducer.get(packed.producer) ?? []).some(({ first, last }) => first <= position && position <= last)
+  const find = abortedLookup(transactions)
+  return ({ packed, position }) => packed?.transaction !== undefined && find(packed.producer, position) !== undefined
 }
 
 /** The records before `to`, without the messages of `aborted`. Markers stay, and a batch that loses nothing is not copied. */

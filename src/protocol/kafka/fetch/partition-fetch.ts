@@ -3,10 +3,11 @@
 
 import type { LoopShare } from '#base/async/loop-share'
 import type { Clock } from '#base/port/clock'
+import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { AbortedTransaction, LogId, Position } from '#contract/client/engine-client'
 import type { PartitionOffsets } from '#contract/client/partition-client'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import { BATCH_AT, writeInt64 } from '../record/kafka-batch.ts'
+import { BATCH_AT, isControl, readInt64, writeInt64 } from '../record/kafka-batch.ts'
 import type { ServedBatch } from '../record/view-batches.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { PartitionEnds } from './partition-ends.ts'
@@ -131,15 +132,19 @@ export class PartitionFetch {
     return { first: Math.min(extent.first, end), stableEnd: end, end }
   }
 
-  /** The transactions whose batches a read-committed consumer must discard, by ascending first offset. */
+  /**
+   * The transactions whose batches a read-committed consumer must discard, in the order in which they appear in the response. kafkajs takes
+   * only one from the list per record, so a needless or misplaced entry makes it deliver aborted records or drop committed ones.
+   */
   aborted(): readonly { readonly producer: number; readonly firstOffset: Position }[] | null {
     if (!this.#isReadCommitted) return null
     if (this.#aborted.length === 0) return []
-    const reached = this.#batches.at(-1)?.end ?? 0
-    const sorted = this.#aborted.toSorted((a, b) => a.first - b.first)
-    const sent = sorted.filter(({ first }, at) => first < reached && first !== sorted[at - 1]?.first)
+    const find = abortedLookup(this.#aborted)
     // Logs know a producer by Kafka's id plus one.
-    return sent.map(({ producer, first }) => ({ producer: producer - 1, firstOffset: first }))
+    const sent = this.#batches.flatMap(({ bytes, baseOffset }) =>
+      isControl(bytes) ? [] : (find(readInt64(bytes, BATCH_AT.producer) + 1, baseOffset) ?? []),
+    )
+    return [...new Set(sent)].map(({ producer, first }) => ({ producer: producer - 1, firstOffset: first }))
   }
 
   pieces(): readonly Buffer[] {
