@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { API_VERSIONS } from '../../../src/protocol/kafka/connection/api-versions.ts'
+import { SHARE_GROUP_HEARTBEAT } from '../../../src/protocol/kafka/share/share-api.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { DELETE_TOPICS } from '../../../src/protocol/kafka/topic/request/delete-topics.ts'
 import {
@@ -142,6 +143,12 @@ describe('the coordinator', () => {
     )
     await wire.call(DELETE_TOPICS, { topics: [{ name: 'other' }] })
     assert.deepEqual([await one.end('commit'), await other.end('commit'), await one.offset()], [0, 0, 7])
+  })
+
+  it('refuses offsets for a share group', async () => {
+    const producer = await begin('shared')
+    await wire.call(SHARE_GROUP_HEARTBEAT, { groupId: 'workers', memberId: 'one', epoch: 0, topicNames: ['shared'] })
+    assert.deepEqual([await producer.stageOffset(1, { groupId: 'workers' }), await producer.end('abort')], [KAFKA_ERROR.groupIdNotFound, 0])
   })
 
   it('lets kafka-transactions.sh list, describe and abort a transaction', async () => {

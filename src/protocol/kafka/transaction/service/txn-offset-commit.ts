@@ -41,7 +41,8 @@ export const txnOffsetCommitService = ({ groups, cluster }: TransactionDeps): Se
 
 /** Fences a consumer that has lost its partitions (KIP-447). Older producers name no member, and rely on their transactional id alone. */
 function checkMember({ members }: LoadedGroup, request: RequestOf<typeof TXN_OFFSET_COMMIT>, nowMs: number): KafkaError {
-  if (request.generation < 0 && request.memberId === '' && request.instanceId === null) return KAFKA_ERROR.none
+  const namesNoMember = request.generation < 0 && request.memberId === '' && request.instanceId === null
+  if (namesNoMember && members.type !== 'share') return KAFKA_ERROR.none
   const error = members.checkCommit(request, nowMs)
   // The generation is current then, and the next owner of a partition waits for stable offsets.
   if (error === KAFKA_ERROR.rebalanceInProgress) return KAFKA_ERROR.none
