@@ -54,7 +54,7 @@ export interface TransactionOwner {
   /** As in `PackedFields`. */
   readonly producer: number
   readonly epoch: number
-  /** Any safe integer. If it rises with each begin and marker, delayed duplicates of either are refused too. */
+  /** Rises by one from a transaction's begin to its marker, and again to the next begin, so that delayed duplicates are refused. */
   readonly coordinatorEpoch: number
 }
 
@@ -140,7 +140,7 @@ export interface PartitionClient {
   /** Unlike `EngineClient.extent`, includes the records of open transactions. Works for any log. */
   offsetsOf(log: LogId): PartitionOffsets
   /**
-   * Lets the producer append transactional records until `endTransaction`, and aborts a transaction that an earlier epoch left open.
+   * Lets the producer append transactional records until `endTransaction`, and aborts an earlier transaction that was left open.
    * Every member of the cluster must support transactions. Idempotent; a rejection is retriable and leaves the outcome unknown.
    */
   beginTransaction(log: LogId, producer: number, epoch: number, coordinatorEpoch: number): Promise<TransactionOutcome>

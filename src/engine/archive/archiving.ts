@@ -198,11 +198,19 @@ export class Archiving {
       isAbandoned || [...archive.wanted.keys()].every((name) => (archive.openSeries(name)?.progress.end ?? -1) >= end)
     for (let left = ends; left.length > 0; left = left.filter(([stripe, end]) => !isDone(stripe, end))) {
       if (clock.monotonic() >= deadlineMs || this.#isStopping)
-        throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? `${left.length} logs are still being packed`)
+        throw new PlatformError(ERROR_CODES.notReady, this.warnings()[0] ?? this.#whyUnpacked(left))
       for (const [stripe, end] of left) this.#packing.flush(stripe, end)
       await sleep(clock, PACKED_POLL_MS)
     }
     return ends.flatMap(([{ machine }]) => (machine.isAbandoned ? [] : [machine.log]))
+  }
+
+  #whyUnpacked(ends: readonly (readonly [Stripe, Position])[]): string {
+    const [blocked] = ends.find(([{ machine }, end]) => machine.stableEnd < end) ?? []
+    const topic = blocked && this.#context.logs.describe(blocked.machine.log)?.partition?.topic
+    return topic === undefined
+      ? `${ends.length} logs are still being packed`
+      : `an open Kafka transaction in topic '${topic}' must end first; see robustmq ctl kafka-transactions list`
   }
 
   /**

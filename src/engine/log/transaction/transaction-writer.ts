@@ -50,7 +50,7 @@ export class TransactionWriter {
       const { active } = this.#table
       const known = active.get(owner.producer)
       if (known === undefined && active.size + this.#changes.size - this.#ending.size >= OPEN_TRANSACTIONS_MAX) return 'limit'
-      const isSame = known?.isOpen === true && known.epoch === owner.epoch
+      const isSame = known?.isOpen === true && known.epoch === owner.epoch && known.coordinatorEpoch === owner.coordinatorEpoch
       // The coordinator has forgotten the earlier transaction, whose records must not be committed with this one.
       if (known !== undefined && !isSame) await this.#close({ ...known, isCommit: false }, buildMarker)
       await this.#setState(owner, true, isSame ? known.sinceMs : undefined)
@@ -60,6 +60,10 @@ export class TransactionWriter {
 
   end(marker: TransactionMarker, buildMarker: MarkerBuilder): Promise<TransactionOutcome> {
     return this.#change(marker, async () => {
+      const known = this.#table.active.get(marker.producer)
+      // A restored log can lack the marker of an earlier transaction, which may have been aborted.
+      if (known !== undefined && known.coordinatorEpoch < marker.coordinatorEpoch - 1)
+        await this.#close({ ...known, isCommit: false }, buildMarker)
       await (this.#table.active.has(marker.producer) ? this.#close(marker, buildMarker) : this.#setState(marker, false))
       return 'done'
     })

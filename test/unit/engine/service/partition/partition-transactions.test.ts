@@ -97,6 +97,19 @@ test('a new epoch aborts what the previous one left open, even if the coordinato
   assert.deepEqual(await values(), ['a'])
 })
 
+test('a log that was restored without a marker does not commit those records with a later transaction', async () => {
+  const { begin, end, send, values } = await setUp()
+  await begin(1, 0, 2)
+  await send(1, '=before a later begin')
+  await begin(1, 0, 4)
+  await send(1, '=a', 1)
+  await end(1, true, 0, 5)
+  await begin(1, 0, 6)
+  await send(1, '=before a later commit', 2)
+  await end(1, true, 0, 9)
+  assert.deepEqual([await values(), await begin(1, 0, 8)], [['a'], 'coordinator-epoch'])
+})
+
 test('aborted and undecided values replace nothing in a compacted partition', async () => {
   const { node, begin, end, send, values, stored } = await setUp({ compaction: { lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 } })
   for (const [sequence, text] of ['k=old', 'k=committed', 'k=aborted'].entries()) {
@@ -123,6 +136,7 @@ test('archives get only committed messages, and retention then prunes the index'
   await append('=b')
   await node.pass(10 * SECOND)
   assert.deepEqual([node.archives.report()[0]?.records, await values()], [1, ['a']])
+  await assert.rejects(node.during(node.archives.packNow(1)), /open Kafka transaction in topic 't'/)
   await end(1, false)
   assert.deepEqual([await values(), await rowCount()], [['a', 'b'], 3])
   await node.pass(10 * SECOND)
