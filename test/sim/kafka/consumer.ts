@@ -18,7 +18,7 @@ import { PARTITIONS } from './kafka-configuration.ts'
 import { KafkaViolation, nameOf, type Page, type Partition, type SentRecord } from './kafka-ledger.ts'
 
 const FETCH_WAIT_MS = 300
-const SESSION_TIMEOUT_MS = 2_000
+export const SESSION_TIMEOUT_MS = 2_000
 /** The key of a control record: version 0, type 0. */
 const ABORT_KEY = '\0\0\0\0'
 export const MEMBERSHIP_ERRORS = [KAFKA_ERROR.unknownMemberId, KAFKA_ERROR.illegalGeneration]

@@ -26,16 +26,20 @@ export interface KafkaConfiguration {
   readonly applicationFaultRatio: number
 }
 
-export const drawKafkaConfiguration = (random: SimRandom): KafkaConfiguration => ({
-  cluster: drawCluster(random.stream('cluster')),
-  durationMs: 8_000,
-  valueBytesMax: random.pick([20, 20, KIB]),
-  fencing: random.pick(['transactional id', 'transactional id', 'generation'] as const),
-  kip890Ratio: random.pick([0, 0.5, 1]),
-  transactionTimeoutMs: random.pick([2_000, 5_000]),
-  duplicateRatio: random.pick([0, 0.1, 0.4]),
-  applicationFaultRatio: random.pick([0.02, 0.1]),
-})
+export function drawKafkaConfiguration(random: SimRandom): KafkaConfiguration {
+  const cluster = drawCluster(random.stream('cluster'))
+  return {
+    cluster,
+    // A single node is cheap enough to run through many rebalances and timeouts.
+    durationMs: cluster.voters === 1 ? 30_000 : 8_000,
+    valueBytesMax: random.pick([20, 20, KIB]),
+    fencing: random.pick(['transactional id', 'generation'] as const),
+    kip890Ratio: random.pick([0, 0.5, 1]),
+    transactionTimeoutMs: random.pick([2_000, 10_000]),
+    duplicateRatio: random.pick([0, 0.1, 0.4]),
+    applicationFaultRatio: random.pick([0.02, 0.1]),
+  }
+}
 
 function drawCluster(random: SimRandom): BrokerConfiguration {
   const drawn = drawWorkloadCluster(random)

@@ -2,7 +2,7 @@
 // One instance of a consume-transform-produce application. Between the steps of a transaction it may crash, or pause and continue as a
 // zombie alongside its successor.
 import { groupBy } from '#base/collection/group-by'
-import { committedOffset, fetchCommitted, heartbeat, joinGroup, type Membership } from './consumer.ts'
+import { committedOffset, fetchCommitted, heartbeat, joinGroup, type Membership, SESSION_TIMEOUT_MS } from './consumer.ts'
 import { type KafkaClient, pause } from './kafka-client.ts'
 import { PARTITIONS } from './kafka-configuration.ts'
 import type { Page, Partition, Transaction } from './kafka-ledger.ts'
@@ -10,7 +10,9 @@ import { InstanceEnded, TransactionalProducer } from './producer.ts'
 
 export const TRANSFORMER_GROUP = 'transformers'
 const ABORT_RATIO = 0.2
-const PAUSES_MS = [200, 2_000]
+/** Lets a late batch arrive between two transactions. */
+const ABORT_BACKOFF_MS = 200
+const PAUSES_MS = [200, 2 * SESSION_TIMEOUT_MS]
 
 interface Supervisor {
   /** Starts the successor, unless it has been started. */
@@ -88,11 +90,14 @@ export class Transformer {
     await this.#injectFault()
     if (isCommit || random.chance(0.7)) await producer.sendOffset(this.#member, partition, to)
     await this.#injectFault()
+    // The group reassigns the partition while its offset is staged, and the evicted member then commits.
+    if (this.#joinsGroup && this.#isFaultDue()) await pause(this.#client.context, 2 * SESSION_TIMEOUT_MS)
     if (isCommit) transaction.status = 'in doubt'
     // The successor starts while the request is in flight.
     if (this.#isFaultDue()) this.#supervisor.replace()
     await producer.end(isCommit)
     if (isCommit) transaction.status = 'committed'
+    else await pause(this.#client.context, ABORT_BACKOFF_MS)
     return isCommit
   }
 

@@ -19,7 +19,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'check({ producer, producerEpoch, transaction }) {',
     to: 'check({ producer, producerEpoch, transaction }) { return undefined;',
     expected: ['aborted', 'liveness'],
-    seedFirst: 1,
+    seedFirst: 21,
   },
   {
     name: 'kafka-stable-offset-ignores-open-transactions',
@@ -55,7 +55,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'requested.requiresStable ?',
     to: 'false ?',
     expected: ['duplicate'],
-    seedFirst: 1,
+    seedFirst: 5,
   },
   {
     name: 'kafka-zombie-stages-offsets-in-an-old-generation',
@@ -64,7 +64,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'members.checkCommit(request, nowMs)',
     to: 'KAFKA_ERROR.none',
     expected: ['duplicate'],
-    seedFirst: 1,
+    seedFirst: 5,
   },
   {
     name: 'kafka-transactions-never-time-out',
@@ -73,7 +73,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'state.startedAtMs + state.timeoutMs',
     to: 'Infinity',
     expected: ['liveness'],
-    seedFirst: 1,
+    seedFirst: 5,
   },
 ]
 
