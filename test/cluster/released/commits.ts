@@ -12,6 +12,8 @@ export interface ReleasedCommit {
   readonly hasArchives?: boolean
   /** It stores AMQP queues and streams. */
   readonly hasAmqp?: boolean
+  /** It stores Kafka transactions, share groups, ACLs and quotas. */
+  readonly hasTransactions?: boolean
 }
 
 const FORMAT_2 = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
@@ -66,5 +68,13 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,
+  },
+  {
+    commit: 'b2407e7ab3ba97798f0fdbf24a18a820787fdbab',
+    reason: 'Format 7: Kafka transactions, share groups, ACLs and quotas.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
   },
 ]

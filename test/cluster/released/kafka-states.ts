@@ -4,10 +4,16 @@ import assert from 'node:assert/strict'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { ALTER_CLIENT_QUOTAS, DESCRIBE_CLIENT_QUOTAS } from '../../../src/protocol/kafka/quota/quota-services.ts'
+import { CREATE_ACLS, DESCRIBE_ACLS } from '../../../src/protocol/kafka/security/acl-api.ts'
+import { INCREMENTAL_ALTER_CONFIGS } from '../../../src/protocol/kafka/topic/request/alter-configs.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
+import { eventually } from '../eventually.ts'
 import { runKcat } from '../kafka/kcat.ts'
 import { WireClient } from '../kafka/wire-client.ts'
+import { WireProducer } from '../kafka/wire-producer.ts'
+import { ACK, WireShareConsumer } from '../kafka/wire-share-consumer.ts'
 import type { TestLife } from '../server-process.ts'
 import { BACKLOG_COUNT, type StoredState } from './stored-states.ts'
 
@@ -32,6 +38,12 @@ export async function readViews(port: number): Promise<void> {
 
 /** Written and read through the port for Kafka clients. */
 export const kafkaStates = (context: TestLife): readonly StoredState[] => [partitionWithGroup(context), idempotentProducer(context)]
+
+export const kafkaStatesOfFormat7 = (context: TestLife): readonly StoredState[] => [
+  transactions(context),
+  shareGroup(context),
+  aclAndQuota(context),
+]
 
 function partitionWithGroup(context: TestLife): StoredState {
   return {
@@ -67,6 +79,68 @@ function idempotentProducer(context: TestLife): StoredState {
     async read(port) {
       const wire = await WireClient.connect(context, port)
       assert.deepEqual([await offsetOf(wire, 2), await offsetOf(wire, 4)], [2, 4])
+    },
+  }
+}
+
+function transactions(context: TestLife): StoredState {
+  let producer: WireProducer
+  return {
+    what: 'committed, aborted and open transactions, with a staged offset',
+    async write(port) {
+      producer = new WireProducer(await WireClient.connect(context, port), 'ledger')
+      await producer.wire.call(CREATE_TOPICS, { topics: [{ name: 'ledger' }] })
+      assert.equal(await producer.init(), 0)
+      for (const decision of ['commit', 'abort'] as const)
+        assert.deepEqual([await producer.send(decision), await producer.end(decision)], [0, 0])
+      assert.deepEqual([await producer.send('open'), await producer.sendOffset(4)], [0, 0])
+    },
+    async read(port) {
+      const committed = () => runKcat(`127.0.0.1:${port}`, '-C -e -q -t ledger -X isolation.level=read_committed')
+      producer.wire = await WireClient.connect(context, port)
+      assert.deepEqual([await committed(), await producer.offset()], [['commit'], 'unstable'])
+      assert.equal(await producer.end('commit'), 0)
+      await eventually(async () => assert.deepEqual([await committed(), await producer.offset()], [['commit', 'open'], 4]))
+    },
+  }
+}
+
+function shareGroup(context: TestLife): StoredState {
+  return {
+    what: 'a share group with accepted and released records',
+    async write(port) {
+      const wire = await WireClient.connect(context, port)
+      await wire.call(CREATE_TOPICS, { topics: [{ name: 'tasks' }] })
+      const settings = [{ name: 'share.auto.offset.reset', operation: 0, value: 'earliest' }]
+      await wire.call(INCREMENTAL_ALTER_CONFIGS, { resources: [{ type: 32, name: 'tasks', settings }] })
+      await runKcat(`127.0.0.1:${port}`, '-P -t tasks', 'a\nb\nc\n')
+      const consumer = await new WireShareConsumer(wire, 'tasks', 'old').join()
+      assert.equal(await consumer.fetch(), 'a1 b1 c1')
+      assert.equal(await consumer.acknowledge(0, ACK.release, ACK.accept, ACK.release), 0)
+    },
+    async read(port) {
+      const consumer = await new WireShareConsumer(await WireClient.connect(context, port), 'tasks', 'new').join()
+      assert.equal(await consumer.fetch(), 'a2 c2')
+    },
+  }
+}
+
+function aclAndQuota(context: TestLife): StoredState {
+  const grant = { principal: 'User:reports', host: '*', operation: 3, permission: 3 }
+  const acl = { resourceType: 2, name: 'sales.', patternType: 4, ...grant }
+  const entity = [{ type: 'user', name: 'reports' }]
+  const quota = { key: 'consumer_byte_rate', value: 1024 }
+  return {
+    what: 'a Kafka ACL and a client quota',
+    async write(port) {
+      const wire = await WireClient.connect(context, port)
+      await wire.call(CREATE_ACLS, { acls: [acl] })
+      await wire.call(ALTER_CLIENT_QUOTAS, { entries: [{ entity, changes: [quota] }] })
+    },
+    async read(port) {
+      const wire = await WireClient.connect(context, port)
+      assert.deepEqual((await wire.call(DESCRIBE_ACLS, acl)).resources[0]?.acls, [grant])
+      assert.deepEqual((await wire.call(DESCRIBE_CLIENT_QUOTAS, { components: [] })).quotas, [{ entity, values: [quota] }])
     },
   }
 }

@@ -7,7 +7,7 @@ import { untilMetric } from '../process-figures.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { AMQP_STATES } from './amqp-states.ts'
 import { RELEASED_COMMITS } from './commits.ts'
-import { kafkaStates, readViews, VIEW_TABLES } from './kafka-states.ts'
+import { kafkaStates, kafkaStatesOfFormat7, readViews, VIEW_TABLES } from './kafka-states.ts'
 import { buildReleased } from './program.ts'
 import { storedStates, topicTables } from './stored-states.ts'
 
@@ -26,7 +26,7 @@ async function untilArchived(server: ServerProcess): Promise<void> {
   await untilMetric(server, 'robustmq_engine_retention_bytes_total{storage="segment"}', (bytes) => bytes > 0)
 }
 
-for (const { commit, hasKafka = false, hasArchives = false, hasAmqp = false } of RELEASED_COMMITS) {
+for (const { commit, hasKafka = false, hasArchives = false, hasAmqp = false, hasTransactions = false } of RELEASED_COMMITS) {
   for (const end of ['stopped', 'killed'] as const) {
     const getsArchive = !hasArchives && end === 'killed'
     test(`data of the released ${commit.slice(0, 7)}, which was ${end}, is opened${getsArchive ? ', and gets an archive' : ''}`, async (context) => {
@@ -38,9 +38,12 @@ for (const { commit, hasKafka = false, hasArchives = false, hasAmqp = false } of
       const states = storedStates()
       const kafkaPort = await freePort()
       const amqpPort = await freePort()
-      const withKafka = { ...options, settings: [...SETTINGS, `kafka.port=${kafkaPort}`, ...(hasAmqp ? [`amqp.port=${amqpPort}`] : [])] }
+      const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
+      if (hasAmqp) settings.push(`amqp.port=${amqpPort}`)
+      if (hasTransactions) settings.push('kafka.cluster_admins=ANONYMOUS')
+      const withKafka = { ...options, settings }
       const ofAmqp = hasAmqp ? AMQP_STATES : []
-      const ofKafka = hasKafka ? kafkaStates(context) : []
+      const ofKafka = [...(hasKafka ? kafkaStates(context) : []), ...(hasTransactions ? kafkaStatesOfFormat7(context) : [])]
       const released = await ServerProcess.start({ ...(hasKafka ? withKafka : options), executable })
       for (const state of ofKafka) await state.write(kafkaPort)
       for (const state of ofAmqp) await state.write(amqpPort)
