@@ -63,7 +63,7 @@ export interface ChannelInput {
   inFlight: number
   /** If this returns false, the channels are resumed when publishing may continue. */
   admitPublish(): boolean
-  /** A message has left the connection. Its reservation goes to whoever waits, rather than to the connection's next message. */
+  /** A message has left the connection. Its reservation goes to the waiting connections, rather than to this one's next message. */
   onPublished(bodyBytes: number): void
   /** Applies totals that have changed since the last chunk. */
   update(): void

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Direct reply-to: replies go straight to the requester's channel, at most once and without being stored. The reply address names the
-// requester's node, and ends with a random token, so only those who received a request can answer it (D-1165).
+// requester's node, and ends with a random token, so only the recipients of a request can answer it (D-1165).
 //
 //   address := 'amq.rabbitmq.reply-to.' NODE '.' TOKEN
 

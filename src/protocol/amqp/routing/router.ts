@@ -18,7 +18,7 @@ const STEPS_MAX = 1_000_000
 /** Bounds the memory that one message can take, because each target stores its own copy. */
 const COPIED_BYTES_MAX = 512 * 1024 * 1024
 
-/** Of the outcomes at several targets, the highest is reported. */
+/** A message with several targets reports the outcome of highest precedence. */
 const PRECEDENCE: Readonly<Record<EnqueueOutcome, number>> = { deleted: 0, stored: 1, full: 2, failed: 3 }
 
 export class Router {

@@ -29,7 +29,7 @@ export class WireReader {
     this.#at = at
   }
 
-  /** Of the whole message, in bytes. */
+  /** The length of the whole message, in bytes. */
   get size(): number {
     return this.#bytes.length
   }

@@ -76,7 +76,7 @@ interface Connection {
   unappended: number
   /** Resolves when all requests so far are appended. */
   last: Promise<void> | undefined
-  /** Of the latest transaction. */
+  /** The partitions already added to the latest transaction. */
   added: AddedPartitions | undefined
 }
 

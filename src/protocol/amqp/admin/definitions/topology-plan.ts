@@ -36,7 +36,7 @@ export class TopologyPlan {
   readonly #exchanges = new Map<string, Entry<'exchanges'>>()
   readonly #queues = new Map<string, Entry<'queues'>>()
   readonly #bindings: Entry<'bindings'>[] = []
-  /** Of the existing and the planned bindings. */
+  /** Includes both the existing and the planned bindings. */
   readonly #bindingKeys = new Set<string>()
 
   constructor(deps: AdminDeps, file: Definitions, report: ImportReport) {
