@@ -59,7 +59,7 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
   const topicDeps = topicDepsOf(context, topics, brokers)
   const records = composeRecords(context, topics, brokers)
   const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
-  const shares = new SharePartitions(shareDeps)
+  const shares = new SharePartitions({ ...shareDeps, store: shared.store })
   const groups = composeGroups(context, topics, brokers, { ...records, shares })
   const transactions = composeTransactions(context, topics, groups.deps)
   const services = [

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Share groups, request by request: on one node, and on three while the partition's leader and the coordinator are killed.
+// Share groups, request by request: on one node, on three while leaders are killed, and on fully split roles.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAsync } from 'mqtt'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
+import { FETCH } from '../../../src/protocol/kafka/fetch/fetch-api.ts'
 import { DELETE_GROUPS, LIST_GROUPS } from '../../../src/protocol/kafka/group/message/admin-messages.ts'
 import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
+import { ALTER_CLIENT_QUOTAS } from '../../../src/protocol/kafka/quota/quota-services.ts'
 import {
   ALTER_SHARE_GROUP_OFFSETS,
   DELETE_SHARE_GROUP_OFFSETS,
@@ -19,28 +21,38 @@ import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-
 import { DELETE_RECORDS } from '../../../src/protocol/kafka/topic/request/delete-records.ts'
 import { DELETE_TOPICS } from '../../../src/protocol/kafka/topic/request/delete-topics.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
-import { SENT_MS, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
+import { messagesIn, SENT_MS, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
-import type { TestLife } from '../server-process.ts'
+import { startSplitCluster } from '../nodes/split-cluster.ts'
+import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 import { WireProducer } from './wire-producer.ts'
 import { ACK, WireShareConsumer } from './wire-share-consumer.ts'
 
-const { accept, release, reject, renew } = ACK
+const { gap, accept, release, reject, renew } = ACK
 const NOW = { waitMsMax: 0 }
 const exactly = (recordsMax: number) => ({ recordsMax, acquireMode: 1 })
+const configWithView = (filter: string): string =>
+  `[kafka]\ncluster_admins = ["ANONYMOUS"]\ntopic = [{ name = "view", filter = "${filter}" }]`
+
+async function run(...words: readonly string[]): Promise<void> {
+  const command = await ServerProcess.run(words)
+  assert.equal(await command.exited, 0, command.stderr)
+}
 
 async function configure(wire: WireClient, name: string, values: Record<string, string | number>): Promise<number | undefined> {
   const settings = Object.entries(values).map(([key, value]) => ({ name: `share.${key}`, operation: 0, value: String(value) }))
   return (await wire.call(INCREMENTAL_ALTER_CONFIGS, { resources: [{ type: 32, name, settings }] })).resources[0]?.error
 }
 
-/** Each string is a batch with one record per letter. */
+/** Each string is a batch with one record per letter. Both cases of a letter have the same key. */
 async function produce(wire: WireClient, name: string, ...batches: readonly string[]): Promise<void> {
   for (const batch of batches) {
-    const topics = [{ name, partitions: [{ index: 0, records: sentBatch([...batch]) }] }]
+    const topics = [
+      { name, partitions: [{ index: 0, records: sentBatch([...batch].map((value) => ({ key: value.toLowerCase(), value }))) }] },
+    ]
     assert.equal((await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics })).topics[0]?.partitions[0]?.error, 0)
   }
 }
@@ -59,8 +71,8 @@ async function startAndLag(wire: WireClient, groupId: string): Promise<number[]>
 
 test('share groups on one node', async (context) => {
   const node = await startKafkaNode(context, {
-    config: '[kafka]\ntopic = [{ name = "view", filter = "shown" }]',
-    settings: ['engine.stripes=1', 'kafka.share_sessions_max=8', `admin.password=${PASSWORD}`],
+    config: configWithView('shown'),
+    settings: ['engine.stripes=1', 'engine.retention.check_interval=1s', 'kafka.share_sessions_max=8', `admin.password=${PASSWORD}`],
   })
   const wire = await WireClient.connect(context, node.kafkaPort)
   const join = async (life: TestLife, name: string, memberId = 'one'): Promise<WireShareConsumer> =>
@@ -148,6 +160,59 @@ test('share groups on one node', async (context) => {
     await Promise.all([...'-a--b-c-'].map((value) => client.publishAsync(value === '-' ? 'other' : 'shown', value, { qos: 1 })))
     assert.equal(await one.fetch(exactly(2)), 'a1 b1')
     assert.deepEqual(await startAndLag(wire, 'view'), [1, 3])
+    await one.leave()
+  })
+
+  await context.test('the state in a removed view lasts until its group is deleted', async (life) => {
+    const consumeWith = async (filter: string): Promise<string> => {
+      await node.process.reload(configWithView(filter))
+      const member = await join(life, 'view')
+      return await member.fetch(NOW).finally(() => member.leave())
+    }
+    assert.deepEqual([await consumeWith('none'), await consumeWith('shown'), await consumeWith('none')], ['', 'a2 b2 c1', ''])
+    await wire.call(DELETE_GROUPS, { groupIds: ['view'] })
+    await configure(wire, 'view', { 'auto.offset.reset': 'earliest' })
+    assert.equal(await consumeWith('shown'), 'a1 b1 c1')
+  })
+
+  await context.test('compaction removes locked and undelivered records without stalling the group', async (life) => {
+    const name = 'compacted'
+    const settings = [
+      { name: 'cleanup.policy', value: 'compact' },
+      { name: 'min.cleanable.dirty.ratio', value: '0' },
+    ]
+    await wire.call(CREATE_TOPICS, { topics: [{ name, settings }] })
+    await prepare(wire, name, ['a', 'bcd', 'e'])
+    const one = await join(life, name)
+    assert.equal(await one.fetch(exactly(2)), 'a1 b1')
+    await produce(wire, name, 'ACE')
+    await eventually(async () => {
+      const topics = [{ id: one.topicId, partitions: [{ index: 0, offset: 0, bytesMax: 1000 }] }]
+      const fetched = await wire.call(FETCH, { ...NOW, bytesMin: 1, bytesMax: 1000, topics })
+      assert.deepEqual(
+        messagesIn(fetched.topics[0]?.partitions[0]?.records ?? null).map(({ value }) => value),
+        [...'bdACE'],
+      )
+    })
+    assert.equal(await one.fetch({ topics: one.acks(0, release, release) }), 'b2 _1 d1 A1 C1 E1')
+    assert.deepEqual([await one.acknowledge(1, accept, gap, accept), await one.acknowledge(5, accept, accept, accept)], [0, 0])
+    assert.deepEqual(await startAndLag(wire, name), [8, 0])
+  })
+
+  await context.test('the consumer quota shortens and throttles a share fetch', async (life) => {
+    const setQuota = (isRemoval: boolean) =>
+      wire.call(ALTER_CLIENT_QUOTAS, {
+        entries: [{ entity: [{ type: 'user', name: null }], changes: [{ key: 'consumer_byte_rate', value: 100, isRemoval }] }],
+      })
+    await prepare(wire, 'metered', ['a', 'b'])
+    const one = await join(life, 'metered')
+    await setQuota(false)
+    const { throttleMs, topics } = await one.request()
+    await setQuota(true)
+    assert.deepEqual(topics[0]?.partitions[0]?.acquired, [{ first: 0, last: 0, deliveryCount: 1 }])
+    assert.ok(throttleMs > 0)
+    assert.equal(await one.fetch(), 'b1')
+    await one.leave()
   })
 
   await context.test('sessions and members check their epochs, and sessions are limited', async (life) => {
@@ -242,4 +307,55 @@ test('locks, acknowledgements and members survive the loss of the partition lead
   await cluster.process(coordinator).kill()
   const successor = await connect(await coordinatorAmong(others(coordinator)))
   await eventually(async () => assert.deepEqual(await startAndLag(successor, 'jobs'), [3, 1]))
+})
+
+test('share groups on fully split roles', async (context) => {
+  const { cluster, brokers } = await startSplitCluster(context)
+  const connect = (at: 0 | 1): Promise<WireClient> => WireClient.connect(context, Number(brokers[at].bootstrap.split(':')[1]))
+  const wire = await connect(0)
+  const wires = [wire, await connect(1)]
+  const join = async (at: 0 | 1, name: string) => new WireShareConsumer(await connect(at), name, `at-${at}`).join(wires)
+
+  await context.test('members at different brokers share a partition', async () => {
+    await prepare(wire, 'jobs', ['abc'])
+    const [one, two] = [await join(0, 'jobs'), await join(1, 'jobs')]
+    assert.deepEqual([await one.fetch(exactly(2)), await two.fetch()], ['a1 b1', 'c1'])
+    assert.deepEqual(await Promise.all([two.fetch(), one.acknowledge(0, release, accept)]), ['a2', 0])
+    assert.equal((await Promise.all([two.fetch(), produce(wire, 'jobs', 'd')]))[0], 'd1')
+    await produce(wire, 'jobs', 'e')
+    await eventually(async () => assert.deepEqual((await Promise.all(wires.map((each) => startAndLag(each, 'jobs')))).flat(), [0, 4]))
+  })
+
+  await context.test('a restored backup has the acknowledgements, delivery counts and configs, but no locks', async (life) => {
+    const [file, directory] = [`${temporaryDirectory(life)}/backup`, temporaryDirectory(life)]
+    await run('ctl', 'backup', file, '--set', `data_path=${cluster.directoryOf(1)}`, '--set', `http_port=${cluster.process(1).httpPort}`)
+    await run('restore', file, '--set', `data_path=${directory}`)
+    const restored = await WireClient.connect(life, (await startKafkaNode(life, { directory })).kafkaPort)
+    await eventually(async () => assert.deepEqual(await startAndLag(restored, 'jobs'), [0, 4]))
+    const member = await new WireShareConsumer(restored, 'jobs', 'new').join()
+    assert.equal(await member.fetch(), 'a3 c2 d2 e1')
+    await produce(restored, 'jobs', 'f')
+    assert.equal(await member.fetch(), 'f1')
+    assert.equal((await member.request(NOW)).lockMs, 600_000)
+  })
+
+  await context.test('an unavailable partition does not hold up the records of another', async () => {
+    await wire.call(CREATE_TOPICS, { topics: [{ name: 'fragile', replicationFactor: 1 }] })
+    await produce(wire, 'fragile', 'xy')
+    await prepare(wire, 'robust', [])
+    const one = await new WireShareConsumer(await connect(0), 'robust', 'one').join(wires, ['robust', 'fragile'])
+    const fragile = (await wire.call(METADATA, { topics: [{ name: 'fragile' }] })).topics[0] ?? assert.fail()
+    const engine = fragile.partitions[0]?.replicas[0] ?? assert.fail()
+    assert.equal(await one.fetch(exactly(1)), 'x1')
+
+    await cluster.process(engine).kill()
+    const outcomes = async () =>
+      (await one.request()).topics.map(({ id, partitions }) => [id === fragile.id ? 'fragile' : 'robust', partitions[0]?.error])
+    await eventually(async () => assert.deepEqual(await outcomes(), [['fragile', KAFKA_ERROR.notLeaderOrFollower]]))
+    await eventually(() => produce(wire, 'robust', 'a'))
+    assert.deepEqual(await outcomes(), [['robust', KAFKA_ERROR.none]])
+
+    await (await cluster.spawnJoiner(engine, 1)).untilReady()
+    assert.equal(await eventually(() => one.fetch()), 'y1')
+  })
 })

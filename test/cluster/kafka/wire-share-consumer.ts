@@ -15,8 +15,8 @@ type FetchOptions = Partial<RequestOf<typeof SHARE_FETCH>>
 export class WireShareConsumer {
   readonly wire: WireClient
   readonly ids: { readonly groupId: string; readonly memberId: string }
-  topicId = ''
   memberEpoch = 0
+  #topicIds: readonly string[] = []
   #epoch = 0
 
   constructor(wire: WireClient, name: string, memberId: string) {
@@ -24,12 +24,17 @@ export class WireShareConsumer {
     this.ids = { groupId: name, memberId }
   }
 
+  get topicId(): string {
+    return this.#topicIds[0] ?? ''
+  }
+
   /** One of the brokers is the coordinator. */
-  async join(brokers = [this.wire]): Promise<this> {
-    const request = { ...this.ids, epoch: 0, topicNames: [this.ids.groupId] }
+  async join(brokers = [this.wire], topicNames = [this.ids.groupId]): Promise<this> {
+    const request = { ...this.ids, epoch: 0, topicNames }
     await eventually(async () => {
       const joined = (await Promise.all(brokers.map((wire) => wire.call(SHARE_GROUP_HEARTBEAT, request)))).find(({ error }) => error === 0)
-      this.topicId = joined?.assignment?.topics[0]?.topicId ?? assert.fail('no assignment')
+      this.#topicIds = joined?.assignment?.topics.map(({ topicId }) => topicId) ?? []
+      assert.equal(this.#topicIds.length, topicNames.length)
       this.memberEpoch = joined?.epoch ?? 0
     })
     return this
@@ -42,7 +47,7 @@ export class WireShareConsumer {
 
   request(options: FetchOptions = {}): Promise<ReturnType<typeof SHARE_FETCH.response.read>> {
     const epoch = options.epoch ?? this.#epoch++
-    const topics = epoch === 0 ? [{ id: this.topicId, partitions: [{ index: 0, batches: [] }] }] : []
+    const topics = epoch === 0 ? this.#topicIds.map((id) => ({ id, partitions: [{ index: 0, batches: [] }] })) : []
     return this.wire.call(SHARE_FETCH, {
       ...this.ids,
       epoch,
@@ -55,7 +60,7 @@ export class WireShareConsumer {
     })
   }
 
-  /** Each acquired offset as its value and delivery count: 'a1 b2'. */
+  /** Each acquired offset as its value and delivery count: 'a1 b2'. An offset without a record is '_'. */
   async fetch(options: FetchOptions = {}): Promise<string> {
     const { error, topics } = await this.request(options)
     const partition = topics[0]?.partitions[0]
@@ -63,7 +68,7 @@ export class WireShareConsumer {
     const values = new Map(messagesIn(partition?.records ?? null).map(({ offset, value }) => [offset, value]))
     return (partition?.acquired ?? [])
       .flatMap(({ first, last, deliveryCount }) =>
-        Array.from({ length: last - first + 1 }, (_, at) => `${values.get(first + at)}${deliveryCount}`),
+        Array.from({ length: last - first + 1 }, (_, at) => `${values.get(first + at) ?? '_'}${deliveryCount}`),
       )
       .join(' ')
   }

@@ -154,8 +154,14 @@ export class LoadedGroup {
 
   /** Deletes the stored group. Call after `unload`. Share state goes first, because only the group knows where that is. */
   async erase(): Promise<boolean> {
-    const removeShares = (): Promise<void> => this.#host.shares.remove(this.id, this.topicIds)
-    if (this.#members.type === 'share' && !((await this.confirmed()) && (await this.#attempt(removeShares)))) return false
+    const members = this.#members
+    if (members.type === 'share') {
+      const removeShares = async (): Promise<void> => {
+        await this.#host.shares.remove(this.id, members.topicIds)
+        await this.#host.shares.removeFromStripes(this.id, members.removedViewIds)
+      }
+      if (!((await this.confirmed()) && (await this.#attempt(removeShares)))) return false
+    }
     return (await this.#saved) && (await this.#attempt(() => this.#record.erase()))
   }
 

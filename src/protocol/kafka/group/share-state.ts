@@ -10,4 +10,6 @@ export interface ShareState {
   /** Also forgets locks and delivery counts. */
   reset(groupId: string, partition: TopicPartition, start: number): Promise<void>
   remove(groupId: string, topicIds: readonly string[]): Promise<void>
+  /** For views that are no longer configured, and whose logs are therefore unknown. */
+  removeFromStripes(groupId: string, viewIds: readonly string[]): Promise<void>
 }

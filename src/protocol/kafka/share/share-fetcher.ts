@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The fetching half of ShareFetch. It waits until partitions report records, and only then acquires from them, so that one request
 // can wait on many partitions without locking more than it asked for (D-1261).
+//
+// A call to a partition without a leader takes seconds to fail. The fetch leaves such a call running and serves the other partitions,
+// whose records would otherwise use up their delivery attempts in responses that arrive too late (D-1263).
+import { waitAtMost } from '#base/async/deadline'
 import { Semaphore } from '#base/async/semaphore'
 import { groupBy } from '#base/collection/group-by'
-import { ignoreFailure } from '#base/error'
+import { errorOf, ignoreFailure } from '#base/error'
 import type { LeasedRange, Pull, RangeQueueId, RangeSettlement } from '#contract/client/range-queue-client'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
@@ -32,7 +36,9 @@ export interface FetcherDeps extends ShareDeps {
 interface Fetch {
   readonly session: ShareSession
   readonly caller: Caller
-  readonly budget: ResponseBudget
+  /** The budget of the only round of acquisitions that may still add records. Undefined once the request is answered. */
+  round: ResponseBudget | undefined
+  pendingCalls: number
   /** Partitions with records or an error. */
   readonly results: FetchedPartition[]
   topicIds?: Promise<readonly string[]>
@@ -50,6 +56,10 @@ const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** The partitions that share one response. */
 const ROUND_PARTITIONS_MAX = 16
 const CONCURRENT_READS_MAX = 32
+/** How long other partitions wait for a slow one. */
+const STRAGGLER_MS = 500
+/** How long a fetch without records waits for its pending calls, even if it asked for a shorter wait. */
+const PENDING_MS = 4_000
 const NOT_ASSIGNED = new Refusal(KAFKA_ERROR.unknownTopicOrPartition, 'No share group of this name has subscribed to the topic.')
 
 export class ShareFetcher {
@@ -64,16 +74,21 @@ export class ShareFetcher {
   /** Returns as soon as it has any records, because their locks are running. */
   async fetch(session: ShareSession, request: Request, caller: Caller): Promise<readonly FetchedPartition[]> {
     const { clock } = this.#deps.ports
-    const untilMs = clock.monotonic() + (request.bytesMin > 0 ? Math.min(request.waitMsMax, WAIT_MS_MAX) : 0)
-    const budget = { takenBytes: 0, bytesMax: Math.max(0, Math.min(request.bytesMax, RESPONSE_BYTES_MAX)) }
-    const fetch: Fetch = { session, caller, budget, results: [] }
-    while (!isAbandoned(fetch)) {
+    const startMs = clock.monotonic()
+    const waitMs = request.bytesMin > 0 ? Math.min(request.waitMsMax, WAIT_MS_MAX) : 0
+    const fetch: Fetch = { session, caller, round: undefined, pendingCalls: 0, results: [] }
+    while (!isAbandoned(fetch) && fetch.results.length === 0) {
+      const { lateCalls } = session
       const targets = await this.#resolve(fetch)
       await this.#acquireFrom(fetch, this.#readyOf(session, targets), request)
-      const leftMs = Math.ceil(untilMs - clock.monotonic())
-      if (fetch.results.length > 0 || leftMs <= 0 || isAbandoned(fetch)) break
-      if (this.#readyOf(session, targets).length === 0) await this.#wait(fetch, targets, leftMs)
+      reportFailures(fetch)
+      if (fetch.results.length > 0 || isAbandoned(fetch)) break
+      const hasChanged = session.lateCalls !== lateCalls
+      const leftMs = Math.ceil(startMs + Math.max(waitMs, hasChanged || fetch.pendingCalls > 0 ? PENDING_MS : 0) - clock.monotonic())
+      if (leftMs <= 0) break
+      if (!hasChanged && this.#readyOf(session, targets).length === 0) await this.#wait(fetch, targets, leftMs)
     }
+    fetch.round = undefined
     return fetch.results
   }
 
@@ -91,8 +106,8 @@ export class ShareFetcher {
       (topic, partition) => targets.push({ topic, index: partition.index, partition }),
       (error, partition) => results.push({ ...partition, error }),
     )
-    const unopened = targets.filter(({ partition }) => partition.state !== 'open')
-    await forEach(fetch, unopened, (target) => this.#open(fetch, target))
+    const unopened = targets.filter(({ partition }) => partition.state !== 'open' && isIdle(partition))
+    await this.#callEach(fetch, unopened, (target) => this.#open(fetch, target))
     return targets.flatMap((target) => {
       const queue = this.#deps.shares.queueOf(session.groupId, target)
       return queue !== undefined && target.partition.state === 'open' ? { ...target, queue } : []
@@ -122,22 +137,26 @@ export class ShareFetcher {
   /** Least recently served first. */
   #readyOf({ groupId }: ShareSession, targets: readonly OpenTarget[]): OpenTarget[] {
     const policy = this.#deps.settings.of(groupId)
-    return targets.filter(({ queue }) => this.#deps.queues.mayBeReady(queue, policy)).sort((a, b) => a.partition.turn - b.partition.turn)
+    return targets
+      .filter(({ queue, partition }) => isIdle(partition) && this.#deps.queues.mayBeReady(queue, policy))
+      .sort((a, b) => a.partition.turn - b.partition.turn)
   }
 
   /** Divides the request's limits among a few partitions at a time, until some yield records. */
-  async #acquireFrom(fetch: Fetch, ready: OpenTarget[], { recordsMax, acquireMode }: Request): Promise<void> {
-    const { session, budget } = fetch
-    while (ready.length > 0 && budget.takenBytes === 0 && !isAbandoned(fetch)) {
+  async #acquireFrom(fetch: Fetch, ready: OpenTarget[], { recordsMax, bytesMax, acquireMode }: Request): Promise<void> {
+    const { session, results } = fetch
+    while (ready.length > 0 && results.every(({ acquired }) => acquired === undefined) && !isAbandoned(fetch)) {
+      const budget = { takenBytes: 0, bytesMax: Math.max(0, Math.min(bytesMax, RESPONSE_BYTES_MAX)) }
+      fetch.round = budget
       const round = ready.splice(0, Math.min(recordsMax, ROUND_PARTITIONS_MAX))
       const pull = { owner: session.memberId, isBatchAligned: acquireMode === 0, bytesMax: Math.floor(budget.bytesMax / round.length) }
-      await forEach(fetch, round, (target, at) =>
-        this.#acquire(fetch, target, { ...pull, count: Math.floor((recordsMax + at) / round.length) }),
+      await this.#callEach(fetch, round, (target, at) =>
+        this.#acquire(fetch, budget, target, { ...pull, count: Math.floor((recordsMax + at) / round.length) }),
       )
     }
   }
 
-  async #acquire(fetch: Fetch, target: OpenTarget, pull: Pull): Promise<void> {
+  async #acquire(fetch: Fetch, budget: ResponseBudget, target: OpenTarget, pull: Pull): Promise<void> {
     const { queues, settings } = this.#deps
     const { session } = fetch
     const { queue, partition } = target
@@ -149,8 +168,9 @@ export class ShareFetcher {
     if (ranges === 'deleted' || ranges.length === 0) return
     let undelivered = ranges.map((range): RangeSettlement => ({ ...range, action: 'revoke' }))
     try {
-      const { batches, acquired, settlements } = await this.#read(fetch, target, ranges)
-      if (isAbandoned(fetch)) return
+      const { batches, acquired, settlements } = await this.#read(budget, target, ranges)
+      partition.isSlow = fetch.round !== budget
+      if (partition.isSlow || isAbandoned(fetch)) return
       undelivered = settlements
       // A partition that did not fit keeps its place in line.
       if (batches.length === 0) {
@@ -168,7 +188,7 @@ export class ShareFetcher {
     }
   }
 
-  async #read({ budget }: Fetch, target: OpenTarget, ranges: readonly LeasedRange[]): Promise<LeasedRead> {
+  async #read(budget: ResponseBudget, target: OpenTarget, ranges: readonly LeasedRange[]): Promise<LeasedRead> {
     const { ends, reader } = this.#deps
     const { topic, index, queue } = target
     // The leader may be ahead of this node.
@@ -176,6 +196,34 @@ export class ShareFetcher {
     const read = new LeasedRead((from, bytesMax) => reader.read(topic, queue.log, from, bytesMax), budget)
     await this.#reads.run(() => read.run(ranges, ends.ofLog(topic, index).first))
     return read
+  }
+
+  /** Calls the partitions concurrently, and leaves stragglers running. A straggler wakes the session's fetch when it ends. */
+  async #callEach<T extends Target>(fetch: Fetch, targets: readonly T[], call: (target: T, at: number) => Promise<void>): Promise<void> {
+    if (targets.length === 0) return
+    const { clock, crash } = this.#deps.ports
+    const { session, caller } = fetch
+    let isLate = false
+    const run = async (target: T, at: number): Promise<void> => {
+      const { partition } = target
+      partition.isBusy = true
+      partition.isSlow = false
+      fetch.pendingCalls++
+      try {
+        await call(target, at)
+      } catch (error) {
+        partition.failure = refusalOf(error, caller)
+      }
+      partition.isBusy = false
+      fetch.pendingCalls--
+      if (!isLate) return
+      session.lateCalls++
+      session.sleeper.wake()
+    }
+    const wasSlow = targets.map(({ partition }) => partition.isSlow)
+    const calls = targets.map((target, at) => run(target, at).catch((error: unknown) => crash(errorOf(error))))
+    await Promise.all([waitAtMost(clock, STRAGGLER_MS, Promise.all(calls)), ...calls.filter((_, at) => wasSlow[at])])
+    isLate = true
   }
 
   async #wait({ session, caller }: Fetch, targets: readonly OpenTarget[], waitMs: number): Promise<void> {
@@ -188,15 +236,11 @@ export class ShareFetcher {
 
 const isAbandoned = ({ session, caller }: Fetch): boolean => session.isClosed || caller.isClosed
 
-/** Works on the partitions concurrently. A failure becomes the partition's result. */
-async function forEach<T extends Target>(
-  { results, caller }: Fetch,
-  targets: readonly T[],
-  work: (target: T, at: number) => Promise<void>,
-): Promise<void> {
-  await Promise.all(
-    targets.map((target, at) =>
-      work(target, at).catch((error: unknown) => results.push({ ...target.partition, ...refusalOf(error, caller) })),
-    ),
-  )
+const isIdle = ({ isBusy, failure }: SessionPartition): boolean => !isBusy && failure === undefined
+
+function reportFailures({ session, results }: Fetch): void {
+  for (const partition of session.partitions.values()) {
+    if (partition.failure !== undefined) results.push({ ...partition, ...partition.failure })
+    partition.failure = undefined
+  }
 }

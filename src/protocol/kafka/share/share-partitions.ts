@@ -5,7 +5,7 @@ import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { Position } from '#contract/client/engine-client'
+import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { RANGE_QUEUES_MAX, type RangeProgress, type RangeQueueClient, type RangeQueueId } from '#contract/client/range-queue-client'
 import type { PartitionEnds, TopicPartition } from '../fetch/partition-ends.ts'
 import type { TimeSearch } from '../fetch/time-search.ts'
@@ -16,6 +16,7 @@ import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 export interface SharePartitionDeps {
   readonly clock: Pick<Clock, 'realtime'>
   readonly queues: RangeQueueClient
+  readonly store: Pick<EngineClient, 'logs'>
   readonly topics: KafkaTopics
   readonly ends: PartitionEnds
   readonly search: TimeSearch
@@ -27,6 +28,9 @@ const CONCURRENCY = 64
 export const partitionsOf = (topic: KafkaTopic): readonly TopicPartition[] =>
   Array.from({ length: topic.partitionCount }, (_, index) => ({ topic, index }))
 
+/** The name includes the topic because views share their logs. */
+const queueIn = (log: LogId, topicId: string, groupId: string): RangeQueueId => ({ log, name: topicId + groupId })
+
 export class SharePartitions implements ShareState {
   readonly #deps: SharePartitionDeps
   readonly #creations = new Semaphore(CONCURRENCY)
@@ -35,10 +39,10 @@ export class SharePartitions implements ShareState {
     this.#deps = deps
   }
 
-  /** Undefined while the partition has no log. The name includes the topic because views share their logs. */
+  /** Undefined while the partition has no log. */
   queueOf(groupId: string, { topic, index }: TopicPartition): RangeQueueId | undefined {
     const log = this.#deps.topics.logOf(topic, index)
-    return log === undefined ? undefined : { log, name: topic.id + groupId }
+    return log === undefined ? undefined : queueIn(log, topic.id, groupId)
   }
 
   async progressOf(groupId: string, partition: TopicPartition): Promise<RangeProgress | undefined> {
@@ -61,6 +65,12 @@ export class SharePartitions implements ShareState {
     await ends.catchUp(partitions)
     for (const slice of slicesOf(partitions, CONCURRENCY))
       await Promise.all(slice.flatMap((partition) => this.queueOf(groupId, partition) ?? []).map((queue) => queues.delete(queue)))
+  }
+
+  async removeFromStripes(groupId: string, viewIds: readonly string[]): Promise<void> {
+    const { store, queues } = this.#deps
+    const stripes = store.logs().filter(({ model, storage }) => model === 'shared' && storage !== 'memory')
+    for (const viewId of viewIds) await Promise.all(stripes.map(({ id }) => queues.delete(queueIn(id, viewId, groupId))))
   }
 
   async #startOf(groupId: string, { topic, index }: TopicPartition): Promise<Position> {

@@ -28,6 +28,12 @@ export interface SessionPartition extends PartitionId {
   state: 'unknown' | 'missing' | 'empty' | 'open'
   /** When the partition was last served, counted in acquisitions. */
   turn: number
+  /** A call to its log is pending, possibly from an earlier fetch. */
+  isBusy: boolean
+  /** Its last records came too late for their response. The next call is awaited in full, so that the partition does not starve. */
+  isSlow: boolean
+  /** Of the last call, until a response reports it. */
+  failure: Refusal | undefined
 }
 
 export interface ShareSession {
@@ -41,6 +47,8 @@ export interface ShareSession {
   /** For a fetch that waits. */
   readonly sleeper: Sleeper
   readonly unwatch: () => void
+  /** Counts the calls to partitions that ended after their fetch had moved on. */
+  lateCalls: number
   nextEpoch: number
   isClosed: boolean
 }
@@ -76,6 +84,7 @@ export class ShareSessions {
       queues: former?.queues ?? new Map(),
       sleeper: new Sleeper(ports.clock),
       unwatch: caller.whenClosed(() => void this.close(session).catch((error: unknown) => ports.crash(errorOf(error)))),
+      lateCalls: 0,
       nextEpoch: 1,
       isClosed: false,
     }
@@ -105,7 +114,8 @@ export class ShareSessions {
     if (this.#partitionCount + fresh.length > PARTITIONS_MAX)
       return limitReached(caller, `the sessions of this node have ${PARTITIONS_MAX} partitions`)
     this.#partitionCount -= partitions.size
-    for (const partition of fresh) partitions.set(keyOf(partition), { ...partition, state: 'unknown', turn: 0 })
+    for (const partition of fresh)
+      partitions.set(keyOf(partition), { ...partition, state: 'unknown', turn: 0, isBusy: false, isSlow: false, failure: undefined })
     for (const partition of forgotten) partitions.delete(keyOf(partition))
     this.#partitionCount += partitions.size
     return undefined

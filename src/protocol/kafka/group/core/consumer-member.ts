@@ -59,7 +59,7 @@ export interface Matches {
 export interface TopicCatalogue {
   /** Changes when topics are created, expanded or deleted. Never negative. */
   readonly version: number
-  byName(name: string): { readonly id: string; readonly partitionCount: number } | undefined
+  byName(name: string): { readonly id: string; readonly partitionCount: number; readonly filter?: string | undefined } | undefined
 }
 
 export interface HeartbeatRules extends GroupLimits {

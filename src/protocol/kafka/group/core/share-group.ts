@@ -35,6 +35,7 @@ export interface ShareSnapshot {
   readonly generation: number
   readonly members: readonly ShareMember[]
   readonly topics: readonly ShareTopic[]
+  readonly viewIds: readonly string[]
 }
 
 const TOPIC_BYTES = 128
@@ -53,6 +54,8 @@ export class ShareGroup implements Membership {
   readonly #members = new Map<string, { readonly member: ShareMember; readonly expiresMs: number }>()
   /** By name, the topics whose logs may hold state of this group. A topic is stored here before it gets any. */
   readonly #topics = new Map<string, ShareTopic>()
+  /** Includes removed views, whose logs live on with this group's state in them. */
+  readonly #viewIds = new Set<string>()
   #memberBytes = 0
   #catalogueVersion: number | undefined
 
@@ -62,10 +65,11 @@ export class ShareGroup implements Membership {
   }
 
   /** Every member gets a whole session timeout to find this coordinator. */
-  static restore(catalogue: TopicCatalogue, { generation, members, topics }: ShareSnapshot, nowMs: number): ShareGroup {
+  static restore(catalogue: TopicCatalogue, { generation, members, topics, viewIds }: ShareSnapshot, nowMs: number): ShareGroup {
     const group = new ShareGroup(catalogue, generation)
     for (const member of members) group.#put(member, nowMs)
     for (const topic of topics) group.#topics.set(topic.name, topic)
+    for (const id of viewIds) group.#viewIds.add(id)
     return group
   }
 
@@ -74,7 +78,7 @@ export class ShareGroup implements Membership {
   }
 
   get bytes(): number {
-    return this.#memberBytes + this.#topics.size * TOPIC_BYTES
+    return this.#memberBytes + (this.#topics.size + this.#viewIds.size) * TOPIC_BYTES
   }
 
   get state(): GroupState {
@@ -90,8 +94,19 @@ export class ShareGroup implements Membership {
     return [...this.#topics.values()].flatMap(({ name, id }) => (this.#catalogue.byName(name)?.id === id ? id : []))
   }
 
+  get removedViewIds(): readonly string[] {
+    const current = new Set(this.topicIds)
+    return [...this.#viewIds].filter((id) => !current.has(id))
+  }
+
   snapshot(): ShareSnapshot {
-    return { type: this.type, generation: this.generation, members: this.members, topics: [...this.#topics.values()] }
+    return {
+      type: this.type,
+      generation: this.generation,
+      members: this.members,
+      topics: [...this.#topics.values()],
+      viewIds: [...this.#viewIds],
+    }
   }
 
   assignmentOf({ topicNames }: ShareMember): readonly (TopicPartitions & { readonly topicId: string })[] {
@@ -132,6 +147,7 @@ export class ShareGroup implements Membership {
       hasChanged ||= before?.id !== topic?.id || before?.partitionCount !== topic?.partitionCount
       if (topic === undefined) this.#topics.delete(name)
       else this.#topics.set(name, { name, id: topic.id, partitionCount: topic.partitionCount })
+      if (topic?.filter !== undefined) this.#viewIds.add(topic.id)
     }
     if (hasChanged) this.#raiseEpoch()
     return hasChanged

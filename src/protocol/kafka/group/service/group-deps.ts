@@ -10,7 +10,7 @@ import type { Access, Coordinator } from '../coordinator.ts'
 import type { LoadedGroup } from '../loaded-group.ts'
 
 export interface GroupDeps {
-  readonly ports: Pick<Ports, 'clock' | 'random'>
+  readonly ports: Pick<Ports, 'clock' | 'random' | 'crash'>
   readonly coordinator: Coordinator
   readonly brokers: Brokers
   readonly topics: KafkaTopics
