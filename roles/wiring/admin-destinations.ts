@@ -25,6 +25,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'stats',
   'subscriptions',
   'topic-metrics',
+  'topic-tree',
   'trace',
   'users',
 ])

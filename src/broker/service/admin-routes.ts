@@ -18,6 +18,7 @@ import { slowSubscriptionRoute } from '../admin/slow-subscriptions-admin.ts'
 import { statsRoutes } from '../admin/stats-admin.ts'
 import { subscriptionRoute } from '../admin/subscriptions-admin.ts'
 import { topicMetricsRoute } from '../admin/topic-metrics-admin.ts'
+import { topicTreeRoute } from '../admin/topic-tree-admin.ts'
 import { traceRoute } from '../admin/trace-admin.ts'
 import { ruleRoutes, userRoutes } from '../admin/users-admin.ts'
 import { connectionRoutes } from '../connection/connections-admin.ts'
@@ -25,6 +26,7 @@ import { DeliveryCheck } from '../diagnosis/delivery-check.ts'
 import type { BrokerServices } from '../protocol.ts'
 import { schemaRoutes } from '../schema/schemas-admin.ts'
 import { securitySettings } from '../security/security.ts'
+import { TopicTree } from '../topic-tree/topic-tree.ts'
 import type { TracedConnection } from '../trace/packet-traces.ts'
 import { AllSharedGroups } from './all-shared-groups.ts'
 import { AllSlowDeliveries } from './all-slow-deliveries.ts'
@@ -37,7 +39,7 @@ import { SubscriptionList } from './subscription-list.ts'
 
 /** The routes that exist whichever protocols run. */
 export function brokerRoutes(
-  { ports, nodes, searches, shared, config }: BrokerServices,
+  { ports, nodes, topics, searches, shared, config }: BrokerServices,
   protocols: readonly string[],
 ): readonly ApiRoute[] {
   const { publisher, router, store, clock, meta, delayed, shares, allClients, managedSecurity: managed } = shared
@@ -48,6 +50,7 @@ export function brokerRoutes(
     ...connectionRoutes(nodes, shared.connections, protocols),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store))),
     topicMetricsRoute(shared.allTraffic),
+    topicTreeRoute(new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })),
     eventsRoute(nodes, shared.events, clock),
     ...messageRoutes(messages, searches, clock),
     seriesRoute(searches, clock),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Completes the topic directory of a node with partial replicas, which exist during an upgrade or a backfill. Those of a broker have no
-// topics, so it forwards all queries to an engine; an engine forwards only size queries.
+// topics, so it forwards all queries to an engine; an engine forwards only those that read records.
 
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -25,6 +25,7 @@ export function clusterTopicDirectory(
   const local = engine.topics
   const part: ClusterQueryClient<TopicQueries> = nodes.share('topics', {
     topicPage: (after, limit, filter) => local.topicPage(after, limit, filter),
+    topicLevel: (range) => local.topicLevel(range),
     measureTopic: (topic) => local.measureTopic(topic),
     deleteTopic: (topic) => local.deleteTopic(topic),
   })
@@ -41,22 +42,25 @@ export function clusterTopicDirectory(
   }
   const remote: TopicDirectory = {
     topicPage: (after, limit, filter) => forward((node) => part.at(node, 'topicPage', [after, limit, filter], CALL_TIMEOUT_MS)),
+    topicLevel: (range) => forward((node) => part.at(node, 'topicLevel', [range], CALL_TIMEOUT_MS)),
     measureTopic: (topic) => forward((node) => part.at(node, 'measureTopic', [topic], CALL_TIMEOUT_MS)),
     deleteTopic: (topic) => forward((node) => part.at(node, 'deleteTopic', [topic], CALL_TIMEOUT_MS)),
   }
   const hasPartialReplicas = (): boolean => engine.partialLogs().length > 0
   const directory = (): TopicDirectory => (isBrokerNode(nodes.self) && hasPartialReplicas() ? remote : local)
+  const withRecords = async <Reply>(query: (topics: TopicDirectory) => Promise<Reply>): Promise<Reply> => {
+    const first = directory()
+    try {
+      return await query(first)
+    } catch (error) {
+      if (first === remote || !hasPartialReplicas() || !isPlatformError(error, ERROR_CODES.notReady)) throw error
+      return await query(remote)
+    }
+  }
   return {
     topicPage: (after, limit, filter) => directory().topicPage(after, limit, filter),
     deleteTopic: (topic) => directory().deleteTopic(topic),
-    measureTopic: async (topic) => {
-      const first = directory()
-      try {
-        return await first.measureTopic(topic)
-      } catch (error) {
-        if (first === remote || !hasPartialReplicas() || !isPlatformError(error, ERROR_CODES.notReady)) throw error
-        return await remote.measureTopic(topic)
-      }
-    },
+    topicLevel: (range) => withRecords((topics) => topics.topicLevel(range)),
+    measureTopic: (topic) => withRecords((topics) => topics.measureTopic(topic)),
   }
 }

@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What one replica's dictionary says about its topics. Results are JSON, because nodes that do not host the log ask for them.
+import { isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import type { StoredTopic, TopicSize } from '#contract/client/directory/topic-directory'
+import { type LastMessage, lastMessageOf, type TopicChild } from '#contract/client/directory/topic-level'
+import { RecordCursor } from '#contract/record/record-batch'
+import { FilterSet } from '../log/read/filter-set.ts'
+import { lastOfReads } from '../log/search/last-match.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { TopicRow } from '../log/topic/topic.ts'
@@ -34,6 +40,31 @@ export async function listTopics({ machine }: Stripe, filter: string, fromId: nu
     nextId = topics.length === limit ? (taken.at(-1) as TopicRow).id + 1 : nextId + ids.length
   }
   return { topics, nextId, hasMore: nextId < endId }
+}
+
+export async function listLevel({ machine }: Stripe, parent: string, from: string, count: number): Promise<readonly TopicChild[]> {
+  return (await machine.readTopics((dictionary) => dictionary.level({ parent, from, count }, (row) => hasRecords(machine, row)))) ?? []
+}
+
+/** The last committed message of a topic; undefined if it is corrupt. Rejects with notReady if the replica lacks it. */
+export async function readLastMessage({ machine }: Stripe, name: string): Promise<LastMessage | undefined> {
+  const row = await machine.findTopic(name)
+  if (row === undefined || !hasRecords(machine, row)) return undefined
+  const filters = new FilterSet([name])
+  const read = (from: number, bytesMax: number, recordsMax: number) =>
+    machine.catchUp.readMatching(filters, from, bytesMax, recordsMax, false)
+  try {
+    const end = await lastOfReads(read, { from: machine.first, to: row.last + 1 })
+    const [batch] = end === undefined ? [] : (await read(end - 1, 1, 1)).batches
+    if (batch === undefined) return undefined
+    const record = new RecordCursor()
+    record.reset(batch)
+    record.next()
+    return lastMessageOf(batch.appendTimeMs, record.qos, batch.bytes, record.payloadStart, record.end)
+  } catch (error) {
+    if (isPlatformError(error, ERROR_CODES.dataDamaged)) return undefined
+    throw error
+  }
 }
 
 export async function findTopic({ machine }: Stripe, name: string): Promise<TopicInLog | undefined> {

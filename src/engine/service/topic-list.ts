@@ -5,12 +5,13 @@ import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { isCount, isString } from '#base/text/json-shape'
-import { hasWildcard } from '#base/topic-filter'
+import { hasWildcard, isInternalTopic } from '#base/topic-filter'
 import type { StoredTopic, TopicDirectory, TopicPage, TopicSize } from '#contract/client/directory/topic-directory'
+import { childOf, type LevelRange, mergeChildren, type TopicChild } from '#contract/client/directory/topic-level'
 import type { LogDescription, LogId, StorageType } from '#contract/client/engine-client'
 import type { LogQueries, LogQuery } from './log-queries.ts'
 import type { LogTable } from './log-table.ts'
-import { findTopic, listTopics, locateTopic, measureTopic } from './replica-topics.ts'
+import { findTopic, listLevel, listTopics, locateTopic, measureTopic, readLastMessage } from './replica-topics.ts'
 
 /** Bounds the ids scanned per page when few of them match. */
 const SCANNED_MAX = 50_000
@@ -25,6 +26,8 @@ interface PageCursor {
 
 const defineQueries = (queries: LogQueries) => ({
   list: queries.define('listTopics', [isString, isCount, isCount, isCount], listTopics),
+  level: queries.define('listLevel', [isString, isString, isCount], listLevel),
+  last: queries.define('readLastMessage', [isString], readLastMessage),
   find: queries.define('findTopic', [isString], findTopic),
   measure: queries.define('measureTopic', [isString], measureTopic),
   locate: queries.define('locateTopic', [isString], locateTopic),
@@ -59,6 +62,22 @@ export class TopicList implements TopicDirectory {
     return { topics, next: undefined }
   }
 
+  async topicLevel(range: LevelRange): Promise<readonly TopicChild[]> {
+    const { parent } = range
+    const children = await this.#childrenOf(range)
+    const sources = children.flatMap((child) =>
+      this.#logsOf(parent + child.name)
+        .filter(isDurable)
+        .map(({ id }) => ({ child, id })),
+    )
+    const found = [...children]
+    for (const slice of slicesOf(sources, CONCURRENT_QUERIES_MAX)) {
+      const reads = slice.map(async ({ child, id }) => ({ ...child, last: await this.#queries.last(id, parent + child.name) }))
+      found.push(...(await Promise.all(reads)))
+    }
+    return mergeChildren(found, range)
+  }
+
   measureTopic(name: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]> {
     return queryAll(this.#logsOf(name), this.#queries.measure, name)
   }
@@ -78,10 +97,24 @@ export class TopicList implements TopicDirectory {
     return removed.includes(true) || found.some(({ isStored }) => isStored)
   }
 
+  /** Only shared logs are scanned. The catalogue names the topic of every other log. */
+  async #childrenOf(range: LevelRange): Promise<readonly TopicChild[]> {
+    const { parent, from, count } = range
+    const logs = this.#table.topicLogs.filter(isDurable)
+    const dedicated = logs.flatMap(({ topic }) => (topic?.startsWith(parent) ? [childOf(parent, topic)] : []))
+    // One more, because the branch of the internal topics is dropped.
+    const scans = logs.filter(({ topic }) => topic === undefined).map(({ id }) => this.#queries.level(id, parent, from, count + 1))
+    const shared = (await Promise.all(scans)).flatMap((children) => children ?? [])
+    const visible = [...dedicated, ...shared].filter(({ name }) => !isInternalTopic(`${parent}${name}/`))
+    return mergeChildren(visible, range)
+  }
+
   #logsOf(filter: string): readonly LogDescription[] {
     return this.#table.matchingIds(filter).flatMap((log) => this.#table.describe(log) ?? [])
   }
 }
+
+const isDurable = ({ storage }: LogDescription): boolean => storage !== 'memory'
 
 /** The defined results, each with its log. */
 async function queryAll<Result extends object>(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Measures per-topic publish rates on demand. With no measurement running, the cost is one empty loop per batch.
+// Shows published batches to observers, and measures per-topic publish rates on demand. Without observers, the cost is one empty loop
+// per batch.
 
 import { sleep } from '#base/async/sleep'
 import type { Clock } from '#base/port/clock'
@@ -23,9 +24,13 @@ export interface TopicCounts {
   readonly isMore: boolean
 }
 
+interface TrafficObserver {
+  add(batch: RecordBatch): void
+}
+
 export class TopicTraffic {
   readonly #clock: Clock
-  readonly #counters: TopicCounter[] = []
+  readonly #observers: TrafficObserver[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -33,21 +38,27 @@ export class TopicTraffic {
 
   /** Number of running measurements. */
   get size(): number {
-    return this.#counters.length
+    return this.#observers.filter((observer) => observer instanceof TopicCounter).length
   }
 
   /** Counts a batch that is about to be appended. */
   note(batch: RecordBatch): void {
-    for (const counter of this.#counters) counter.add(batch)
+    for (const observer of this.#observers) observer.add(batch)
+  }
+
+  /** Returns a function that removes the observer, to be called once. */
+  observe(observer: TrafficObserver): () => void {
+    this.#observers.push(observer)
+    return () => void this.#observers.splice(this.#observers.indexOf(observer), 1)
   }
 
   /** Counts messages on matching topics for the next `durationMs`. */
   async measure(filter: string, durationMs: number): Promise<TopicCounts> {
     const counter = new TopicCounter(filter)
     const startedMs = this.#clock.monotonic()
-    this.#counters.push(counter)
+    const stop = this.observe(counter)
     await sleep(this.#clock, durationMs)
-    this.#counters.splice(this.#counters.indexOf(counter), 1)
+    stop()
     return { topics: counter.topics, isMore: counter.isMore, seconds: (this.#clock.monotonic() - startedMs) / 1000 }
   }
 }
@@ -73,7 +84,7 @@ class TopicCounter {
     while (cursor.next()) {
       const count = counts[cursor.topic]
       if (count === undefined) continue
-      count.messages++
+      count.messages += cursor.count
       count.bytes += cursor.end - cursor.payloadStart
     }
   }

@@ -96,7 +96,15 @@ function produceService(
 ): Service {
   const alarms = new AlarmGate([shared.diskAlarm, shared.memoryAlarm])
   const transactions = { isEnabled: supportsTransactions, addPartitions: cluster.addPartitions.bind(cluster) }
-  const produce = new ProduceService({ ports, store: shared.store, topics, liveness, alarms, transactions })
+  const produce = new ProduceService({
+    ports,
+    store: shared.store,
+    topics,
+    traffic: shared.publisher.traffic,
+    liveness,
+    alarms,
+    transactions,
+  })
   return serve(PRODUCE, (request, call) => produce.answer(request, call), { overlaps: true })
 }
 

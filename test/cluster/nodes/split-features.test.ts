@@ -103,6 +103,10 @@ test('stored and retained messages reach the other broker, and every role finds 
   await assertOnEveryRole('/retained', 'topic', ['plant/1'])
   await assertOnEveryRole('/topics', 'topic', ['plant/1'])
   await assertOnEveryRole('/messages?topic=plant/1&order=oldest&where=payload.temp>30', 'payload', READINGS.slice(1))
+  await sensor.publish('tree/stored', '1', { qos: 1 })
+  await assertOnEveryRole('/topic-tree?prefix=tree/', 'topic', ['tree/stored'])
+  await sensor.publish('tree/transient', '2', { qos: 0 })
+  await assertOnEveryRole('/topic-tree?prefix=tree/', 'topic', ['tree/stored', 'tree/transient'])
 })
 
 test('delayed messages and delayed wills are published once, and sessions expire', async () => {

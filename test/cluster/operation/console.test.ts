@@ -174,7 +174,7 @@ describe('the pages of the admin port', () => {
       ['Sessions', 'archive'],
       ['Subscriptions', 'plant/#'],
       ['Shared subscriptions', 'workers'],
-      ['Topics', 'plant/line1'],
+      ['Topics', 'plant'],
       ['Retained', '{"watts": 230}'],
       ['Delayed', 'plant/shift'],
       ['Configuration', 'http_port'],

@@ -15,6 +15,17 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     options: [option('filter FILTER', 'query.filter', 'Only topics that match')],
     columns: TOPIC_COLUMNS,
   }),
+  command('topics tree', 'GET /topic-tree', 'List one level of topics with last values; --watch adds rates and QoS 0 topics', {
+    shows: 'pages',
+    operands: [{ ...operand('PREFIX', 'query.prefix', 'Such as plant/ for the level below plant'), isOptional: true }],
+    columns: columns(
+      'TOPIC topic',
+      'SUBTOPICS hasChildren flag',
+      'MESSAGES/S subtreeRate number',
+      'AGE last.receivedAt ago',
+      'PAYLOAD last.payload',
+    ),
+  }),
   command('topics show', 'GET /topics/{topic}', 'Show the storage and message count of a topic', {
     operands: [TOPIC],
     columns: [...TOPIC_COLUMNS, ...columns('MESSAGES stored.messages number', 'SIZE stored.bytes bytes', 'MORE stored.isMore flag')],

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Line chart of time series. Hovering over an interval shows its values.
+// Line chart of time series. Hovering shows the nearest values.
 import type { TargetedPointerEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { SeriesPart, SeriesRow } from '../../api/types.ts'
 import { formatTime } from '../../component/format.ts'
 
+type Point = Pick<SeriesRow, 'time' | 'value'>
+
 interface SeriesChartProps {
-  readonly lines: readonly (readonly [name: string, rows: readonly SeriesRow[]])[]
-  readonly meta: SeriesPart['meta']
+  readonly lines: readonly (readonly [name: string, rows: readonly Point[]])[]
+  readonly meta: Pick<SeriesPart['meta'], 'from' | 'to' | 'everyMs'> & Partial<Pick<SeriesPart['meta'], 'fn'>>
 }
 
 /** The number of colours in the palette. */
@@ -26,14 +28,16 @@ export function SeriesChart({ lines, meta: { from, to, everyMs, fn } }: SeriesCh
   const values = lines.flatMap(([, rows]) => rows.map(({ value }) => value))
   const [bottom, top] = scaleOf(fn === 'count' || fn === 'sum' ? [0, ...values] : values)
   const xOf = (timeMs: number): number => ((timeMs - firstMs) / everyMs / steps) * WIDTH
-  const coordinatesOf = ({ time, value }: SeriesRow): string =>
+  const coordinatesOf = ({ time, value }: Point): string =>
     `${xOf(Date.parse(time)).toFixed(1)},${(((top - value) / (top - bottom)) * HEIGHT).toFixed(1)}`
   const hover = (event: TargetedPointerEvent<SVGSVGElement>): void => {
     const { left, width } = event.currentTarget.getBoundingClientRect()
-    setHoveredMs(firstMs + everyMs * Math.max(0, Math.min(steps, Math.round(((event.clientX - left) / width) * steps))))
+    const distanceOf = (timeMs: number): number => Math.abs(xOf(timeMs) / WIDTH - (event.clientX - left) / width)
+    const times = lines.flatMap(([, rows]) => rows.map(({ time }) => Date.parse(time)))
+    setHoveredMs(times.reduce((nearest, timeMs) => (distanceOf(timeMs) < distanceOf(nearest) ? timeMs : nearest), times[0] ?? firstMs))
   }
   const hovered = hoveredMs === undefined ? undefined : new Date(hoveredMs).toISOString()
-  const shownOf = (rows: readonly SeriesRow[]): string => {
+  const shownOf = (rows: readonly Point[]): string => {
     const row = hovered === undefined ? rows.at(-1) : rows.find(({ time }) => time === hovered)
     return row === undefined ? '–' : formatValue(row.value)
   }

@@ -1,24 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Topics page, with tabs for stored topics, busiest topics and topic settings.
+// The Topics page, with tabs for the topic tree, busiest topics and topic settings.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
-import type { ListResponse, Topic, TopicMetrics } from '../../api/types.ts'
-import { usePagedList } from '../../api/use-paged-list.ts'
+import type { ListResponse, TopicMetrics } from '../../api/types.ts'
 import { DialogForm, Field } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
-import { formatBytes, formatCount, formatRate } from '../../component/format.ts'
-import { List } from '../../component/list.tsx'
+import { formatBytes, formatRate } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
-import { Search, searchTextOf } from '../../component/search.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Tabs, Title, tabIn } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { TopicSettingsList } from './topic-settings.tsx'
+import { TopicTree } from './topic-tree.tsx'
 
-const PATH = ['topics']
 const TABS = [
-  ['stored', 'Stored'],
+  ['tree', 'Tree'],
   ['busiest', 'Busiest now'],
   ['settings', 'Settings'],
 ] as const
@@ -40,7 +37,7 @@ export function TopicsPage(props: PageProps) {
         </DialogForm>
       </Title>
       <Tabs path={['topics']} params={query} tabs={TABS} />
-      {tab === 'busiest' ? <Busiest {...props} /> : tab === 'settings' ? <TopicSettingsList {...props} /> : <Stored {...props} />}
+      {tab === 'busiest' ? <Busiest {...props} /> : tab === 'settings' ? <TopicSettingsList {...props} /> : <TopicTree {...props} />}
     </>
   )
 }
@@ -54,33 +51,6 @@ export const TopicLink = ({ topic }: { readonly topic: string }) => (
 /** Turns search text into a topic filter. Text without wildcards also matches its subtopics. */
 export const filterOf = (text: string | undefined): string | undefined =>
   text === undefined || /[+#]/.test(text) ? text : `${text.replace(/\/$/, '')}/#`
-
-const COLUMNS: readonly Column<Topic>[] = [
-  { title: 'Topic', kind: 'name', render: ({ topic }) => <TopicLink topic={topic} /> },
-  { title: 'Storage', isWide: true, render: ({ storage }) => storage },
-  { title: 'Log', kind: 'number', isWide: true, render: ({ log, model }) => `${log}${model === 'independent' ? ', dedicated' : ''}` },
-  { title: 'Last offset', kind: 'number', render: ({ lastOffset }) => formatCount(lastOffset) },
-]
-
-function Stored({ api, route: { query } }: PageProps) {
-  const page = usePagedList<Topic>(api, '/topics', { filter: filterOf(searchTextOf(query, 'filter', true)) }, query)
-  return (
-    <>
-      <Search path={PATH} params={query} by={[['filter', 'Topic or filter']]} placeholder="plant, or plant/+/power" />
-      <List
-        label="Topics"
-        page={page}
-        keyOf={({ topic, log }) => `${log} ${topic}`}
-        columns={COLUMNS}
-        empty={
-          query.has('text') ? 'No matching topics.' : 'There are no stored messages. QoS 0 messages are delivered without being stored.'
-        }
-        path={PATH}
-        params={query}
-      />
-    </>
-  )
-}
 
 const TRAFFIC_COLUMNS: readonly Column<TopicMetrics>[] = [
   { title: 'Topic', kind: 'name', render: ({ topic }) => <TopicLink topic={topic} /> },

@@ -17,6 +17,7 @@ export const QUERY_SERVICES = Object.freeze([
   'sharedGroups',
   'slowDeliveries',
   'topicTraffic',
+  'topicTree',
   'events',
   'trace',
   'alarms',

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin view of topics with stored messages. In-memory logs do not index their topics.
 import type { LogDescription, Position } from '../engine-client.ts'
+import type { LevelRange, TopicChild } from './topic-level.ts'
 
 export interface StoredTopic {
   readonly topic: string
@@ -28,6 +29,8 @@ export interface TopicPage {
 export interface TopicDirectory {
   /** Rejects with invalid if `after` is not a valid cursor. */
   topicPage(after: string | undefined, limit: number, filter: string): Promise<TopicPage>
+  /** One level of the topic tree, with each topic's last stored message. Internal topics are left out. */
+  topicLevel(range: LevelRange): Promise<readonly TopicChild[]>
   /** Scans the topic's index in each log that holds it. A moved topic may be in several. */
   measureTopic(topic: string): Promise<readonly (StoredTopic & { readonly size: TopicSize })[]>
   /** Removes all stored messages of the topic. False when there are none. */

@@ -8,6 +8,8 @@ import { decodeTopic, encodeState, encodeTopic, type LogKeys, type StoredState, 
 
 /** Keys in one call to the store, which bounds the time that decoding blocks the event loop. */
 const KEYS_STEP = 1024
+/** The character that sorts directly after '/'. */
+export const AFTER_SEPARATOR = '0'
 
 export class TopicRows {
   readonly #kv: Kv

@@ -5,10 +5,12 @@
 // synchronous step, then `onWritten`. Readers never fill the cache, and a topic is evicted only when its row is current. A reader that
 // misses the cache can therefore trust the store.
 import type { KvOperation } from '#base/port/kv'
+import type { LevelRange, TopicChild } from '#contract/client/directory/topic-level'
 import type { Position } from '#contract/client/engine-client'
 import type { StoredState } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 import type { TopicRows } from '../store/topic-rows.ts'
+import { scanLevel } from './level-scan.ts'
 import type { Topic, TopicRow } from './topic.ts'
 import type { TopicBudget } from './topic-budget.ts'
 import { CachedTopic, TopicCache } from './topic-cache.ts'
@@ -101,6 +103,11 @@ export class TopicDictionary {
     }
     if (missing.size > 0) for (const row of await this.#rows.byNames(missing)) found.set(row.name, row)
     return found
+  }
+
+  /** One level of the tree of the topics that `isListed` accepts. */
+  level(range: LevelRange, isListed: (topic: TopicRow) => boolean): Promise<readonly TopicChild[]> {
+    return scanLevel(this.#rows, range, (row) => isListed(this.#cache.byName(row.name) ?? row))
   }
 
   /** Names by id. Removed topics are left out. */

@@ -7,7 +7,7 @@ import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import type { Position } from '#contract/client/engine-client'
 import { FilterSet } from '../read/filter-set.ts'
-import { nameAfter, type TopicRows } from '../store/topic-rows.ts'
+import { AFTER_SEPARATOR, nameAfter, type TopicRows } from '../store/topic-rows.ts'
 import type { TopicRow } from './topic.ts'
 import type { TopicCache } from './topic-cache.ts'
 import type { TopicTrie } from './topic-trie.ts'
@@ -22,8 +22,6 @@ const PAGE_ROWS = { min: 4, max: 512 } as const
 const BROAD_LENGTH_MAX = 16_384
 /** The matching topics that are compared to find the last position of a filter. */
 const COMPARED_MAX = 4096
-/** The character that sorts directly after '/'. */
-const AFTER_SEPARATOR = '0'
 
 /** The state of one search. */
 class Matches {

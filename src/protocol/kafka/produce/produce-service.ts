@@ -12,6 +12,7 @@ import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import { packedBatch } from '#contract/record/packed-batch'
 import type { PackedFields } from '#contract/record/packed-record'
+import type { TopicTraffic } from '#messaging'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { BATCH_AT, NONE } from '../record/kafka-batch.ts'
@@ -48,6 +49,7 @@ export interface ProduceDeps {
   readonly ports: Pick<Ports, 'clock' | 'compression' | 'memory' | 'metrics'>
   readonly store: Pick<EngineClient, 'append' | 'extent'>
   readonly topics: Pick<KafkaTopics, 'byName' | 'upToDate' | 'logOf' | 'createLog'>
+  readonly traffic: Pick<TopicTraffic, 'note'>
   readonly liveness: Pick<ClusterLiveness, 'hasMetadata'> | undefined
   readonly alarms: AlarmGate
   readonly transactions: ProduceTransactions
@@ -231,13 +233,14 @@ export class ProduceService {
   /** Calls `done` when the entry has its result, unless it returns a refusal. */
   #append(entry: Entry, fields: Checked, caller: Caller, done: () => void): BatchRefusal | undefined {
     if (fields instanceof BatchRefusal) return fields
-    const { store, topics } = this.#deps
+    const { store, topics, traffic } = this.#deps
     const { index, batch } = entry
     const topic = this.#topicOf(entry)
     const log = topic && topics.logOf(topic, index)
     if (topic === undefined || log === undefined) return NO_LOG
     const packed = packedBatch(topic.name, fields, batch, { from: BATCH_AT.attributes, crc: batch.readUInt32BE(BATCH_AT.crc) })
     entry.batch = packed.bytes.subarray(packed.recordsEnd - batch.length, packed.recordsEnd)
+    traffic.note(packed)
     store.append(log, packed, (outcome) => {
       if (outcome.kind === 'appended') this.#stored(entry, topic, log, fields, outcome.basePosition)
       else this.#refuse(entry, refusalOf(outcome), caller)

@@ -50,6 +50,7 @@ function rig(filter?: string) {
     ports: { clock, compression: new NodeCompression(), memory: ENOUGH_MEMORY, metrics: new SimMetrics() },
     store: { append, extent: logs.extent },
     topics: { ...logs, upToDate: wait, createLog: (_topic, index) => wait().then(() => makeLog(index)) },
+    traffic: { note: () => undefined },
     liveness,
     alarms: new AlarmGate([alarm]),
     transactions: { isEnabled: () => false, addPartitions: () => assert.fail('no transaction is admitted') },
