@@ -229,8 +229,8 @@ export class ClusterChange {
     const before = await this.#pollLeaders()
     const wanted = before.groups.filter(({ group }) => only === undefined || group === only)
     if (wanted.length === 0) throw refused(`there is no group ${only}; robustmq ctl cluster status lists the groups`)
-    const foreign = wanted.filter((group) => !group.voters.includes(node) && (only !== undefined || !isManaged(group, before)))
-    if (foreign.length > 0) throw refused(`node ${node} does not vote in ${describeGroups(foreign)}, and can lead only where it votes`)
+    if (!wanted.some(({ voters }) => voters.includes(node)))
+      throw refused(`node ${node} does not vote in ${describeGroups(wanted)}, and can lead only where it votes`)
     const after = await this.#converge(
       ({ groups }) =>
         groups.filter(({ group, leader, voters }) => leader !== node && voters.includes(node) && (only === undefined || group === only)),
