@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClientDirectory, ConnectedClient } from '#contract/client/directory/client-directory'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, roundRate, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 
 const TRAFFIC = z.object({ sent: z.number().int(), received: z.number().int(), sentRate: z.number(), receivedRate: z.number() })
 
@@ -101,8 +101,6 @@ const shownOf = (client: ConnectedClient): z.input<typeof CLIENT> => ({
 const trafficOf = ({ sent, received, rates }: ConnectedClient, unit: 'messages' | 'bytes'): z.input<typeof TRAFFIC> => ({
   sent: sent[unit],
   received: received[unit],
-  sentRate: toTenth(rates.sent[unit]),
-  receivedRate: toTenth(rates.received[unit]),
+  sentRate: roundRate(rates.sent[unit]),
+  receivedRate: roundRate(rates.received[unit]),
 })
-
-const toTenth = (rate: number): number => Math.round(rate * 10) / 10

@@ -75,7 +75,7 @@ const NEW_MESSAGE = z
       .int()
       .optional()
       .describe('Refuses a payload of another size, such as a truncated one. Not checked for "json".'),
-    qos: z.union([z.literal(0), z.literal(1), z.literal(2)]).default(0),
+    qos: z.union([z.literal(0), z.literal(1), z.literal(2)], 'expected the number 0, 1 or 2').default(0),
     retain: z.boolean().default(false).describe('With an empty payload, the retained message of the topic is removed.'),
     expiry: z.number().int().min(1).max(EXPIRY_SECONDS_MAX).optional().describe('Message Expiry Interval, in seconds.'),
     expiresAt: TIME_PARAM.optional().describe('Applies when `expiry` is left out.'),

@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
-import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, route } from '#contract/http/route'
+import { type ApiRoute, roundRate, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, route } from '#contract/http/route'
 
 /** A topic's traffic during a measurement. */
 export interface TopicFlow {
@@ -73,8 +73,6 @@ export const topicMetricsRoute = (traffic: Traffic): ApiRoute =>
 
 const shownOf = ({ topic, messages, bytes, messageRate, byteRate }: TopicFlow): z.input<typeof TOPIC_METRICS> => ({
   topic,
-  messages: { received: messages, receivedRate: toTenth(messageRate) },
-  bytes: { received: bytes, receivedRate: toTenth(byteRate) },
+  messages: { received: messages, receivedRate: roundRate(messageRate) },
+  bytes: { received: bytes, receivedRate: roundRate(byteRate) },
 })
-
-const toTenth = (rate: number): number => Math.round(rate * 10) / 10

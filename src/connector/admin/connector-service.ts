@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin operations on connectors, routed to the node that runs each one.
 
+import { roundRate } from '#contract/http/route'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -189,7 +190,7 @@ function rejectIfFileDefined(name: string, connector: KnownConnector | undefined
 function runningState(stats: ConnectorStats, clock: Clock): Pick<ConnectorState, 'state' | 'lastError' | 'lag' | 'rate' | keyof Totals> {
   const { trouble, lastError, buffered, unread, oldestMs, rate, totals } = stats
   const seconds = oldestMs === undefined ? 0 : Math.max(0, clock.realtime() - oldestMs) / 1000
-  return { state: trouble ?? 'running', ...(lastError && { lastError }), lag: { records: buffered + unread, seconds }, rate, ...totals }
+  return { state: trouble ?? 'running', ...(lastError && { lastError }), lag: { records: buffered + unread, seconds }, rate: roundRate(rate), ...totals }
 }
 
 /** Expands dotted keys: 'headers.accept' = … becomes headers = { accept = … }. */

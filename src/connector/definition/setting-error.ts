@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-key validation errors of a connector's table, worded like other configuration errors.
+import { issueMessage } from '#contract/http/issue-message'
 import type { z } from 'zod'
 import { nearest, SUGGESTIONS_MAX } from '#base/config/text/nearest'
 
@@ -25,8 +26,7 @@ export const settingErrorsIn = (
         return { key: name, problem: `: there is no such key${meant === undefined ? '' : `, did you mean ${meant}?`}` }
       })
     if (path.length === 1 && table[key] === undefined) return [{ key, problem: ' is missing' }]
-    const message = issue.code === 'invalid_key' ? (issue.issues[0]?.message ?? issue.message) : issue.message
-    return [{ key, problem: `: ${message.replace(/^Invalid \w+: /, '')}` }]
+    return [{ key, problem: `: ${issueMessage(issue).replace(/^Invalid \w+: /, '')}` }]
   })
 
 export const formatSettingError = ({ key, problem }: SettingError): string => `${key}${problem}`

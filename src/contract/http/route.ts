@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Declarative routes of the admin API. A route's schemas drive both request validation and the OpenAPI document. The server adds
 // authentication, authorization, limits, error mapping and audit logging.
+import { issueMessage } from './issue-message.ts'
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -110,7 +111,10 @@ export async function withField<T>(field: string, part: () => Promise<T>): Promi
 }
 
 /** Maximum errors reported for each of path, query and body. */
-const PROBLEMS_MAX = 100
+export const PROBLEMS_MAX = 100
+
+export const fieldProblems = (part: string, { issues }: z.ZodError): readonly FieldProblem[] =>
+  issues.slice(0, PROBLEMS_MAX).map((issue) => ({ field: [part, ...issue.path].join('.'), message: issueMessage(issue) }))
 
 const NOTHING = z.object({})
 type Nothing = typeof NOTHING
@@ -179,7 +183,7 @@ function check<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType
     if (schema === undefined) return undefined as z.output<T>
     const { success, data, error } = schema.safeParse(value)
     if (success) return data
-    for (const { path, message } of error.issues.slice(0, PROBLEMS_MAX)) problems.push({ field: [part, ...path].join('.'), message })
+    problems.push(...fieldProblems(part, error))
     return undefined as z.output<T>
   }
   for (const [part, texts] of [
@@ -230,6 +234,9 @@ export const FLAG_PARAM = z.enum(['true', 'false']).transform((text) => text ===
 
 /** Any JSON. It needs no validation: a body has been parsed as JSON, and a reply may hold exact numbers. */
 export const JSON_VALUE = z.unknown().meta({ type: ['string', 'number', 'boolean', 'object', 'array', 'null'] })
+
+/** Responses give rates to one decimal place. */
+export const roundRate = (rate: number): number => Math.round(rate * 10) / 10
 
 export const PAGE_LIMIT_MAX = 1000
 
