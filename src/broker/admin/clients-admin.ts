@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about connected clients.
+import type { LoopShare } from '#base/async/loop-share'
+import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClientDirectory, ConnectedClient } from '#contract/client/directory/client-directory'
-import { type ApiRoute, roundRate, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, NODE_QUERY, PAGE_LIMIT_MAX, RequestProblem, roundRate, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 
 const TRAFFIC = z.object({ sent: z.number().int(), received: z.number().int(), sentRate: z.number(), receivedRate: z.number() })
 
@@ -36,7 +38,7 @@ const PROTOCOL: ReadonlyMap<number, 'MQTT 3.1' | 'MQTT 3.1.1' | 'MQTT 5.0'> = ne
   [5, 'MQTT 5.0'],
 ])
 
-export function clientRoutes(clients: ClientDirectory): readonly ApiRoute[] {
+export function clientRoutes(clients: ClientDirectory, share: LoopShare): readonly ApiRoute[] {
   const params = z.object({ clientId: z.string() })
   const common = { tag: 'Clients', params, failures: [ERROR_CODES.notFound] } as const
   return [
@@ -75,8 +77,52 @@ export function clientRoutes(clients: ClientDirectory): readonly ApiRoute[] {
         if (!(await clients.disconnect(clientId))) throw notConnected(clientId)
       },
     ),
+    bulkDisconnectRoute(clients, share),
   ]
 }
+
+/** An unset shell variable must not select every client. */
+const CRITERION = z.string().min(1, 'expected a non-empty string').optional()
+
+const bulkDisconnectRoute = (clients: ClientDirectory, share: LoopShare): ApiRoute =>
+  route(
+    {
+      method: 'delete',
+      path: '/clients',
+      tag: 'Clients',
+      summary: 'Disconnect the clients that match all given filters; their sessions stay',
+      role: 'operator',
+      query: z.object({
+        clientId: CRITERION.describe('Part of the client id.'),
+        username: CRITERION,
+        address: CRITERION.describe('Host that it connects from.'),
+        listener: CRITERION,
+        ...NODE_QUERY,
+        all: FLAG_PARAM.optional().describe('Required when there is no filter.'),
+        ...BULK_QUERY,
+      }),
+      reply: BULK_REPORT,
+    },
+    async (request) => {
+      const { clientId, username: userName, address, listener, node, all } = request.query
+      if (all !== true && (clientId ?? userName ?? address ?? listener ?? node) === undefined)
+        throw new RequestProblem([{ field: 'query.all', message: 'required to disconnect every client; otherwise give a filter' }])
+      // The selection is complete before the first disconnect, so a client that reconnects under a new id is not selected again.
+      const ids: string[] = []
+      const missing = new Set<number>()
+      let after: string | undefined
+      do {
+        const page = await clients.page(after, PAGE_LIMIT_MAX, { clientId, userName, address, listener })
+        for (const client of page.clients) if (node === undefined || client.node === node) ids.push(client.clientId)
+        for (const silent of page.missing ?? []) if (node === undefined || silent === node) missing.add(silent)
+        after = page.next
+        await share.enter()
+      } while (after !== undefined)
+      const operation = new BulkOperation(request)
+      await operation.apply(ids, String, (id) => clients.disconnect(id))
+      return operation.report([...missing])
+    },
+  )
 
 const notConnected = (clientId: string): PlatformError =>
   new PlatformError(ERROR_CODES.notFound, `no client '${clientId}' is connected; /sessions lists offline sessions`)

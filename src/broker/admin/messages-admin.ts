@@ -1,20 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for publishing messages, and for browsing and searching stored ones.
+import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
+import { isPlatformError, PlatformError } from '#base/error'
+import { outlineJson } from '#base/text/json-outline'
+import { DEPTH_MAX, readJson } from '#contract/http/json-body'
 import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
-import type { MessageClient, MessageExcerpt, MessageProperties, ReadStart } from '#contract/client/message-client'
+import type { MessageClient, MessageExcerpt, MessageProperties, NewMessage, ReadStart } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
 import { decodePayload, isBase64, PAYLOAD_INPUT } from '#contract/http/payload-input'
-import { type ApiRoute, COUNT_PARAM, RequestProblem, route, TIME, TIME_PARAM, withField } from '#contract/http/route'
+import { type ApiRoute, type FieldProblem, fieldProblems, PROBLEMS_MAX, COUNT_PARAM, RequestProblem, route, TIME, TIME_PARAM, withField } from '#contract/http/route'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
 
 /** Allows for base64 encoding of the largest payloads. */
 const PUBLISH_BYTES_MAX = 24 * 1024 * 1024
+const BULK_MESSAGES_MAX = 10_000
 /** Messages per response. A page of large messages has fewer. */
 const PAGE_MAX = 1000
 const EXPIRY_SECONDS_MAX = 4_294_967_295
@@ -61,6 +66,7 @@ const MESSAGE = z
 
 export const messageRoutes = (messages: MessageClient, searches: SearchClient, clock: Clock): readonly ApiRoute[] => [
   publishRoute(messages, clock),
+  bulkPublishRoute(messages, clock),
   readRoute(messages, searches, clock),
 ]
 
@@ -101,13 +107,81 @@ function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
       failures: [ERROR_CODES.quotaExceeded],
     },
     async ({ body }) => {
+      const message = await decodeMessage(body, clock, share)
+      await withField('body.topic', () => messages.publish(message))
+    },
+  )
+}
+
+function bulkPublishRoute(messages: MessageClient, clock: Clock): ApiRoute {
+  const share = new LoopShare(clock)
+  return route(
+    {
+      method: 'post',
+      path: '/publish/bulk',
+      tag: 'Messages',
+      summary: 'Publish an array of messages; none is published if one is invalid',
+      role: 'operator',
+      query: z.object(BULK_QUERY),
+      body: z.unknown().meta({
+        type: 'array',
+        items: { type: 'object' },
+        description: `Up to ${BULK_MESSAGES_MAX} messages, each as for POST /publish.`,
+        examples: [[{ topic: 'plant/line1', payload: 'hello', qos: 1 }]],
+      }),
+      hasRawBody: true,
+      bodyBytesMax: PUBLISH_BYTES_MAX,
+      reply: BULK_REPORT,
+      failures: [ERROR_CODES.quotaExceeded],
+    },
+    async (request) => {
+      const list = await parseMessages(request.body as Buffer, messages, clock, share)
+      const operation = new BulkOperation(request)
+      await operation.apply(list, ({ topic }) => topic, (message) => messages.publish(message))
+      return operation.report()
+    },
+  )
+}
+
+/** Parses each element like the body of a single publish, so that payloads stay exact and the event loop gets its turns. */
+async function parseMessages(json: Buffer, messages: MessageClient, clock: Clock, share: LoopShare): Promise<readonly NewMessage[]> {
+  const outline = await outlineJson(json, { depthMax: DEPTH_MAX, membersMax: BULK_MESSAGES_MAX }, share)
+  if (outline.kind !== 'valid') throw bodyProblem(outline.reason)
+  if (!outline.isArray || outline.memberCount === 0) throw bodyProblem('expected an array of at least one message')
+  if (outline.memberCount > BULK_MESSAGES_MAX)
+    throw new PlatformError(ERROR_CODES.tooLarge, `a request is limited to ${BULK_MESSAGES_MAX} messages, and this one has ${outline.memberCount}`)
+  const list: NewMessage[] = []
+  const problems: FieldProblem[] = []
+  for (const [index, { start, end }] of outline.members.entries()) {
+    await share.enter()
+    try {
+      const parsed = NEW_MESSAGE.safeParse(await readJson(json.subarray(start, end), share, 'payload'))
+      if (!parsed.success) throw new RequestProblem(fieldProblems('body', parsed.error))
+      const message = await decodeMessage(parsed.data, clock, share)
+      const problem = messages.validate(message)
+      if (problem !== undefined) throw bodyProblem(problem)
+      list.push(message)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      const { fields } = error instanceof RequestProblem ? error : bodyProblem(error.message)
+      problems.push(...fields.map(({ field, message }) => ({ field: field.replace('body', `body.${index}`), message })))
+      if (problems.length >= PROBLEMS_MAX) break
+    }
+  }
+  if (problems.length > 0) throw new RequestProblem(problems)
+  return list
+}
+
+const bodyProblem = (message: string): RequestProblem => new RequestProblem([{ field: 'body', message }])
+
+async function decodeMessage(body: z.output<typeof NEW_MESSAGE>, clock: Clock, share: LoopShare): Promise<NewMessage> {
       const { topic, payloadEncoding, payloadBytes, qos, retain, expiry, expiresAt, properties } = body
       const payload = await decodePayload(body, share)
       if (payloadBytes !== undefined && payloadBytes !== payload.length && payloadEncoding !== 'json')
         throw new RequestProblem([
           { field: 'body.payloadBytes', message: `the payload has ${payload.length} bytes: it was truncated or changed` },
         ])
-      const message = {
+      return {
         topic,
         payload,
         qos,
@@ -115,9 +189,6 @@ function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
         expirySeconds: expiry ?? (expiresAt === undefined ? undefined : secondsUntil(expiresAt, clock)),
         properties: { ...properties, correlationData: bytesOf(properties.correlationData) },
       }
-      await withField('body.topic', () => messages.publish(message))
-    },
-  )
 }
 
 function secondsUntil(expiresMs: number, clock: Clock): number {

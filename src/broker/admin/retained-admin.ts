@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about retained messages.
+import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
@@ -7,18 +8,20 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
-import { type MessageClient, PAGE_BYTES_MAX } from '#contract/client/message-client'
+import { type MessageClient, type NewMessage, PAGE_BYTES_MAX } from '#contract/client/message-client'
 import type { MetaClient, RetainedValue } from '#contract/client/meta-client'
-import { type ApiRoute, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, PAGE_LIMIT_MAX, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 
 const RETAINED = z
   .object({ topic: z.string(), storedAt: TIME, expiresAt: TIME.optional(), qos: z.number().int(), ...PAYLOAD })
   .meta({ id: 'RetainedMessage' })
 
+const FILTER = z.string().refine(isValidFilter, 'expected a topic filter')
+
 const LIST_QUERY = z.object({
   ...PAGE_QUERY,
-  topic: z.string().refine(isValidFilter, 'expected a topic filter').default('#').describe('Topic or filter.'),
+  topic: FILTER.default('#').describe('Topic or filter.'),
   payload: PAYLOAD_FORM,
 })
 
@@ -71,11 +74,40 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
       },
       async ({ params: { topic } }) => {
         await find(topic)
-        await messages.publish({ topic, payload: Buffer.alloc(0), qos: 1, retain: true, properties: {} })
+        await messages.publish(removalOf(topic))
       },
     ),
+    bulkDeleteRoute(meta, messages, clock, share),
   ]
 }
+
+const removalOf = (topic: string): NewMessage => ({ topic, payload: Buffer.alloc(0), qos: 1, retain: true, properties: {} })
+
+const bulkDeleteRoute = (meta: RetainedMeta, messages: MessageClient, clock: Clock, share: LoopShare): ApiRoute =>
+  route(
+    {
+      method: 'delete',
+      path: '/retained',
+      tag: 'Retained messages',
+      summary: 'Remove the retained messages that match a filter',
+      role: 'operator',
+      query: z.object({ topic: FILTER.refine((filter) => !filter.startsWith('$'), 'topics that begin with $ are reserved').describe('Topic filter; # removes all.'), ...BULK_QUERY }),
+      reply: BULK_REPORT,
+      failures: [ERROR_CODES.quotaExceeded],
+    },
+    async (request) => {
+      const operation = new BulkOperation(request)
+      let after: string | undefined
+      do {
+        await share.enter()
+        const values = await meta.retained(request.query.topic, after, PAGE_LIMIT_MAX, clock.realtime())
+        const topics = values.map(({ topic }) => topic)
+        await operation.apply(topics, String, (topic) => messages.publish(removalOf(topic)))
+        after = topics.at(-1)
+      } while (after !== undefined)
+      return operation.report()
+    },
+  )
 
 async function readPage(meta: RetainedMeta, clock: Clock, share: LoopShare, { topic, after, limit, payload }: z.output<typeof LIST_QUERY>) {
   const data: z.input<typeof RETAINED>[] = []

@@ -88,7 +88,7 @@ export function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, de
     past: events.history,
   })
   return [
-    ...clientRoutes(allClients),
+    ...clientRoutes(allClients, new LoopShare(clock)),
     ...sessionRoutes(sessions),
     diagnosisRoute(check),
     subscriptionRoute(new SubscriptionList(TENANT, nodes, meta, clients)),

@@ -28,6 +28,8 @@ const NEWEST_SPAN = 256
 /** What a decoded user property takes on the heap besides its text. */
 const USER_PROPERTY_BYTES = 100
 
+const AUTHOR = Object.freeze({ clientId: undefined, address: 'admin API' })
+
 interface PageRequest {
   readonly filter: string
   readonly limit: number
@@ -71,8 +73,8 @@ export class OperatorMessages implements MessageClient {
   }
 
   async publish({ topic, qos, retain, payload, expirySeconds, properties }: NewMessage): Promise<void> {
-    if (topic.startsWith('$') || !isValidTopic(topic, this.#levelsMax()))
-      throw new PlatformError(ERROR_CODES.invalid, `'${topic}' is no topic that can be published to`)
+    const problem = this.#validateTopic(topic)
+    if (problem !== undefined) throw new PlatformError(ERROR_CODES.invalid, problem)
     const message = {
       topic,
       qos,
@@ -82,7 +84,7 @@ export class OperatorMessages implements MessageClient {
       sequence: -1,
       headers: encodeMessageProperties(properties),
       payload,
-      author: { clientId: undefined, address: 'admin API' },
+      author: AUTHOR,
     }
     const outcome = await new Promise<AppendOutcome>((resolve) => {
       this.#publisher.publishMessage(this.#router.shard(topic), message, { published: (_tag, how) => resolve(how) }, 0)
@@ -91,6 +93,18 @@ export class OperatorMessages implements MessageClient {
     if (outcome.kind === 'rejected')
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the message was not stored: ${outcome.reason}; try again`)
     if (outcome.kind === 'unknown') throw new PlatformError(ERROR_CODES.outcomeUnknown, 'the message may or may not be stored')
+  }
+
+  validate({ topic, retain, payload }: NewMessage): string | undefined {
+    const problem = this.#validateTopic(topic)
+    if (problem !== undefined) return problem
+    const { guard } = this.#router.shard(topic)
+    if (guard === undefined || guard.onInvalid === 'count' || guard.onInvalid === 'dead-letter') return undefined
+    return guard.validate(topic, retain, payload, 0, payload.length, AUTHOR)
+  }
+
+  #validateTopic(topic: string): string | undefined {
+    return topic.startsWith('$') || !isValidTopic(topic, this.#levelsMax()) ? `'${topic}' is no topic that can be published to` : undefined
   }
 
   async read(filter: string, start: ReadStart, limit: number, payloadBytesMax: number): Promise<MessagePage> {

@@ -27,8 +27,8 @@ export type ApiResult =
 const ANONYMOUS_CHOICE =
   'repeat the command with --allow-anonymous to keep accepting them, or with --refuse-anonymous to refuse and disconnect them'
 
-/** A node responds to an upload only after importing all of it. */
-const UPLOAD_TIMEOUT_MS = 30 * 60_000
+/** A node responds to an upload or a bulk operation only after processing all of it. */
+const LONG_TIMEOUT_MS = 30 * 60_000
 
 export interface Call {
   readonly method: string
@@ -62,7 +62,7 @@ export async function callAdmin(shell: Pick<Shell, 'send'>, target: Target, comm
       ...(target.token !== undefined && { authorization: `Bearer ${target.token}` }),
     },
     body: typeof call.body === 'object' ? JSON.stringify(call.body) : call.body,
-    ...(typeof call.body === 'string' && { idleTimeoutMs: UPLOAD_TIMEOUT_MS }),
+    ...((typeof call.body === 'string' || command.shows === 'bulk') && { idleTimeoutMs: LONG_TIMEOUT_MS }),
     ...(readEvents && {
       onEvents: (text) => {
         isStreaming = true
@@ -107,6 +107,8 @@ function explain(target: Target, command: Command, status: number, { code = '', 
 
 /** Maps a request field, or a field nested in it, to its option: 'body.qos' becomes --qos. */
 function nameOf(command: Command, field: string): string {
+  const [, index, member] = /^body\.(\d+)(?:\.(.*))?$/s.exec(field) ?? []
+  if (index !== undefined) return printable(`entry ${Number(index) + 1}${member === undefined ? '' : `, ${member}`}`)
   const holds = ({ key }: { readonly key: string }): boolean => field === (key === UPLOAD ? 'body' : key) || field.startsWith(`${key}.`)
   const operand = command.operands.find(holds)
   const option = optionsOf(command).find(holds)

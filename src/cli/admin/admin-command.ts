@@ -101,10 +101,10 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   const sender = command.shows === 'backup' ? saving : shell
   const result = await callAdmin(sender, target, command, { ...callOf(command, values), ...(isStream && { onEvent }) })
   if (result.kind === 'failed') return fail(shell, result)
-  warnMissingNodes(shell, result.reply)
+  const isIncomplete = warnMissingNodes(shell, result.reply)
   if (isStream) shell.err('the node has ended the stream\n')
   else showReply(shell, command, values, result.reply, common.isJson)
-  return 0
+  return isIncomplete && command.shows === 'bulk' ? 1 : 0
 }
 
 function showReply(shell: Shell, command: Command, values: Values, reply: unknown, isJson: boolean): void {
@@ -119,7 +119,20 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
     output.end()
   } else if (isJson || shows === 'json') shell.out(`${printableJson(reply ?? { done: true })}\n`)
   else if (shows === 'one' || shows === 'backup') shell.out(recordText(reply, shell.clock.realtime()))
+  else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
+}
+
+interface BulkReport {
+  readonly dryRun: boolean
+  readonly count: number
+  readonly sample: readonly string[]
+}
+
+function bulkText({ done }: Command, { dryRun, count, sample }: BulkReport): string {
+  if (!dryRun) return `${count} ${done}\n`
+  const more = count > sample.length ? [`... and ${count - sample.length} more`] : []
+  return [...sample.map((name) => printable(name)), ...more, `dry run: ${count} would be ${done}\n`].join('\n')
 }
 
 interface Page {
@@ -193,10 +206,11 @@ function warnSkipped(shell: Shell, count: number): void {
   if (count > 0) shell.err(`skipped ${count} that the expressions cannot evaluate: not JSON, or a field is missing\n`)
 }
 
-/** Warns that the result is incomplete if a node did not respond. */
-function warnMissingNodes(shell: Shell, reply: unknown): void {
+/** Warns that the result is incomplete if a node did not respond, and returns true in that case. */
+function warnMissingNodes(shell: Shell, reply: unknown): boolean {
   const { missingNodes = [] } = (reply as { readonly meta?: Page['meta'] } | undefined)?.meta ?? {}
   for (const node of missingNodes) shell.err(`node ${node} does not answer: the result is incomplete\n`)
+  return missingNodes.length > 0
 }
 
 /** Builds the API request from the parsed values. */

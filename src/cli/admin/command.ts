@@ -44,10 +44,11 @@ export interface Command {
    * - 'one': every field
    * - 'json': the response itself
    * - 'report': a table of `columns`, after the response's `warnings`
+   * - 'bulk': the count after the `done` participle; a dry run also lists its sample
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
    */
-  readonly shows: 'pages' | 'series' | 'list' | 'lines' | 'events' | 'one' | 'json' | 'report' | 'nothing' | 'backup'
+  readonly shows: 'pages' | 'series' | 'list' | 'lines' | 'events' | 'one' | 'json' | 'report' | 'bulk' | 'nothing' | 'backup'
   readonly columns: readonly Column[]
   /** The success message. A placeholder such as {clientId} is replaced with that operand. */
   readonly done: string

@@ -65,6 +65,8 @@ export interface MessagePage {
 export interface MessageClient {
   /** For QoS 1 and 2, resolves once the message is stored. Rejects with invalid for a malformed topic, or with quotaExceeded. */
   publish(message: NewMessage): Promise<void>
+  /** Why `publish` would reject the message as invalid; undefined if it would not. */
+  validate(message: NewMessage): string | undefined
   /** Reads stored messages that match `filter`. Rejects with invalid for a malformed cursor. */
   read(filter: string, start: ReadStart, limit: number, payloadBytesMax: number): Promise<MessagePage>
 }

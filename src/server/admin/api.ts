@@ -11,7 +11,7 @@ import { type ApiRoute, type Caller, type FileReply, hasRole } from '#contract/h
 import { apiDocument } from './api-document.ts'
 import { eventStream } from './event-stream.ts'
 import { fileResponse } from './file-response.ts'
-import { BODY_BYTES_MAX, readJson, writeJson } from './json-body.ts'
+import { BODY_BYTES_MAX, readJson, writeJson } from '#contract/http/json-body'
 import { type Problem, problemOf, problemResponse, thrownProblem } from './problem.ts'
 import { RequestBodies } from './request-bodies.ts'
 

@@ -15,7 +15,7 @@ import {
   refusal,
 } from '#contract/http/registry-route'
 import { type Caller, hasRole, type Role } from '#contract/http/route'
-import { BODY_BYTES_MAX, readJson } from './json-body.ts'
+import { BODY_BYTES_MAX, readJson } from '#contract/http/json-body'
 import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/registry'

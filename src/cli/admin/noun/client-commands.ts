@@ -2,7 +2,7 @@
 // Commands for clients, sessions, subscriptions and messages.
 import { AGGREGATES } from '#contract/client/search-client'
 import type { Option } from '../../options.ts'
-import { type Command, columns, command, operand, option } from '../command.ts'
+import { type Command, columns, command, operand, option, UPLOAD } from '../command.ts'
 
 const CLIENT = operand('CLIENT-ID', 'path.clientId', 'Id of the client')
 export const NODE = option('node NODE', 'query.node', 'Only this node', 'number')
@@ -27,15 +27,18 @@ const MESSAGE_COLUMNS = columns(
 const clientIdWith = (help: string): Option => option('client-id TEXT', 'query.clientId', help)
 const seconds = (help: string): Option => option('seconds NUMBER', 'query.seconds', `${help} (default 1, at most 60)`, 'number')
 
-export const CLIENT_COMMANDS: readonly Command[] = [
-  command('clients list', 'GET /clients', 'List connected clients', {
-    shows: 'pages',
-    options: [
+const CLIENT_FILTERS = [
       clientIdWith('Only clients whose id contains TEXT'),
       option('username NAME', 'query.username', 'Only clients of this user'),
       FROM_ADDRESS,
       option('listener NAME', 'query.listener', 'Only clients of this listener: tcp, tls, ws, wss'),
-    ],
+    ]
+const DRY_RUN = option('dry-run', 'query.dryRun', 'Show what would be affected without changing anything')
+
+export const CLIENT_COMMANDS: readonly Command[] = [
+  command('clients list', 'GET /clients', 'List connected clients', {
+    shows: 'pages',
+    options: CLIENT_FILTERS,
     columns: columns(
       'CLIENT clientId',
       'USER username',
@@ -56,6 +59,16 @@ export const CLIENT_COMMANDS: readonly Command[] = [
   command('clients disconnect', 'DELETE /clients/{clientId}', 'Disconnect a client; its session stays, and it may connect again', {
     operands: [CLIENT],
     done: 'client {clientId} is disconnected',
+  }),
+  command('clients disconnect-many', 'DELETE /clients', 'Disconnect the clients that match all given filters', {
+    shows: 'bulk',
+    options: [
+      ...CLIENT_FILTERS,
+      option('node NUMBER', 'query.node', 'Only clients of this node', 'number'),
+      option('all', 'query.all', 'Every client; required when there is no filter'),
+      DRY_RUN,
+    ],
+    done: 'disconnected',
   }),
   command('connections list', 'GET /connections', 'List the connections of all protocols', {
     shows: 'pages',
@@ -222,6 +235,12 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
     ],
     done: 'published to {topic}',
   }),
+  command('publish-many', 'POST /publish/bulk', 'Publish the messages of a JSON file', {
+    shows: 'bulk',
+    operands: [operand('FILE', UPLOAD, 'An array such as [{"topic": "a/b", "payload": "on", "qos": 1, "retain": true}]', 'file')],
+    options: [DRY_RUN],
+    done: 'published',
+  }),
   command('messages list', 'GET /messages', 'List stored messages', {
     shows: 'pages',
     isEndless: true,
@@ -267,6 +286,12 @@ export const MESSAGE_COMMANDS: readonly Command[] = [
   command('retained delete', 'DELETE /retained/{topic}', 'Remove the retained message of a topic', {
     operands: [RETAINED_TOPIC],
     done: 'the retained message of {topic} is removed',
+  }),
+  command('retained delete-many', 'DELETE /retained', 'Remove the retained messages that match a filter', {
+    shows: 'bulk',
+    operands: [operand('FILTER', 'query.topic', "Topic filter, such as 'plant/#'")],
+    options: [DRY_RUN],
+    done: 'removed',
   }),
   command('delayed list', 'GET /delayed', 'List delayed messages', {
     shows: 'pages',

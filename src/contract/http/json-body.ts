@@ -8,11 +8,11 @@ import { isJsonObject } from '#base/text/json'
 import { outlineJson, SLICE_BYTES } from '#base/text/json-outline'
 import { decodeUtf8 } from '#base/text/utf8'
 import { stringifyValue } from '#base/value/json'
-import { RequestProblem } from '#contract/http/route'
+import { RequestProblem } from './route.ts'
 
 // Schema validation is synchronous and recursive, and reports every error. These three limits bound that work.
 export const BODY_BYTES_MAX = 1024 * 1024
-const DEPTH_MAX = 100
+export const DEPTH_MAX = 100
 const VALUES_MAX = 10_000
 
 /**
