@@ -80,6 +80,7 @@ export function composeMessaging(
     properties,
     decompress: (codec, bytes) => slicer.run(decompress(ports.compression, codec, bytes)),
     storeWhole: (filters) => broker.shared.router.forceDurable('connectors', filters),
+    storeAuthors: (filters) => broker.shared.router.storeAuthors(filters),
     publish: (message, owner, tag) => broker.publish(message, owner, tag),
   })
   const connecting = [...connectorRoutes(new ConnectorService(connectors, ports.clock, nodes)), ...connectorTypeRoutes()]

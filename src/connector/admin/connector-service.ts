@@ -205,7 +205,7 @@ function nest(table: ConnectorTable): ConnectorTable {
 }
 
 function sampleOf(topic: string, payload: Buffer, timeMs: number): SinkRecord {
-  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: valueOrUndefined(payload), fields: {} }
+  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: valueOrUndefined(payload), fields: {}, author: { clientId: 'sample-client', userName: 'sample-user' } }
 }
 
 /** What the target would be sent, or what would be published here. */

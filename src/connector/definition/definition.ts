@@ -10,11 +10,11 @@ import { isValidFilter } from '#base/topic-filter'
 import { DURATION } from '../sink/setting.ts'
 import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
-import { TEMPLATE, type Template } from '../sink/template.ts'
+import { hasAuthorPlaceholder, TEMPLATE, type Template } from '../sink/template.ts'
 import type { SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
 import { compileExpressions, type Expressions } from './expressions.ts'
-import { resolveTable, type SecretStores } from './secrets.ts'
+import { resolveTable, type SecretStores, stringsIn } from './secrets.ts'
 import { formatSettingError, settingErrorsIn } from './setting-error.ts'
 import { templateDefects } from './template-defects.ts'
 
@@ -113,6 +113,7 @@ export async function readDefinition(name: string, table: ConnectorTable, places
     throw isPlatformError(cause) ? new PlatformError(cause.code, redact(cause.message)) : cause
   })
   const defects = [...compiled.defects, ...templateDefects(data, Object.keys(set))]
+  if (source !== undefined && needsAuthor(table)) defects.push('${clientid} and ${username} are only available in sinks')
   const common = { ...compiled, name, filters: [filter].flat(), settings, redact, defects }
   const definition =
     source === undefined ? sinkDefinition(common, sink as SinkType, data as z.output<typeof SINK_SCHEMA>) : { ...common, source }
@@ -163,3 +164,6 @@ function filterDefects(filters: readonly string[]): readonly string[] {
 /** The local topic filters of a validated table. A source has none. */
 export const filtersOf = ({ type, filter }: ConnectorTable): readonly string[] =>
   sourceTypeOf(String(type)) === undefined ? ([filter].flat() as readonly string[]) : []
+
+/** Reads the unparsed table, because every broker must know the answer, even one that lacks the connector's secrets. */
+export const needsAuthor = (table: ConnectorTable): boolean => stringsIn(table).some(hasAuthorPlaceholder)

@@ -127,7 +127,7 @@ function mapStrings(value: unknown, map: (text: string) => string): unknown {
   return isTable(value) ? mapMembers(value, (member) => mapStrings(member, map)) : value
 }
 
-function stringsIn(value: unknown): readonly string[] {
+export function stringsIn(value: unknown): readonly string[] {
   if (typeof value === 'string') return [value]
   return Array.isArray(value) || isTable(value) ? Object.values(value).flatMap(stringsIn) : []
 }

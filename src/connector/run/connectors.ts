@@ -19,7 +19,7 @@ import type { RetentionHoldSink } from '#contract/client/retention-holds'
 import type { Ingest, IngestRequest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import { type IdHistory, inheritedPrefix, loadIdHistory, loadIdPrefix, type ShardStore } from '#messaging'
-import { type ConnectorTable, type Definition, filtersOf } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, filtersOf, needsAuthor } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import type { SourceServices } from '../source/source.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
@@ -58,6 +58,8 @@ export interface ConnectorHost {
   }
   /** Messages of QoS 0 are stored, too, when their topics match one of these filters. */
   storeWhole(filters: readonly string[]): void
+  /** Messages that match one of these filters are stored with their publisher's client id and user name. */
+  storeAuthors(filters: readonly string[]): void
   readonly publish: PublishMessage
   readonly decompress: SourceServices['decompress']
 }
@@ -213,6 +215,7 @@ export class Connectors implements Component {
     for (const [name, { table, isPaused }] of entries) if (table !== undefined) known.set(name, { table, isPaused, isFileDefined: false })
     this.#known = known
     this.#host.storeWhole([...known.values()].flatMap(({ table }) => (table['store_qos0'] === false ? [] : filtersOf(table))))
+    this.#host.storeAuthors([...known.values()].flatMap(({ table }) => (needsAuthor(table) ? filtersOf(table) : [])))
     if (!this.#runsHere || !this.#isStarted || this.#isStopped) return
     for (const name of known.keys())
       if (!this.#supervisors.has(name)) this.#supervisors.set(name, new ConnectorSupervisor(name, this.#supervisorDeps()))

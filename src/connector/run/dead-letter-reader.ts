@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a connector's current dead letters: the newest entry per record id, unless the record has since been replayed. `dead-letters`
 // describes the format.
+import { authorOf, type RecordAuthor } from '#contract/record/record-author'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PageReader } from '#contract/client/page-reader'
@@ -21,6 +22,7 @@ export interface DeadLetter {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
+  readonly author?: RecordAuthor | undefined
 }
 
 type LetterStore = Pick<ShardStore, 'logs' | 'extent' | 'refreshExtents' | 'read'>
@@ -88,7 +90,7 @@ export class DeadLetterReader {
         if (topic !== this.#topic) continue
         const headers = Buffer.from(batch.bytes.subarray(record.headersStart, record.headersEnd))
         const payload = Buffer.from(batch.bytes.subarray(record.payloadStart, record.end))
-        const letter = { ...readHeaders(this.#decode(headers), batch.appendTimeMs), payload, headers }
+        const letter = { ...readHeaders(this.#decode(headers), batch.appendTimeMs), payload, headers, author: authorOf(batch, record) }
         if (!visit(letter, record.position)) return
       }
       next = page.next

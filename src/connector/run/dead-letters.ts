@@ -5,6 +5,7 @@
 //   dlq-id, dlq-carried                                               the sink accepted it later, which cancels the dead letters with this id
 //
 // The topic alone determines which dead letters remain. A crash between a replay and its marker causes one duplicate.
+import { AUTHOR_ATTRIBUTES, encodeAuthor, type RecordAuthor } from '#contract/record/record-author'
 import type { Counter } from '#base/port/metrics'
 import type { AppendOutcome, StorageType } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
@@ -59,7 +60,7 @@ export class DeadLetters {
   /** Resolves with true when the record is stored, with false when it has to be tried again. */
   async add(record: SinkRecord, reason: string): Promise<boolean> {
     const { properties, payload, id, topic, timeMs, qos, retain } = record
-    const isStored = await this.#append(payload, {
+    const isStored = await this.#append(payload, record.author, {
       ...properties,
       userProperties: [
         ...(properties.userProperties ?? []),
@@ -80,7 +81,7 @@ export class DeadLetters {
 
   /** Marks a dead letter as replayed. Resolves with false when the append must be retried. */
   carried(id: string): Promise<boolean> {
-    return this.#append(NOTHING, {
+    return this.#append(NOTHING, undefined, {
       userProperties: [
         [DLQ_PROPERTY.id, id],
         [DLQ_PROPERTY.carried, 'true'],
@@ -88,10 +89,12 @@ export class DeadLetters {
     })
   }
 
-  async #append(payload: Buffer, properties: MessageProperties): Promise<boolean> {
+  async #append(payload: Buffer, author: RecordAuthor | undefined, properties: MessageProperties): Promise<boolean> {
     const builder = new RecordBatchBuilder()
     const place = builder.topic(this.#topic)
-    builder.append(place, 1 | ATTRIBUTE.headers, PUBLISHER_NONE, 0, -1, this.#encode(properties), payload, 0, payload.length)
+    const key = author && encodeAuthor(author)
+    const attributes = 1 | ATTRIBUTE.headers | (key === undefined ? 0 : AUTHOR_ATTRIBUTES)
+    builder.append(place, attributes, PUBLISHER_NONE, 0, -1, this.#encode(properties), payload, 0, payload.length, 0, key)
     const batch = builder.build()
     const { kind } = await new Promise<AppendOutcome>((resolve) => {
       this.#store.append(this.#store.logOf(this.#storage, this.#topic), batch, resolve)

@@ -2,6 +2,7 @@
 // Reads the logs for a sink connector, with backpressure from its buffer. The reader polls instead of subscribing, so connectors add
 // no cost to publishing.
 
+import { authorOf } from '#contract/record/record-author'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
@@ -164,6 +165,7 @@ export class LogReader {
     const { position, qos, retain } = record
     const payload = Buffer.from(bytes.subarray(record.payloadStart, record.end))
     const headers = Buffer.from(bytes.subarray(record.headersStart, record.headersEnd))
-    return new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain })
+    const author = authorOf(batch, record)
+    return new StoredRecord(this.#frame, progress, position, topic, payload, headers, { timeMs, qos, retain, author })
   }
 }

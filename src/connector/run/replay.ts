@@ -65,7 +65,7 @@ export class Replay {
     this.#isBusy = false
   }
 
-  #recordOf({ id, topic, payload, headers, timeMs, qos, retain }: DeadLetter): StoredRecord {
+  #recordOf({ id, topic, payload, headers, timeMs, qos, retain, author }: DeadLetter): StoredRecord {
     const [, cluster = '', log, position] = /^(.*)-(\d+)-(\d+)$/.exec(id) ?? []
     const frame = { cluster, decode: (bytes: Buffer) => recordProperties(this.#deps.decode(bytes)) }
     const origin = {
@@ -74,7 +74,7 @@ export class Replay {
       start: () => undefined,
       finish: (record: StoredRecord) => void (record.isRefused || this.#markReplayed(id)),
     }
-    return new StoredRecord(frame, origin, Number(position), topic, payload, headers, { timeMs, qos, retain })
+    return new StoredRecord(frame, origin, Number(position), topic, payload, headers, { timeMs, qos, retain, author })
   }
 
   async #markReplayed(id: string): Promise<void> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A record buffered for a sink. The payload is a copy, so that a waiting record does not pin a log page in memory.
+import type { RecordAuthor } from '#contract/record/record-author'
 import { valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -38,6 +39,7 @@ export class StoredRecord implements SinkRecord {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
+  readonly author: RecordAuthor | undefined
   fields = NOTHING
   isJson: boolean | undefined
   /** Hash of the ordering key. */
@@ -61,7 +63,7 @@ export class StoredRecord implements SinkRecord {
     topic: string,
     payload: Buffer,
     headers: Buffer,
-    stored: { readonly timeMs: number; readonly qos: number; readonly retain: boolean },
+    stored: Pick<SinkRecord, 'timeMs' | 'qos' | 'retain' | 'author'>,
   ) {
     this.#frame = frame
     this.origin = origin
@@ -72,6 +74,7 @@ export class StoredRecord implements SinkRecord {
     this.timeMs = stored.timeMs
     this.qos = stored.qos
     this.retain = stored.retain
+    this.author = stored.author
   }
 
   get id(): string {
@@ -95,6 +98,7 @@ export class StoredRecord implements SinkRecord {
 
   /** Approximate memory use. */
   get sizeBytes(): number {
-    return OVERHEAD_BYTES + this.payload.length + this.#headers.length
+    const authorBytes = (this.author?.clientId?.length ?? 0) + (this.author?.userName?.length ?? 0)
+    return OVERHEAD_BYTES + authorBytes + this.payload.length + this.#headers.length
   }
 }

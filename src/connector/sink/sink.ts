@@ -8,6 +8,7 @@
 //   - A record is redelivered when its acknowledgement was lost, a node has died, or the outcome was 'retry', 'blocked' or 'refused'. It has the same id then.
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
 
+import type { RecordAuthor } from '#contract/record/record-author'
 import type { z } from 'zod'
 import type { Semaphore } from '#base/async/semaphore'
 import type { Backends } from '#base/port/backends'
@@ -30,6 +31,8 @@ export interface SinkRecord {
   readonly timeMs: number
   readonly qos: number
   readonly retain: boolean
+  /** Known only if a connector needed it when the message was published. */
+  readonly author?: RecordAuthor | undefined
   /** The lazily parsed payload; undefined when it is not JSON. */
   readonly json: Value | undefined
   /** Whether the payload is valid JSON. Computed in advance for large payloads only. */

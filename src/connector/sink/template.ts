@@ -22,6 +22,8 @@ export const NAMES: Readonly<Record<string, string>> = Object.freeze({
   timestamp: 'the same in milliseconds since 1970',
   qos: '0, 1 or 2',
   retain: 'true or false',
+  clientid: 'the client id of the MQTT publisher',
+  username: 'the authenticated user name of the publisher',
   properties: '${properties.NAME} is a user property of MQTT 5',
   fields: '${fields.NAME} is what `set` has computed',
 })
@@ -59,6 +61,9 @@ export function parseTemplate(text: string): Template {
   return { texts, places }
 }
 
+export const hasAuthorPlaceholder = (text: string): boolean =>
+  [...text.matchAll(PLACEHOLDER)].some(([, path = '']) => ['clientid', 'username'].includes(pathOf(path.trim())[0] ?? ''))
+
 /** Brackets that hold neither an index nor a quoted key are part of a key, as in `power[kW]`. */
 function pathOf(text: string): string[] {
   const segments = [...text.matchAll(SEGMENT)]
@@ -93,6 +98,10 @@ export function valueAt([name, ...keys]: Placeholder, record: SinkRecord): unkno
       return record.qos
     case 'retain':
       return record.retain
+    case 'clientid':
+      return record.author?.clientId
+    case 'username':
+      return record.author?.userName
     case 'properties':
       return record.properties.userProperties?.find(([key]) => key === keys.join('.'))?.[1]
     default:

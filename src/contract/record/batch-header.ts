@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Layout and encoding of the batch header; `record-batch` defines the format.
 import { setUint16, setUint32 } from '#base/binary/bytes'
-import { ATTRIBUTE } from './record-fields.ts'
+import { ATTRIBUTE, hasKey } from './record-fields.ts'
 
 export interface BatchContent {
   /** Union of the records' attributes. */
@@ -54,7 +54,7 @@ export function writeBatchHeader(bytes: Buffer, content: BatchContent, recordsEn
   bytes[AT.flags] =
     (attributes & ATTRIBUTE.retain ? BATCH_FLAG.retained : 0) |
     (attributes & ATTRIBUTE.sequence ? BATCH_FLAG.sequences : 0) |
-    (attributes & ATTRIBUTE.key ? BATCH_FLAG.keys : 0) |
+    (hasKey(attributes) ? BATCH_FLAG.keys : 0) |
     (attributes & ATTRIBUTE.beforeWill ? BATCH_FLAG.beforeWill : 0) |
     (followsForwarded ? BATCH_FLAG.followsForwarded : 0) |
     (content.qosMax << BATCH_FLAG.qosShift)

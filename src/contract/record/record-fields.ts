@@ -21,7 +21,12 @@ export const ATTRIBUTE = {
   beforeWill: 0x0200,
   /** Not a message: the payload is a command for the queue table. Queue logs only. */
   command: 0x0400,
+  /** Qualifies `key`: the field holds the publisher's identity (`record-author`) and is not indexed. */
+  author: 0x0800,
 } as const
+
+/** Whether the key field holds a lookup key. No producer mixes keys and authors in one batch. */
+export const hasKey = (attributes: number): boolean => (attributes & (ATTRIBUTE.key | ATTRIBUTE.author)) === ATTRIBUTE.key
 
 /** Encoded size of the fields selected by `optional`. */
 export const optionalBytes = (optional: number, headers: Buffer, key: Buffer): number =>

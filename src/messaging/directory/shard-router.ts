@@ -33,6 +33,7 @@ export interface TopicPolicy extends Partial<StoragePolicy>, Partial<OfflineLimi
 export interface TopicRules extends StoragePolicy {
   readonly messageExpiryMs: number | undefined
   readonly guard: PayloadGuard | undefined
+  readonly storesAuthor: boolean
 }
 
 /** Limits on the backlog of an offline session. */
@@ -64,6 +65,9 @@ export class ShardRouter {
   /** Filters by their owner. */
   readonly #forcedByOwner = new Map<string, readonly string[]>()
   #forcedFilters = new FilterList<{ readonly filter: string }>([])
+  #authorFilters = new FilterList<{ readonly filter: string }>([])
+  /** The filters as one string, to detect changes. */
+  #authorFiltersKey = ''
   #version = 0
 
   /** The first matching topic policy wins. */
@@ -96,6 +100,15 @@ export class ShardRouter {
     if (filters.join('\0') === (this.#forcedByOwner.get(owner) ?? []).join('\0')) return
     this.#forcedByOwner.set(owner, filters)
     this.#forcedFilters = new FilterList([...this.#forcedByOwner.values()].flat().map((filter) => ({ filter })))
+    this.#version++
+  }
+
+  /** Stores the publisher's identity with each message that matches `filters`. Replaces the previous filters. */
+  storeAuthors(filters: readonly string[]): void {
+    const key = filters.join('\0')
+    if (key === this.#authorFiltersKey) return
+    this.#authorFiltersKey = key
+    this.#authorFilters = new FilterList(filters.map((filter) => ({ filter })))
     this.#version++
   }
 
@@ -138,7 +151,8 @@ export class ShardRouter {
   policyOf(topic: string): TopicRules {
     const own = this.#topics.first(topic)
     const isForced = isInternalTopic(topic) || this.#forcedFilters.first(topic) !== undefined
-    return own === undefined && !isForced ? this.#defaultRules : this.#rulesOf(own, isForced, own && this.#guardFor(topic, own))
+    const rules = own === undefined && !isForced ? this.#defaultRules : this.#rulesOf(own, isForced, own && this.#guardFor(topic, own))
+    return this.#authorFilters.first(topic) === undefined ? rules : { ...rules, storesAuthor: true }
   }
 
   #rulesOf(own: TopicPolicy | undefined, isForced: boolean, guard: PayloadGuard | undefined): TopicRules {
@@ -150,6 +164,7 @@ export class ShardRouter {
       storeQos0: isForced || (own?.storeQos0 ?? this.#cluster.storeQos0),
       messageExpiryMs: own?.messageExpiry,
       guard,
+      storesAuthor: false,
     }
   }
 
@@ -205,6 +220,11 @@ class PlacedShard implements Shard {
   get guard(): PayloadGuard | undefined {
     this.#refresh()
     return this.#policy.guard
+  }
+
+  get storesAuthor(): boolean {
+    this.#refresh()
+    return this.#policy.storesAuthor
   }
 
   #refresh(): void {

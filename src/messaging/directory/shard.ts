@@ -9,6 +9,8 @@ export interface Shard {
   readonly messageExpiryMs: number | undefined
   /** Validates payloads before they are published. */
   readonly guard: PayloadGuard | undefined
+  /** Whether records carry their publisher's client id and user name. */
+  readonly storesAuthor?: boolean
   /** The log for a non-retained message. May create a dedicated log, so call it only for a message that will be appended. */
   logFor(qos: number): LogId
   /** The log for retained messages, which is the durable one at any QoS. May also create the log. */
@@ -30,9 +32,11 @@ export const UNPUBLISHED = Object.freeze({ lastLog: NO_LOG, lastBatch: 0, stored
 /** The action for an invalid payload. 'count' publishes the message anyway. */
 export type OnInvalid = 'reject' | 'drop' | 'disconnect' | 'dead-letter' | 'count'
 
-/** Identifies the publisher in validation reports. */
+/** Identifies the publisher in validation reports and for connectors. */
 export interface MessageAuthor {
   readonly clientId: string | undefined
+  /** The client id is only a label that many clients can share, so it is not stored. */
+  readonly isIdLabel?: boolean
   /** The host, or a label in its place. */
   readonly address: string
   readonly userName?: string | undefined

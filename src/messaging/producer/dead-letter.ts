@@ -14,5 +14,5 @@ export function deadLetterOf(
   author: MessageAuthor,
 ): { readonly shard: Shard; readonly message: OutgoingMessage } {
   const { shard, headers } = guard.deadLetter(message.topic, message.headers, problem, author)
-  return { shard, message: { ...message, topic: shard.topic, qos: Math.max(1, message.qos), retain: false, expiryMs: 0, headers } }
+  return { shard, message: { ...message, topic: shard.topic, qos: Math.max(1, message.qos), retain: false, expiryMs: 0, headers, author } }
 }

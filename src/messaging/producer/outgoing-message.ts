@@ -13,6 +13,6 @@ export interface OutgoingMessage {
   readonly sequence: number
   readonly headers: Buffer
   readonly payload: Buffer
-  /** Reported if the payload fails schema validation. */
+  /** Reported if the payload fails schema validation, and stored if a connector needs it. */
   readonly author?: MessageAuthor | undefined
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The publish path: the messages of one event-loop turn become one batch and one append per log. The next batch grows while appends
 // are in flight, so batch size adapts to disk latency.
+import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
@@ -69,6 +70,7 @@ export class Publisher {
   readonly #lanes: (Lane | undefined)[] = []
   /** Lanes of provisional ids, which would make the array sparse. */
   readonly #provisional = new Map<LogId, Lane>()
+  readonly #encodedAuthors = new WeakMap<MessageAuthor, Buffer<ArrayBuffer>>()
   #open: Lane[] = []
   #scheduled = false
   #pendingBytes = 0
@@ -103,7 +105,7 @@ export class Publisher {
   /**
    * Copies a message with the payload `source[start, end)` into a batch, and later reports the outcome to `owner` under `tag`. The
    * record `attributes` select which optional fields are read. Topic settings may shorten the expiry. A non-zero `willEpoch` prevents
-   * the message from being stored after that connection's will message.
+   * the message from being stored after that connection's will message. `author` is stored only if the shard asks for it.
    */
   publish(
     shard: Shard,
@@ -118,6 +120,7 @@ export class Publisher {
     owner: PublishOwner | undefined,
     tag: number,
     willEpoch = 0,
+    author?: MessageAuthor,
   ): LogId {
     let log = (attributes & ATTRIBUTE.retain) !== 0 ? shard.retained : shard.logFor(attributes & ATTRIBUTE.qosMask)
     if (log !== shard.lastLog || this.#lagTracker.any) log = this.#logInOrder(shard, log)
@@ -131,9 +134,10 @@ export class Publisher {
     const expires = messageExpiryMs !== undefined
     const epoch = (attributes & ATTRIBUTE.sequence) === 0 || willEpoch !== 0 ? willEpoch : (owner?.publishEpoch ?? 0)
     const epochFlags = (epoch === 0 ? 0 : ATTRIBUTE.epoch) | (willEpoch === 0 ? 0 : ATTRIBUTE.beforeWill)
-    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | epochFlags
+    const key = shard.storesAuthor === true ? this.#encodeAuthor(author) : undefined
+    const stamped = attributes | (expires ? ATTRIBUTE.expiry : 0) | epochFlags | (key === undefined ? 0 : AUTHOR_ATTRIBUTES)
     const endsMs = expires ? this.#cappedExpiry(messageExpiryMs, attributes, expiryMs) : expiryMs
-    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, undefined, epoch)
+    lane.builder.append(topic, stamped, publisher, endsMs, sequence, headers, source, start, end, undefined, key, epoch)
     shard.lastBatch = lane.batch
     if ((attributes & ATTRIBUTE.retain) !== 0) {
       if (lane.retainedWrite === 0) lane.retainedWrite = this.retainedWrites.begin()
@@ -169,7 +173,16 @@ export class Publisher {
       (message.sequence < 0 ? 0 : ATTRIBUTE.sequence) |
       (message.headers.length === 0 ? 0 : ATTRIBUTE.headers)
     const { publisher, expiryMs, sequence, headers, payload } = message
-    return this.publish(shard, attributes, publisher, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag)
+    return this.publish(shard, attributes, publisher, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag, 0, message.author)
+  }
+
+  #encodeAuthor(author = UNKNOWN_AUTHOR): Buffer<ArrayBuffer> {
+    let encoded = this.#encodedAuthors.get(author)
+    if (encoded === undefined) {
+      encoded = encodeAuthor(author.isIdLabel === true ? { ...author, clientId: undefined } : author)
+      this.#encodedAuthors.set(author, encoded)
+    }
+    return encoded
   }
 
   #cappedExpiry(lifetimeMsMax: number, attributes: number, expiryMs: number): number {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Selects records from batches with a common base position, and merges them in log order.
+import { hasKey } from '#contract/record/record-fields'
 import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
-import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { FilterSet } from './filter-set.ts'
 
 /**
@@ -48,7 +49,7 @@ class MergeInput {
 
   #hasKey(key: Buffer): boolean {
     const { attributes, keyStart, keyEnd } = this.cursor
-    return (attributes & ATTRIBUTE.key) !== 0 && key.compare(this.batch.bytes, keyStart, keyEnd) === 0
+    return hasKey(attributes) && key.compare(this.batch.bytes, keyStart, keyEnd) === 0
   }
 }
 

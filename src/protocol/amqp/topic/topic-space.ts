@@ -58,10 +58,11 @@ export class TopicSpace {
       if (!access.mayPublish(swapSeparators(key), qos, false)) throw client.topicRefusal('write', TOPIC_EXCHANGE, key)
     const topic = swapSeparators(routingKey)
     if (topic.startsWith('$') || !isValidTopic(topic, config().mqtt.topicLevelsMax)) return routed
-    const { guard } = shared.router.shard(topic)
+    const { guard, storesAuthor } = shared.router.shard(topic)
     const problem = guard?.validate(topic, false, body, 0, body.length, access.principal)
     if (guard !== undefined && problem !== undefined) return [this.#destinationOfInvalid(guard, problem, access)]
-    return isMandatory && routed.length === 0 && !engine.hasSubscribers(topic) ? routed : [...routed, this.#topic]
+    if (isMandatory && routed.length === 0 && !engine.hasSubscribers(topic)) return routed
+    return [...routed, storesAuthor === true ? this.#appending((outgoing) => ({ ...outgoing, author: access.principal })) : this.#topic]
   }
 
   #destinationOfInvalid(guard: PayloadGuard, problem: string, { principal }: Access): Destination {
@@ -76,10 +77,11 @@ export class TopicSpace {
       kind: 'destination',
       deliver: (message, _record, listener, tag) => {
         const { clock, router, publisher } = this.#context.shared
-        const { topic, qos, publisher: id, expiryMs, sequence, headers, payload } = transform(toTopicMessage(message, clock.realtime()))
+        const outgoing = transform(toTopicMessage(message, clock.realtime()))
+        const { topic, qos, publisher: id, expiryMs, sequence, headers, payload, author } = outgoing
         const attributes = qos | (expiryMs === 0 ? 0 : ATTRIBUTE.expiry) | (headers.length === 0 ? 0 : ATTRIBUTE.headers)
         const owner = publishOwnerOf(listener)
-        publisher.publish(router.shard(topic), attributes, id, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag)
+        publisher.publish(router.shard(topic), attributes, id, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag, 0, author)
       },
     }
   }

@@ -116,6 +116,7 @@ function append(session: SessionCore, publish: PublishView, destination: Destina
     traced === undefined ? owner : traced.owner,
     tag,
     willEpochOf(session, destination),
+    session.access.principal,
   )
 }
 
