@@ -9,6 +9,7 @@ import { promptForPassword } from './password-prompt.ts'
 const PACKET_BYTES_MAX = 268_435_455
 
 interface MessageProcess {
+  readonly pid: number
   readonly stdin: NodeJS.ReadStream
   readonly stdout: NodeJS.WriteStream
   readonly stderr: NodeJS.WriteStream
@@ -29,6 +30,8 @@ export function openMessageShell(process: MessageProcess): BenchShell {
     out: (bytes) => new Promise((resolve) => void stdout.write(bytes, () => resolve())),
     err: (text) => void stderr.write(text),
     readFile: (path) => new NodeFileReader(PACKET_BYTES_MAX).read(path),
+    listFiles: (directory) => new NodeFileReader().list(directory),
+    processId: process.pid,
     input: () => stdin,
     promptPassword: async (prompt) => {
       if (!stdin.isTTY) return undefined

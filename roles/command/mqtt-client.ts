@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Adapts the `mqtt` package for `robustmq pub` and `robustmq sub`. Loaded only by these commands.
+import { logPackets } from './mqtt-packet-log.ts'
 import { type MqttClient as Client, connect, type ErrorWithReasonCode, type IClientOptions, type IPublishPacket } from 'mqtt'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,6 +15,7 @@ const SKIP_ACK = new Error('the message stays with the broker')
 export async function openMqtt(connection: Connection, events: MqttEvents): Promise<MqttClient> {
   const authentication = new MqttAuthentication(connection)
   const client = connect(connection.url, optionsOf(connection, authentication.begin()))
+  if (events.debug !== undefined) logPackets(client, events.debug)
   const opened = new MqttJsClient(client, connection, events, authentication)
   await opened.connected()
   return opened
@@ -169,6 +171,7 @@ function optionsOf(
     ...(tls.ca !== undefined && { ca: tls.ca }),
     ...(tls.cert !== undefined && { cert: tls.cert }),
     ...(tls.key !== undefined && { key: tls.key }),
+    ...(tls.minVersion !== undefined && { minVersion: tls.minVersion, wsOptions: { minVersion: tls.minVersion } }),
     rejectUnauthorized: tls.isVerified,
     ...(will !== undefined && {
       will: {
@@ -272,6 +275,7 @@ const reasonText = (code: number): string => REASONS.get(code) ?? `reason code $
 function systemText(code: string, { message }: Error): string {
   if (code === 'ECONNREFUSED') return 'connection refused; is the broker running?'
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return 'unknown host'
+  if (/alert protocol version|unsupported protocol/.test(message)) return 'it does not support the TLS version: see --tls-version'
   if (/CERT|SIGNATURE|ALTNAME|ERR_TLS/.test(code)) return `its certificate is not accepted (${code}): pass the CA certificate with --cafile`
   return code === '' ? `the server does not speak MQTT (${message})` : `${code} ${message}`
 }

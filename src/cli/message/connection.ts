@@ -4,7 +4,7 @@
 import type { ParsedArgs } from '../options.ts'
 import { qosOf, usageError } from './message-options.ts'
 import { messagePropertiesOf } from './message-properties.ts'
-import type { Connection, MessageShell } from './mqtt-client.ts'
+import type { Connection, MessageShell, Tls } from './mqtt-client.ts'
 import { isScram } from './scram-client.ts'
 
 const KEEPALIVE_SECONDS = 60
@@ -23,7 +23,7 @@ export interface Address {
 export function addressOf(args: ParsedArgs): Address {
   const host = args.text('host') ?? 'localhost'
   const written = args.text('url') ?? (host.includes('://') ? host : undefined)
-  const isTls = ['cafile', 'cert', 'insecure'].some((key) => args.has(key))
+  const isTls = ['cafile', 'capath', 'tlsVersion', 'cert', 'insecure'].some((key) => args.has(key))
   const port = args.number('port')
   if (written === undefined) {
     const isBare = host.includes(':') && !host.startsWith('[')
@@ -73,23 +73,21 @@ const VERSIONS: ReadonlyMap<string, 3 | 4> = new Map([
 
 /** Prompts for the password if a user name is given without one. */
 export async function connectionOf(args: ParsedArgs, address: Address, shell: MessageShell, reconnects: boolean): Promise<Connection> {
-  const file = async (key: string): Promise<Buffer | undefined> => {
-    const path = args.text(key)
-    return path === undefined ? undefined : shell.readFile(path)
-  }
   const username = args.text('username') ?? address.username
   const isClean = !args.has('keep')
   // The broker may grant a shorter expiry.
   const expiry = args.number('connect session-expiry-interval') ?? (isClean ? undefined : EXPIRY_SECONDS_MAX)
   const clientId = args.text('id')
   if (!clientId && (!isClean || (expiry ?? 0) > 0)) throw usageError('a persistent session needs a client id: -i ID')
+  const idPrefix = args.text('idPrefix')
+  if (clientId !== undefined && idPrefix !== undefined) throw usageError('-i and -I cannot be used together')
   const version = VERSIONS.get(args.text('version') ?? '5') ?? 5
   const willTopic = args.text('will topic')
   const authentication = authenticationOf(args, version, username)
   return {
     url: address.url,
     version,
-    clientId,
+    clientId: idPrefix === undefined ? clientId : `${idPrefix}${shell.processId}`,
     username,
     password:
       args.text('password') ??
@@ -102,7 +100,7 @@ export async function connectionOf(args: ParsedArgs, address: Address, shell: Me
     receiveMaximum: args.number('connect receive-maximum'),
     packetBytesMax: args.number('connect maximum-packet-size'),
     userProperties: args.pairs('connect user-property'),
-    tls: { ca: await file('cafile'), cert: await file('cert'), key: await file('key'), isVerified: !args.has('insecure') },
+    tls: await tlsOf(args, shell),
     will:
       willTopic === undefined
         ? undefined
@@ -116,6 +114,35 @@ export async function connectionOf(args: ParsedArgs, address: Address, shell: Me
           },
     reconnects,
   }
+}
+
+async function tlsOf(args: ParsedArgs, shell: MessageShell): Promise<Tls> {
+  const file = async (key: string): Promise<Buffer | undefined> => {
+    const path = args.text(key)
+    return path === undefined ? undefined : shell.readFile(path)
+  }
+  const ca = await file('cafile')
+  const directory = args.text('capath')
+  return {
+    ca: directory === undefined ? ca : Buffer.from([ca ?? '', ...(await certificatesIn(directory, shell))].join('\n')),
+    cert: await file('cert'),
+    key: await file('key'),
+    minVersion: args.text('tlsVersion')?.replace('tls', 'TLS') as Tls['minVersion'],
+    isVerified: !args.has('insecure'),
+  }
+}
+
+/** Like OpenSSL, trusts only the links that `openssl rehash` has made. Without any, reads the files that it would link. */
+async function certificatesIn(directory: string, shell: MessageShell): Promise<readonly string[]> {
+  const paths = await shell.listFiles(directory)
+  const hashed = paths.filter((path) => /[/\\][\da-f]{8}\.\d+$/.test(path))
+  const certificates: string[] = []
+  for (const path of hashed.length > 0 ? hashed : paths.filter((name) => /\.(pem|crt|cer)$/i.test(name))) {
+    const text = (await shell.readFile(path)).toString()
+    if (text.includes('CERTIFICATE-----')) certificates.push(text)
+  }
+  if (certificates.length === 0) throw usageError(`--capath: ${directory} has no PEM certificate named *.pem, *.crt or *.cer`)
+  return certificates
 }
 
 function authenticationOf(args: ParsedArgs, version: number, username: string | undefined): Connection['authentication'] {

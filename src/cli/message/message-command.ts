@@ -7,7 +7,7 @@ import { helpTable, optionRows, type ParsedArgs } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
 import { addressOf, connectionOf } from './connection.ts'
 import { optionsOf, parseClientArgs } from './message-options.ts'
-import { FORMAT_HELP } from './message-text.ts'
+import { debugPrinter, FORMAT_HELP } from './message-text.ts'
 import type { MessageShell } from './mqtt-client.ts'
 import { messageOf, payloadsOf, publishAll } from './publish.ts'
 import { MessagePrinter, type StopReason, subscriptionsOf } from './subscribe.ts'
@@ -16,11 +16,20 @@ import { MessagePrinter, type StopReason, subscriptionsOf } from './subscribe.ts
 export async function runMessageCommand(command: 'pub' | 'sub', words: readonly string[], shell: MessageShell): Promise<0 | 1 | 2> {
   try {
     const args = parseClientArgs(words, optionsOf(command))
-    if (args !== 'help') return await (command === 'pub' ? publish(args, shell) : subscribe(args, shell))
+    if (args !== 'help') return await run(command, args, shell)
     await shell.out(helpText(command))
     return 0
   } catch (error) {
     return reportFailure(command, error, shell)
+  }
+}
+
+async function run(command: 'pub' | 'sub', args: ParsedArgs, terminal: MessageShell): Promise<0 | 1 | 2> {
+  const shell = args.has('quiet') ? { ...terminal, err: () => undefined } : terminal
+  try {
+    return await (command === 'pub' ? publish(args, shell) : subscribe(args, shell))
+  } catch (error) {
+    return reportFailure(command, error, isPlatformError(error, ERROR_CODES.configInvalid) ? terminal : shell)
   }
 }
 
@@ -40,6 +49,7 @@ async function publish(args: ParsedArgs, shell: MessageShell): Promise<0> {
     received: async () => true,
     lost: () => undefined,
     ended: () => undefined,
+    debug: debugPrinter(args, shell),
   })
   try {
     await publishAll(client, message, payloads)
@@ -53,12 +63,16 @@ async function subscribe(args: ParsedArgs, shell: MessageShell): Promise<0 | 1> 
   const address = addressOf(args)
   const subscriptions = subscriptionsOf(args, address)
   const reader = new MessagePrinter(args, shell)
-  const client = await shell.openMqtt(await connectionOf(args, address, shell, true), reader)
+  // Pending removals would outlast -W while the broker is down, so a lost connection ends the command.
+  const client = await shell.openMqtt(await connectionOf(args, address, shell, reader.remover === undefined), reader)
+  reader.remover?.attach(client)
   let ending: StopReason = 'enough'
   try {
     for (const filter of args.texts('unsubscribe')) await client.unsubscribe(filter)
     for (const subscription of subscriptions) await client.subscribe(subscription)
+    reader.restartIdleTimer()
     if (!args.has('subscribeOnly')) ending = await reader.finished
+    await reader.remover?.flush()
   } finally {
     await client.close()
   }

@@ -17,6 +17,7 @@ export const CONNECTION: readonly Option[] = [
   option('port', '-p --port PORT', 'Default 1883, with TLS 8883', { from: 1, to: 65_535 }),
   option('url', '-L --url URL', 'Address and topic in one: mqtt://user:password@host:1883/topic'),
   option('id', '-i --id --client-id ID', 'Client id (default: random)'),
+  option('idPrefix', '-I --id-prefix PREFIX', 'Use PREFIX and the process id as the client id'),
   option('username', '-u --username NAME', 'User name'),
   option('password', '-P --pw --password PASSWORD', 'Password; prompted for on a terminal if only -u is given'),
   option(
@@ -39,6 +40,8 @@ export const CONNECTION: readonly Option[] = [
   ]),
   option('keepalive', '-k --keepalive SECONDS', 'Default 60', UINT16),
   option('cafile', '--cafile --ca FILE', 'Use TLS and verify the broker against this CA certificate'),
+  option('capath', '--capath DIRECTORY', 'Use TLS and verify the broker against the CA certificates in a directory'),
+  option('tlsVersion', '--tls-version VERSION', 'Use TLS of at least this version: tlsv1.3, tlsv1.2 (default) or tlsv1.1', ['tlsv1.3', 'tlsv1.2', 'tlsv1.1']),
   option('cert', '--cert FILE', 'Client certificate'),
   option('key', '--key FILE', 'Client private key'),
   option('insecure', '--insecure', 'Use TLS, and accept any certificate'),
@@ -87,6 +90,7 @@ const PUB: readonly Option[] = [
 
 const SUB: readonly Option[] = [
   option('topic', '-t --topic FILTER', 'Topic or filter; may be repeated', 'list'),
+  option('filterOut', '-T --filter-out FILTER', 'Ignore messages that match; may be repeated', 'list'),
   option('unsubscribe', '-U --unsubscribe FILTER', 'Remove a subscription from the session; may be repeated', 'list'),
   option('qos', '-q --qos QOS', 'Maximum QoS (default 0)', QOS),
   option('keep', '-c --disable-clean-session --no-clean', 'Use a persistent session; requires -i'),
@@ -100,6 +104,7 @@ const SUB: readonly Option[] = [
   option('noNewline', '-N', 'No line break after a message'),
   option('noRetained', '-R', 'Do not show retained messages'),
   option('retainedOnly', '--retained-only', 'Show only retained messages'),
+  option('removeRetained', '--remove-retained', 'Remove the retained messages that are shown; with --retained-only, exit afterwards'),
   option('noLocal', '--no-local -nl', 'Do not receive messages published by this client'),
   option('retainAsPublished', '--retain-as-published -rap', 'Keep the retain flag as it was published'),
   option('retainHandling', '--retain-handling -rh WHEN', 'Retained messages: always (default), new (with a new subscription), never', [
@@ -117,7 +122,12 @@ const SUB: readonly Option[] = [
   option('subscribe user-property', '--user-property -up NAME=VALUE', 'User Property; may be repeated', 'properties'),
 ]
 
-export const optionsOf = (command: 'pub' | 'sub'): readonly Option[] => [...(command === 'pub' ? PUB : SUB), ...CONNECTION]
+const LOGGING: readonly Option[] = [
+  option('debug', '-d --debug', 'Print a line for each packet'),
+  option('quiet', '--quiet', 'Print no error messages, except for invalid usage'),
+]
+
+export const optionsOf = (command: 'pub' | 'sub'): readonly Option[] => [...(command === 'pub' ? PUB : SUB), ...CONNECTION, ...LOGGING]
 
 const HELP = option('help', '--help')
 /** Mosquitto's `-D PACKET PROPERTY VALUE`. A user property has both a name and a value. */

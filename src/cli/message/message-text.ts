@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Formats messages for `robustmq sub`. Topics and payloads are untrusted, so terminal control characters are escaped.
+import type { ParsedArgs } from '../options.ts'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { printable, printableJson } from '../text/terminal-text.ts'
-import type { Message } from './mqtt-client.ts'
+import type { Message, MessageShell, MqttEvents } from './mqtt-client.ts'
 
 /** Control characters except line feed and tab, bidirectional marks, separators, tags and lone surrogates. */
 const CONTROL_CHARACTERS = /(?![\t\n])\p{Cc}|[\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\u{e0000}-\u{e0fff}]|\p{Cs}/gu
@@ -90,3 +91,7 @@ export function compileFormat(format: string): { readonly render: Formatter } | 
   }
   return { render: (...message) => Buffer.concat(parts.map((part) => Buffer.from(part(...message)))) }
 }
+
+/** The handler that prints the packet log of `-d`, if that option is set. */
+export const debugPrinter = (args: ParsedArgs, shell: MessageShell): MqttEvents['debug'] =>
+  args.has('debug') ? (line) => void shell.out(`${printable(line)}\n`) : undefined

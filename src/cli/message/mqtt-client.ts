@@ -27,6 +27,7 @@ export interface Tls {
   readonly ca: Buffer | undefined
   readonly cert: Buffer | undefined
   readonly key: Buffer | undefined
+  readonly minVersion?: 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3' | undefined
   /** False accepts any server certificate. */
   readonly isVerified: boolean
 }
@@ -72,6 +73,8 @@ export interface MqttEvents {
   lost(reason: string): void
   /** The connection was lost permanently. */
   ended(reason: string): void
+  /** Receives a description of each packet. */
+  readonly debug?: ((line: string) => void) | undefined
 }
 
 /** Methods reject with a `PlatformError` that carries the broker's reason. */
@@ -89,6 +92,9 @@ export interface MessageShell {
   out(bytes: string | Buffer): Promise<void>
   err(text: string): void
   readFile(path: string): Promise<Buffer>
+  /** The paths of a directory's regular files, including symlinks to them. */
+  listFiles(directory: string): Promise<readonly string[]>
+  readonly processId: number
   /** Streams standard input. */
   input(): AsyncIterable<Buffer>
   /** Returns undefined without a terminal or for empty input. */

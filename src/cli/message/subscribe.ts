@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // `robustmq sub`: prints messages until the count or timeout is reached, or the user interrupts.
 
+import type { Timer } from '#base/port/clock'
+import { isValidFilter, matches } from '#base/topic-filter'
+import { RetainedRemover } from './retained-remover.ts'
 import type { ParsedArgs } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
 import type { Address } from './connection.ts'
 import { qosOf, usageError } from './message-options.ts'
-import { compileFormat, messageJson, payloadText } from './message-text.ts'
+import { compileFormat, debugPrinter, messageJson, payloadText } from './message-text.ts'
 import type { Message, MessageShell, MqttEvents, Subscription } from './mqtt-client.ts'
 
 const RETAIN_HANDLING: Readonly<Record<string, 0 | 1 | 2>> = { always: 0, new: 1, never: 2, '0': 0, '1': 1, '2': 2 }
+/** MQTT does not mark the last retained message, and live messages may overtake it. This much silence counts as the end. */
+const RETAINED_IDLE_MS = 2000
 
 /** Throws configInvalid if there is nothing to subscribe to or unsubscribe from. */
 export function subscriptionsOf(args: ParsedArgs, { topic }: Address): readonly Subscription[] {
@@ -53,6 +58,11 @@ export class MessagePrinter implements MqttEvents {
   readonly finished: Promise<StopReason>
   /** Messages that were shown. */
   count = 0
+  readonly debug: MqttEvents['debug']
+  readonly remover: RetainedRemover | undefined
+  readonly #exitsWhenIdle: boolean
+  #idleTimer: Timer | undefined
+  #isFinished = false
   readonly #shell: MessageShell
   readonly #render: Render
   readonly #countMax: number
@@ -63,9 +73,18 @@ export class MessagePrinter implements MqttEvents {
     this.#shell = shell
     this.#render = renderOf(args)
     this.#countMax = args.number('count') ?? Number.POSITIVE_INFINITY
-    this.#shows = ({ retain }) => !(retain ? args.has('noRetained') : args.has('retainedOnly'))
+    const excluded = args.texts('filterOut')
+    const invalid = excluded.find((filter) => !isValidFilter(filter))
+    if (invalid !== undefined) throw usageError(`-T: '${invalid}' is not a valid topic filter`)
+    this.#shows = ({ retain, topic }) => !args.has(retain ? 'noRetained' : 'retainedOnly') && !excluded.some((filter) => matches(filter, topic))
+    this.debug = debugPrinter(args, shell)
+    this.remover = args.has('removeRetained') ? new RetainedRemover((problem) => this.ended(problem)) : undefined
+    this.#exitsWhenIdle = args.has('removeRetained') && args.has('retainedOnly')
     this.finished = new Promise((resolve) => {
-      this.#end = resolve
+      this.#end = (ending) => {
+this.#isFinished = true
+resolve(ending)
+}
     })
     const seconds = args.number('wait')
     if (seconds !== undefined) shell.clock.after(seconds * 1000, () => this.#end('late'))
@@ -74,12 +93,24 @@ export class MessagePrinter implements MqttEvents {
 
   /** Messages beyond the count are not acknowledged, so a persistent session keeps them. */
   async received(message: Message): Promise<boolean> {
+    if (message.retain) this.restartIdleTimer()
     if (!this.#shows(message)) return true
-    if (this.count >= this.#countMax) return false
+    if (this.#isFinished || this.count >= this.#countMax) return false
     this.count++
+    // With --retain-as-published, the removal itself comes back as an empty retained message.
+    if (message.retain && message.payload.length > 0) this.remover?.remove(message.topic)
+    // A slow reader of the output is not silence from the broker.
+    this.#idleTimer?.cancel()
     await this.#shell.out(this.#render(message, this.#shell.clock.realtime()))
+    this.restartIdleTimer()
     if (this.count >= this.#countMax) this.#end('enough')
     return true
+  }
+
+  restartIdleTimer(): void {
+    if (!this.#exitsWhenIdle) return
+    this.#idleTimer?.cancel()
+    this.#idleTimer = this.#shell.clock.after(RETAINED_IDLE_MS, () => this.#end('enough'))
   }
 
   lost(reason: string): void {

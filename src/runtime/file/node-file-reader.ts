@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads operator-managed files, with a size limit.
-import { open, stat } from 'node:fs/promises'
+import { open, readdir, stat } from 'node:fs/promises'
+import { resolve } from 'node:path'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
@@ -36,6 +37,16 @@ export class NodeFileReader implements FileReader {
       throw fileError('read', path, cause as NodeJS.ErrnoException)
     }
     throw new PlatformError(ERROR_CODES.tooLarge, `cannot read ${path}: it has more than ${this.#sizeBytesMax} bytes`, { detail: { path } })
+  }
+
+  /** The absolute paths of a directory's regular files. Follows symlinks and skips dangling ones. */
+  async list(directory: string): Promise<readonly string[]> {
+    const names = await readdir(directory).catch((cause: NodeJS.ErrnoException) => {
+      throw fileError('read', directory, cause)
+    })
+    const paths = names.map((name) => resolve(directory, name))
+    const stats = await Promise.all(paths.map((path) => stat(path).catch(() => undefined)))
+    return paths.filter((_, at) => stats[at]?.isFile())
   }
 
   /** Follows symlinks, because container secrets are rotated by swapping a link. */
