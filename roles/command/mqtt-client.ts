@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Adapts the `mqtt` package for `robustmq pub` and `robustmq sub`. Loaded only by these commands.
-import { logPackets } from './mqtt-packet-log.ts'
+
 import { type MqttClient as Client, connect, type ErrorWithReasonCode, type IClientOptions, type IPublishPacket } from 'mqtt'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Connection, Message, MessageProperties, MqttClient, MqttEvents, Subscription } from '#cli'
 import { MqttAuthentication } from './mqtt-authentication.ts'
+import { logPackets } from './mqtt-packet-log.ts'
 
 const RECONNECT_MS = 1000
 const CONNECT_MS = 10_000

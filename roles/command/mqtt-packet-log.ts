@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The packet log of `robustmq pub -d` and `sub -d`. Lines have the format of Mosquitto's clients, for scripts that wait for them.
-import type { ISubscription, MqttClient, Packet } from 'mqtt'
+import type { MqttClient, Packet } from 'mqtt'
 
 export function logPackets(client: MqttClient, print: (line: string) => void): void {
   const log = (text: string): void => print(`Client ${client.options.clientId} ${text}`)
@@ -32,7 +32,7 @@ function acknowledgementText(cmd: Packet['cmd'], id: number, code: number, isSen
   return cmd === 'puback' || cmd === 'pubcomp' ? ` (Mid: ${id}, RC:${code})` : ` (Mid: ${id})`
 }
 
-function subscriptionText({ topic, qos, nl, rap, rh = 0 }: ISubscription): string {
+function subscriptionText({ topic, qos, nl, rap, rh = 0 }: Extract<Packet, { cmd: 'subscribe' }>['subscriptions'][number]): string {
   const options = (nl === true ? 0x04 : 0) | (rap === true ? 0x08 : 0) | (rh << 4)
   return `Topic: ${topic}, QoS: ${qos}, Options: 0x${options.toString(16).padStart(2, '0')}`
 }

@@ -1,13 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about connected clients.
-import type { LoopShare } from '#base/async/loop-share'
-import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
+
 import { z } from 'zod'
+import type { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { ClientDirectory, ConnectedClient } from '#contract/client/directory/client-directory'
-import { type ApiRoute, FLAG_PARAM, NODE_QUERY, PAGE_LIMIT_MAX, RequestProblem, roundRate, missingIn, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import {
+  type ApiRoute,
+  FLAG_PARAM,
+  missingIn,
+  NODE_QUERY,
+  PAGE_LIMIT_MAX,
+  PAGE_QUERY,
+  pageOf,
+  RequestProblem,
+  roundRate,
+  route,
+  TIME,
+} from '#contract/http/route'
+import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 
 const TRAFFIC = z.object({ sent: z.number().int(), received: z.number().int(), sentRate: z.number(), receivedRate: z.number() })
 

@@ -1,19 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for publishing messages, and for browsing and searching stored ones.
-import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
-import { isPlatformError, PlatformError } from '#base/error'
-import { outlineJson } from '#base/text/json-outline'
-import { DEPTH_MAX, readJson } from '#contract/http/json-body'
+
 import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
+import { outlineJson } from '#base/text/json-outline'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { hasWildcard } from '#base/topic-filter'
 import type { MessageClient, MessageExcerpt, MessageProperties, NewMessage, ReadStart } from '#contract/client/message-client'
 import type { SearchClient, SearchRange } from '#contract/client/search-client'
+import { DEPTH_MAX, readJson } from '#contract/http/json-body'
 import { decodePayload, isBase64, PAYLOAD_INPUT } from '#contract/http/payload-input'
-import { type ApiRoute, type FieldProblem, fieldProblems, PROBLEMS_MAX, COUNT_PARAM, RequestProblem, route, TIME, TIME_PARAM, withField } from '#contract/http/route'
+import {
+  type ApiRoute,
+  COUNT_PARAM,
+  type FieldProblem,
+  fieldProblems,
+  PROBLEMS_MAX,
+  RequestProblem,
+  route,
+  TIME,
+  TIME_PARAM,
+  withField,
+} from '#contract/http/route'
+import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 import { AFTER, accepted, COVERAGE, coverageOf, FILTER, problemIn, SEARCH_FAILURES, TIME_FORMS, timeIn, WHERE } from './search-admin.ts'
 
@@ -137,7 +149,11 @@ function bulkPublishRoute(messages: MessageClient, clock: Clock): ApiRoute {
     async (request) => {
       const list = await parseMessages(request.body as Buffer, messages, clock, share)
       const operation = new BulkOperation(request)
-      await operation.apply(list, ({ topic }) => topic, (message) => messages.publish(message))
+      await operation.apply(
+        list,
+        ({ topic }) => topic,
+        (message) => messages.publish(message),
+      )
       return operation.report()
     },
   )
@@ -149,7 +165,10 @@ async function parseMessages(json: Buffer, messages: MessageClient, clock: Clock
   if (outline.kind !== 'valid') throw bodyProblem(outline.reason)
   if (!outline.isArray || outline.memberCount === 0) throw bodyProblem('expected an array of at least one message')
   if (outline.memberCount > BULK_MESSAGES_MAX)
-    throw new PlatformError(ERROR_CODES.tooLarge, `a request is limited to ${BULK_MESSAGES_MAX} messages, and this one has ${outline.memberCount}`)
+    throw new PlatformError(
+      ERROR_CODES.tooLarge,
+      `a request is limited to ${BULK_MESSAGES_MAX} messages, and this one has ${outline.memberCount}`,
+    )
   const list: NewMessage[] = []
   const problems: FieldProblem[] = []
   for (const [index, { start, end }] of outline.members.entries()) {
@@ -175,20 +194,20 @@ async function parseMessages(json: Buffer, messages: MessageClient, clock: Clock
 const bodyProblem = (message: string): RequestProblem => new RequestProblem([{ field: 'body', message }])
 
 async function decodeMessage(body: z.output<typeof NEW_MESSAGE>, clock: Clock, share: LoopShare): Promise<NewMessage> {
-      const { topic, payloadEncoding, payloadBytes, qos, retain, expiry, expiresAt, properties } = body
-      const payload = await decodePayload(body, share)
-      if (payloadBytes !== undefined && payloadBytes !== payload.length && payloadEncoding !== 'json')
-        throw new RequestProblem([
-          { field: 'body.payloadBytes', message: `the payload has ${payload.length} bytes: it was truncated or changed` },
-        ])
-      return {
-        topic,
-        payload,
-        qos,
-        retain,
-        expirySeconds: expiry ?? (expiresAt === undefined ? undefined : secondsUntil(expiresAt, clock)),
-        properties: { ...properties, correlationData: bytesOf(properties.correlationData) },
-      }
+  const { topic, payloadEncoding, payloadBytes, qos, retain, expiry, expiresAt, properties } = body
+  const payload = await decodePayload(body, share)
+  if (payloadBytes !== undefined && payloadBytes !== payload.length && payloadEncoding !== 'json')
+    throw new RequestProblem([
+      { field: 'body.payloadBytes', message: `the payload has ${payload.length} bytes: it was truncated or changed` },
+    ])
+  return {
+    topic,
+    payload,
+    qos,
+    retain,
+    expirySeconds: expiry ?? (expiresAt === undefined ? undefined : secondsUntil(expiresAt, clock)),
+    properties: { ...properties, correlationData: bytesOf(properties.correlationData) },
+  }
 }
 
 function secondsUntil(expiresMs: number, clock: Clock): number {

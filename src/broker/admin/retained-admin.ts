@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about retained messages.
-import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
+
 import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
@@ -11,6 +11,7 @@ import { isValidFilter } from '#base/topic-filter'
 import { type MessageClient, type NewMessage, PAGE_BYTES_MAX } from '#contract/client/message-client'
 import type { MetaClient, RetainedValue } from '#contract/client/meta-client'
 import { type ApiRoute, PAGE_LIMIT_MAX, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { BULK_QUERY, BULK_REPORT, BulkOperation } from './bulk-admin.ts'
 import { PAYLOAD, PAYLOAD_FORM, type PayloadForm, payloadIn, SHOWN_BYTES_MAX } from './payload-admin.ts'
 
 const RETAINED = z
@@ -91,7 +92,12 @@ const bulkDeleteRoute = (meta: RetainedMeta, messages: MessageClient, clock: Clo
       tag: 'Retained messages',
       summary: 'Remove the retained messages that match a filter',
       role: 'operator',
-      query: z.object({ topic: FILTER.refine((filter) => !filter.startsWith('$'), 'topics that begin with $ are reserved').describe('Topic filter; # removes all.'), ...BULK_QUERY }),
+      query: z.object({
+        topic: FILTER.refine((filter) => !filter.startsWith('$'), 'topics that begin with $ are reserved').describe(
+          'Topic filter; # removes all.',
+        ),
+        ...BULK_QUERY,
+      }),
       reply: BULK_REPORT,
       failures: [ERROR_CODES.quotaExceeded],
     },

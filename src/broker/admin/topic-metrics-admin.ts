@@ -3,7 +3,7 @@
 import { z } from 'zod'
 import { ERROR_CODES } from '#base/error-code'
 import { isValidFilter } from '#base/topic-filter'
-import { type ApiRoute, roundRate, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, route } from '#contract/http/route'
+import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, PAGE_LIMIT_MAX, roundRate, route } from '#contract/http/route'
 
 /** A topic's traffic during a measurement. */
 export interface TopicFlow {

@@ -41,7 +41,11 @@ export const CONNECTION: readonly Option[] = [
   option('keepalive', '-k --keepalive SECONDS', 'Default 60', UINT16),
   option('cafile', '--cafile --ca FILE', 'Use TLS and verify the broker against this CA certificate'),
   option('capath', '--capath DIRECTORY', 'Use TLS and verify the broker against the CA certificates in a directory'),
-  option('tlsVersion', '--tls-version VERSION', 'Use TLS of at least this version: tlsv1.3, tlsv1.2 (default) or tlsv1.1', ['tlsv1.3', 'tlsv1.2', 'tlsv1.1']),
+  option('tlsVersion', '--tls-version VERSION', 'Use TLS of at least this version: tlsv1.3, tlsv1.2 (default) or tlsv1.1', [
+    'tlsv1.3',
+    'tlsv1.2',
+    'tlsv1.1',
+  ]),
   option('cert', '--cert FILE', 'Client certificate'),
   option('key', '--key FILE', 'Client private key'),
   option('insecure', '--insecure', 'Use TLS, and accept any certificate'),

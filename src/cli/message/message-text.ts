@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Formats messages for `robustmq sub`. Topics and payloads are untrusted, so terminal control characters are escaped.
-import type { ParsedArgs } from '../options.ts'
+
 import { formatRfc3339 } from '#base/text/rfc3339'
+import type { ParsedArgs } from '../options.ts'
 import { printable, printableJson } from '../text/terminal-text.ts'
 import type { Message, MessageShell, MqttEvents } from './mqtt-client.ts'
 

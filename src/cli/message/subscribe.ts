@@ -3,13 +3,13 @@
 
 import type { Timer } from '#base/port/clock'
 import { isValidFilter, matches } from '#base/topic-filter'
-import { RetainedRemover } from './retained-remover.ts'
 import type { ParsedArgs } from '../options.ts'
 import { printable } from '../text/terminal-text.ts'
 import type { Address } from './connection.ts'
 import { qosOf, usageError } from './message-options.ts'
 import { compileFormat, debugPrinter, messageJson, payloadText } from './message-text.ts'
 import type { Message, MessageShell, MqttEvents, Subscription } from './mqtt-client.ts'
+import { RetainedRemover } from './retained-remover.ts'
 
 const RETAIN_HANDLING: Readonly<Record<string, 0 | 1 | 2>> = { always: 0, new: 1, never: 2, '0': 0, '1': 1, '2': 2 }
 /** MQTT does not mark the last retained message, and live messages may overtake it. This much silence counts as the end. */
@@ -76,15 +76,16 @@ export class MessagePrinter implements MqttEvents {
     const excluded = args.texts('filterOut')
     const invalid = excluded.find((filter) => !isValidFilter(filter))
     if (invalid !== undefined) throw usageError(`-T: '${invalid}' is not a valid topic filter`)
-    this.#shows = ({ retain, topic }) => !args.has(retain ? 'noRetained' : 'retainedOnly') && !excluded.some((filter) => matches(filter, topic))
+    this.#shows = ({ retain, topic }) =>
+      !args.has(retain ? 'noRetained' : 'retainedOnly') && !excluded.some((filter) => matches(filter, topic))
     this.debug = debugPrinter(args, shell)
     this.remover = args.has('removeRetained') ? new RetainedRemover((problem) => this.ended(problem)) : undefined
     this.#exitsWhenIdle = args.has('removeRetained') && args.has('retainedOnly')
     this.finished = new Promise((resolve) => {
       this.#end = (ending) => {
-this.#isFinished = true
-resolve(ending)
-}
+        this.#isFinished = true
+        resolve(ending)
+      }
     })
     const seconds = args.number('wait')
     if (seconds !== undefined) shell.clock.after(seconds * 1000, () => this.#end('late'))

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin operations on connectors, routed to the node that runs each one.
 
-import { roundRate } from '#contract/http/route'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -9,6 +8,7 @@ import type { Clock } from '#base/port/clock'
 import { matches } from '#base/topic-filter'
 import { valueOrUndefined } from '#base/value/json'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import { roundRate } from '#contract/http/route'
 import { type ConnectorTable, type Definition, readDefinition } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
 import type { LastError } from '../run/connector-status.ts'
@@ -190,7 +190,13 @@ function rejectIfFileDefined(name: string, connector: KnownConnector | undefined
 function runningState(stats: ConnectorStats, clock: Clock): Pick<ConnectorState, 'state' | 'lastError' | 'lag' | 'rate' | keyof Totals> {
   const { trouble, lastError, buffered, unread, oldestMs, rate, totals } = stats
   const seconds = oldestMs === undefined ? 0 : Math.max(0, clock.realtime() - oldestMs) / 1000
-  return { state: trouble ?? 'running', ...(lastError && { lastError }), lag: { records: buffered + unread, seconds }, rate: roundRate(rate), ...totals }
+  return {
+    state: trouble ?? 'running',
+    ...(lastError && { lastError }),
+    lag: { records: buffered + unread, seconds },
+    rate: roundRate(rate),
+    ...totals,
+  }
 }
 
 /** Expands dotted keys: 'headers.accept' = … becomes headers = { accept = … }. */
@@ -205,7 +211,18 @@ function nest(table: ConnectorTable): ConnectorTable {
 }
 
 function sampleOf(topic: string, payload: Buffer, timeMs: number): SinkRecord {
-  return { id: 'cluster-0-0', topic, payload, properties: {}, timeMs, qos: 0, retain: false, json: valueOrUndefined(payload), fields: {}, author: { clientId: 'sample-client', userName: 'sample-user' } }
+  return {
+    id: 'cluster-0-0',
+    topic,
+    payload,
+    properties: {},
+    timeMs,
+    qos: 0,
+    retain: false,
+    json: valueOrUndefined(payload),
+    fields: {},
+    author: { clientId: 'sample-client', userName: 'sample-user' },
+  }
 }
 
 /** What the target would be sent, or what would be published here. */

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Per-key validation errors of a connector's table, worded like other configuration errors.
-import { issueMessage } from '#contract/http/issue-message'
+
 import type { z } from 'zod'
 import { nearest, SUGGESTIONS_MAX } from '#base/config/text/nearest'
+import { issueMessage } from '#contract/http/issue-message'
 
 export interface SettingError {
   /** A dotted path, such as 'headers.accept'. */

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a connector's current dead letters: the newest entry per record id, unless the record has since been replayed. `dead-letters`
 // describes the format.
-import { authorOf, type RecordAuthor } from '#contract/record/record-author'
+
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { PageReader } from '#contract/client/page-reader'
+import { authorOf, type RecordAuthor } from '#contract/record/record-author'
 import type { ShardStore } from '#messaging'
 import { DLQ_PROPERTY, deadLetterTopic } from './dead-letters.ts'
 import { isDurable, mayHold } from './log-reader.ts'

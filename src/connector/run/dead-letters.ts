@@ -5,11 +5,12 @@
 //   dlq-id, dlq-carried                                               the sink accepted it later, which cancels the dead letters with this id
 //
 // The topic alone determines which dead letters remain. A crash between a replay and its marker causes one duplicate.
-import { AUTHOR_ATTRIBUTES, encodeAuthor, type RecordAuthor } from '#contract/record/record-author'
+
 import type { Counter } from '#base/port/metrics'
 import type { AppendOutcome, StorageType } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { AUTHOR_ATTRIBUTES, encodeAuthor, type RecordAuthor } from '#contract/record/record-author'
 import { ATTRIBUTE, PUBLISHER_NONE } from '#contract/record/record-batch'
 import { DEAD_LETTER, type ShardStore } from '#messaging'
 import type { SinkRecord } from '../sink/sink.ts'

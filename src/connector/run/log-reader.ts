@@ -2,7 +2,6 @@
 // Reads the logs for a sink connector, with backpressure from its buffer. The reader polls instead of subscribing, so connectors add
 // no cost to publishing.
 
-import { authorOf } from '#contract/record/record-author'
 import { LoopShare } from '#base/async/loop-share'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
@@ -10,6 +9,7 @@ import type { Logger } from '#base/port/logger'
 import { matches } from '#base/topic-filter'
 import type { LogDescription, LogId, Position } from '#contract/client/engine-client'
 import { lossBefore, PageReader } from '#contract/client/page-reader'
+import { authorOf } from '#contract/record/record-author'
 import type { ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'

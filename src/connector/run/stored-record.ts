@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // A record buffered for a sink. The payload is a copy, so that a waiting record does not pin a log page in memory.
-import type { RecordAuthor } from '#contract/record/record-author'
+
 import { valueOrUndefined } from '#base/value/json'
 import type { Value } from '#base/value/value'
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { MessageProperties } from '#contract/client/message-client'
+import type { RecordAuthor } from '#contract/record/record-author'
 import type { SinkRecord } from '../sink/sink.ts'
 
 /** Context shared by all records of a connector. */

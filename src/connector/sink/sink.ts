@@ -8,7 +8,6 @@
 //   - A record is redelivered when its acknowledgement was lost, a node has died, or the outcome was 'retry', 'blocked' or 'refused'. It has the same id then.
 //   - All that goes in and out is plain data, so that a sink can be moved into a thread of its own.
 
-import type { RecordAuthor } from '#contract/record/record-author'
 import type { z } from 'zod'
 import type { Semaphore } from '#base/async/semaphore'
 import type { Backends } from '#base/port/backends'
@@ -19,6 +18,7 @@ import type { Logger } from '#base/port/logger'
 import type { ServiceClient, SourceClients, SourceLimits } from '#base/port/source-client'
 import type { Value } from '#base/value/value'
 import type { MessageProperties } from '#contract/client/message-client'
+import type { RecordAuthor } from '#contract/record/record-author'
 
 /** A message to be written to a sink. */
 export interface SinkRecord {

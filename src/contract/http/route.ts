@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Declarative routes of the admin API. A route's schemas drive both request validation and the OpenAPI document. The server adds
 // authentication, authorization, limits, error mapping and audit logging.
-import { issueMessage } from './issue-message.ts'
+
 import { z } from 'zod'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { fromPathSegment } from '#base/text/path-segment'
 import { parseRfc3339 } from '#base/text/rfc3339'
+import { issueMessage } from './issue-message.ts'
 
 /** Each role includes the previous ones: viewers read, operators manage clients and messages, admins manage access. */
 export const ROLES = ['viewer', 'operator', 'admin'] as const

@@ -30,5 +30,8 @@ const bytesWithin = (name: string, bytesMax: number): Buffer => Buffer.from(Buff
 export function authorOf({ bytes }: RecordBatch, { attributes, keyStart, keyEnd }: RecordCursor): RecordAuthor | undefined {
   if ((attributes & ATTRIBUTE.author) === 0) return undefined
   const idEnd = keyStart + 2 + bytes.readUInt16BE(keyStart)
-  return { clientId: bytes.toString('utf8', keyStart + 2, idEnd) || undefined, userName: bytes.toString('utf8', idEnd, keyEnd) || undefined }
+  return {
+    clientId: bytes.toString('utf8', keyStart + 2, idEnd) || undefined,
+    userName: bytes.toString('utf8', idEnd, keyEnd) || undefined,
+  }
 }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The publish path: the messages of one event-loop turn become one batch and one append per log. The next batch grows while appends
 // are in flight, so batch size adapts to disk latency.
-import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
+
 import type { Clock } from '#base/port/clock'
 import type { Memory } from '#base/port/memory'
 import { type AppendOutcome, type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
+import { AUTHOR_ATTRIBUTES, encodeAuthor } from '#contract/record/record-author'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { type MessageAuthor, NO_LOG, type Shard } from '../directory/shard.ts'
 import type { ShardStore } from '../directory/shard-store.ts'
@@ -173,7 +174,21 @@ export class Publisher {
       (message.sequence < 0 ? 0 : ATTRIBUTE.sequence) |
       (message.headers.length === 0 ? 0 : ATTRIBUTE.headers)
     const { publisher, expiryMs, sequence, headers, payload } = message
-    return this.publish(shard, attributes, publisher, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag, 0, message.author)
+    return this.publish(
+      shard,
+      attributes,
+      publisher,
+      expiryMs,
+      sequence,
+      headers,
+      payload,
+      0,
+      payload.length,
+      owner,
+      tag,
+      0,
+      message.author,
+    )
   }
 
   #encodeAuthor(author = UNKNOWN_AUTHOR): Buffer<ArrayBuffer> {

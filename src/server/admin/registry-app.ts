@@ -7,6 +7,7 @@ import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
+import { BODY_BYTES_MAX, readJson } from '#contract/http/json-body'
 import {
   type RegistryAction,
   type RegistryRefusal,
@@ -15,7 +16,6 @@ import {
   refusal,
 } from '#contract/http/registry-route'
 import { type Caller, hasRole, type Role } from '#contract/http/route'
-import { BODY_BYTES_MAX, readJson } from '#contract/http/json-body'
 import { RequestBodies } from './request-bodies.ts'
 
 const PATH = '/registry'

@@ -28,11 +28,11 @@ const clientIdWith = (help: string): Option => option('client-id TEXT', 'query.c
 const seconds = (help: string): Option => option('seconds NUMBER', 'query.seconds', `${help} (default 1, at most 60)`, 'number')
 
 const CLIENT_FILTERS = [
-      clientIdWith('Only clients whose id contains TEXT'),
-      option('username NAME', 'query.username', 'Only clients of this user'),
-      FROM_ADDRESS,
-      option('listener NAME', 'query.listener', 'Only clients of this listener: tcp, tls, ws, wss'),
-    ]
+  clientIdWith('Only clients whose id contains TEXT'),
+  option('username NAME', 'query.username', 'Only clients of this user'),
+  FROM_ADDRESS,
+  option('listener NAME', 'query.listener', 'Only clients of this listener: tcp, tls, ws, wss'),
+]
 const DRY_RUN = option('dry-run', 'query.dryRun', 'Show what would be affected without changing anything')
 
 export const CLIENT_COMMANDS: readonly Command[] = [

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Selects records from batches with a common base position, and merges them in log order.
-import { hasKey } from '#contract/record/record-fields'
+
 import { must } from '#base/assert'
 import { Heap } from '#base/collection/heap'
 import type { Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
+import { hasKey } from '#contract/record/record-fields'
 import type { FilterSet } from './filter-set.ts'
 
 /**

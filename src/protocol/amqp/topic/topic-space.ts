@@ -81,7 +81,21 @@ export class TopicSpace {
         const { topic, qos, publisher: id, expiryMs, sequence, headers, payload, author } = outgoing
         const attributes = qos | (expiryMs === 0 ? 0 : ATTRIBUTE.expiry) | (headers.length === 0 ? 0 : ATTRIBUTE.headers)
         const owner = publishOwnerOf(listener)
-        publisher.publish(router.shard(topic), attributes, id, expiryMs, sequence, headers, payload, 0, payload.length, owner, tag, 0, author)
+        publisher.publish(
+          router.shard(topic),
+          attributes,
+          id,
+          expiryMs,
+          sequence,
+          headers,
+          payload,
+          0,
+          payload.length,
+          owner,
+          tag,
+          0,
+          author,
+        )
       },
     }
   }
