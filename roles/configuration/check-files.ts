@@ -30,11 +30,12 @@ export async function checkFiles(files: FileReader, config: Config): Promise<rea
   return [...new Set(problems)]
 }
 
-async function checkCertificates(files: FileReader, { pair, others, ca }: TlsSettings): Promise<void> {
+async function checkCertificates(files: FileReader, { pair, others, ca, crl }: TlsSettings): Promise<void> {
   const read = async (path: string): Promise<PemFile> => ({ path, bytes: await files.read(path) })
   const readPair = async ({ cert, key }: KeyPairFiles): Promise<KeyPair> => ({ cert: await read(cert), key: await read(key) })
   const [main, rest] = [await readPair(pair), await Promise.all(others.map(readPair))]
-  prepareIdentities({ pair: main, others: rest, ca: ca === undefined ? undefined : await read(ca) })
+  const [issuers, revocations] = await Promise.all([ca, crl].map((path) => (path === undefined ? undefined : read(path))))
+  prepareIdentities({ pair: main, others: rest, ca: issuers, crl: revocations })
 }
 
 /** A node with a join token gets the secret at its first start. */

@@ -53,6 +53,17 @@ export class Authority {
     return { cert, key }
   }
 
+  /** A revocation list in PEM. `options` are those of `openssl ca -gencrl`. */
+  revocationList(revoked: readonly IssuedPair[], ...options: readonly string[]): string {
+    const [database, config, list] = [this.#file('root', 'index'), this.#file('root', 'cnf'), this.#file('root', 'crl')]
+    writeFileSync(database, '')
+    writeFileSync(config, `[ca]\ndefault_ca = own\n[own]\ndatabase = ${database}\ndefault_md = sha256\ndefault_crl_days = 2\n`)
+    const ca = ['ca', '-config', config, '-cert', this.cert, '-keyfile', this.#key]
+    for (const { cert } of revoked) openssl(...ca, '-revoke', cert, '-crl_reason', 'keyCompromise')
+    openssl(...ca, '-gencrl', '-out', list, ...options)
+    return readFileSync(list, 'utf8')
+  }
+
   #file(name: string, ending: string): string {
     return join(this.#directory, `${this.#name}-${name}.${ending}`)
   }

@@ -55,6 +55,7 @@ export interface TlsSettings {
   readonly pair: KeyPairFiles
   readonly others: readonly KeyPairFiles[]
   readonly ca: string | undefined
+  readonly crl?: string
   readonly verifyClient: VerifyClient
 }
 
@@ -185,11 +186,13 @@ export const admissionOf = ({
 function tlsOf(own: Partial<Config['listener'][number]>, tls: Config['tls']): TlsSettings | undefined {
   const pair = own.cert === undefined && own.key === undefined ? tls : own
   if (!hasPair(pair)) return undefined
+  const { crl = tls.crl, verifyClient = tls.verifyClient } = own
   return {
     pair: { cert: pair.cert, key: pair.key },
     others: tls.certificates,
     ca: own.ca ?? (tls.ca === '' ? undefined : tls.ca),
-    verifyClient: own.verifyClient ?? tls.verifyClient,
+    ...(crl !== '' && verifyClient !== 'none' && { crl }),
+    verifyClient,
   }
 }
 

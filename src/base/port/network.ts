@@ -149,6 +149,8 @@ export interface TlsMaterial {
   readonly others: readonly KeyPair[]
   /** CAs for client certificates. Present whenever clients are verified. */
   readonly ca: PemFile | undefined
+  /** Revocation lists of those CAs, in PEM or DER. */
+  readonly crl?: PemFile | undefined
 }
 
 export interface WebSocketOptions {

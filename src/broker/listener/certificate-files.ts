@@ -49,13 +49,14 @@ export class CertificateFiles {
   }
 
   async #readAll(): Promise<TlsMaterial> {
-    const { pair, others, ca } = this.#settings
-    const [main, rest, issuers] = await Promise.all([
+    const { pair, others, ca, crl } = this.#settings
+    const [main, rest, issuers, revocations] = await Promise.all([
       this.#readPair(pair),
       Promise.all(others.map((other) => this.#readPair(other))),
       ca === undefined ? undefined : this.#readFile(ca),
+      crl === undefined ? undefined : this.#readFile(crl),
     ])
-    return { pair: main, others: rest, ca: issuers }
+    return { pair: main, others: rest, ca: issuers, crl: revocations }
   }
 
   async #readPair({ cert, key }: KeyPairFiles): Promise<KeyPair> {
@@ -68,9 +69,9 @@ export class CertificateFiles {
   }
 
   async #stamp(): Promise<string> {
-    const { pair, others, ca } = this.#settings
+    const { pair, others, ca, crl } = this.#settings
     const paths = [pair, ...others].flatMap(({ cert, key }) => [cert, key])
-    const stamps = await Promise.all([...paths, ...(ca === undefined ? [] : [ca])].map((path) => this.#files.stamp(path)))
+    const stamps = await Promise.all([...paths, ca, crl].map((path) => path && this.#files.stamp(path)))
     return stamps.join(' ')
   }
 }

@@ -9,6 +9,7 @@ import { resemblesProxyHeader, UNEXPECTED_PROXY_HEADER } from '#base/proxy/proxy
 import { RateLimitedLog } from '../rate-limited-log.ts'
 import { HANDSHAKE_MS_MAX, lowerHighWater, remoteOf } from '../socket/socket.ts'
 import { clientCertificateOf } from './client-certificate.ts'
+import { type CertificateId, certificateId, isRevoked } from './revocation-list.ts'
 import { contextFor, type Identities, prepareIdentities } from './tls-material.ts'
 
 const LOG_INTERVAL_MS = 60_000
@@ -36,11 +37,15 @@ export class TlsAcceptor {
   readonly #failureLog: RateLimitedLog
   readonly #unexpectedHeader: RateLimitedLog
   readonly #plaintextResponse: string | undefined
+  readonly #logger: Logger
+  /** Open connections with a client certificate. Empty without a revocation list. */
+  readonly #revocable = new Map<TLSSocket, CertificateId>()
   #identities: Identities
 
   /** Throws configInvalid. */
   constructor({ tls, verifyClient, alpn, plaintextResponse }: TlsAcceptorOptions, logger: Logger) {
     this.#verifyClient = verifyClient
+    this.#logger = logger
     this.#failureLog = new RateLimitedLog(logger, 'info', 'a TLS handshake failed', LOG_INTERVAL_MS)
     this.#unexpectedHeader = new RateLimitedLog(logger, 'warn', UNEXPECTED_PROXY_HEADER, LOG_INTERVAL_MS)
     this.#plaintextResponse = plaintextResponse
@@ -79,10 +84,11 @@ export class TlsAcceptor {
     })
   }
 
-  /** Also invalidates session tickets, so that all clients are verified again. On configInvalid, nothing changes. */
+  /** Closes connections whose certificate is revoked, and invalidates session tickets. On configInvalid, nothing changes. */
   setTls(tls: TlsMaterial): void {
     this.#identities = prepareIdentities(tls)
     this.server.setSecureContext(this.#identities.options)
+    for (const [socket, id] of this.#revocable) this.#closeIfRevoked(socket, id)
   }
 
   /** Checks the client certificate after the handshake, and closes the socket on refusal. */
@@ -90,10 +96,31 @@ export class TlsAcceptor {
     lowerHighWater(socket)
     if (this.#verifyClient === 'none') return UNKNOWN
     const certificate = clientCertificateOf(socket)
-    if (certificate === undefined || socket.authorized) return { kind: 'admitted', certificate }
+    if (certificate === undefined) return UNKNOWN
+    if (socket.authorized) {
+ this.#watchRevocation(socket)
+ return socket.destroyed ? REFUSED : { kind: 'admitted', certificate }
+}
     // 'optional' allows a missing certificate, not an invalid one.
     this.#fail(socket, String(socket.authorizationError))
     return REFUSED
+  }
+
+  #watchRevocation(socket: TLSSocket): void {
+    const certificate = this.#identities.revocations && socket.getPeerX509Certificate()
+    if (certificate === undefined) return
+    const id = certificateId(certificate.raw)
+    this.#revocable.set(socket, id)
+    socket.once('close', () => this.#revocable.delete(socket))
+    // The handshake may have begun with an older list.
+    this.#closeIfRevoked(socket, id)
+  }
+
+  #closeIfRevoked(socket: TLSSocket, id: CertificateId): void {
+    if (!isRevoked(this.#identities.revocations, id)) return
+    const client = { remote: remoteOf(socket), subject: clientCertificateOf(socket)?.subject }
+    this.#logger.log('info', 'a client is disconnected: its certificate was revoked', client)
+    socket.destroy()
   }
 
   #refusePlaintext(socket: Socket, first: Buffer): void {

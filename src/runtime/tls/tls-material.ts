@@ -5,6 +5,7 @@ import { createSecureContext, type SecureContext, type SecureContextOptions } fr
 import { messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { KeyPair, PemFile, TlsMaterial } from '#base/port/network'
+import { parseRevocationLists, type RevocationLists } from './revocation-list.ts'
 
 interface Identity {
   readonly certificate: X509Certificate
@@ -17,22 +18,25 @@ export interface Identities {
   readonly options: SecureContextOptions
   /** The first is the default certificate. */
   readonly all: readonly Identity[]
+  readonly revocations: RevocationLists | undefined
 }
 
 /** Throws configInvalid. */
-export function prepareIdentities({ pair, others, ca }: TlsMaterial): Identities {
+export function prepareIdentities({ pair, others, ca, crl }: TlsMaterial): Identities {
   if (ca !== undefined) checkIssuers(ca)
+  const revocations = crl && attempt(crl, 'use the revocation list', parseRevocationLists)
   const optionsOf = ({ cert, key }: KeyPair): SecureContextOptions => ({
     cert: cert.bytes,
     key: key.bytes,
     minVersion: 'TLSv1.2',
     ...(ca === undefined ? {} : { ca: ca.bytes }),
+    ...(revocations && { crl: revocations.pems }),
   })
   const prepare = (each: KeyPair): Identity => {
     const certificate = checkPair(each)
     return { certificate, context: attempt(each.cert, 'use the certificate', () => createSecureContext(optionsOf(each))) }
   }
-  return { options: optionsOf(pair), all: [pair, ...others].map(prepare) }
+  return { options: optionsOf(pair), all: [pair, ...others].map(prepare), revocations }
 }
 
 /** The first context whose certificate matches the SNI name, including wildcards. */

@@ -56,6 +56,8 @@ function checkTls(config: Config): readonly Conflict[] {
   if (tls.cert === '' && secured !== undefined)
     return [{ path: `${secured}.tls_port`, expected: '0, or a certificate in tls.cert and tls.key' }]
   if (tls.cert === '' && admin.tls) return [{ path: 'admin.tls', expected: 'false, or a certificate in tls.cert and tls.key' }]
+  if (tls.crl !== '' && [tls, ...config.listener].every(({ verifyClient = 'none' }) => verifyClient === 'none'))
+    return [{ path: 'tls.crl', expected: 'verify_client = "required" or "optional" as well' }]
   if (tls.verifyClient === 'none' || tls.ca !== '') return []
   return [{ path: 'tls.ca', expected: `a file, because tls.verify_client is "${tls.verifyClient}"` }]
 }
@@ -69,6 +71,8 @@ function checkRow(row: Config['listener'][number], settings: ListenerSettings, p
   }
   if (!isWebSocket(transport) && row.forwardedFor === true)
     return fail(`proxy_protocol instead of forwarded_for, because "${transport}" is not a WebSocket transport`)
+  if ((row.crl ?? '') !== '' && (!isTls(transport) || settings.tls?.verifyClient === 'none'))
+    return fail('no crl, because the listener does not verify client certificates')
   if (!isTls(transport)) {
     const isSecured = [row.cert, row.key, row.ca, row.verifyClient, row.identity].some((value) => value !== undefined)
     return isSecured ? fail(`none of cert, key, ca, verify_client and identity, because "${transport}" does not use TLS`) : []

@@ -47,6 +47,7 @@ export const TLS = section(
     cert: text({ default: '', ...FILE_OR_NONE, text: 'Server certificate, followed by its intermediates.' }),
     key: text({ default: '', ...FILE_OR_NONE, text: 'Unencrypted private key of the certificate.' }),
     ca: text({ default: '', ...FILE_OR_NONE, text: 'CA certificates for verifying clients.' }),
+    crl: text({ default: '', ...FILE_OR_NONE, text: 'Certificate revocation lists for verifying clients, in PEM or DER. Every CA in the chain of a client needs a current list.' }),
     verifyClient: choice({
       default: 'none',
       values: VERIFY_CLIENT,
@@ -88,6 +89,7 @@ export const LISTENERS = tables('Additional MQTT listeners.', {
   cert: optional(text({ example: 'tls/gateway.crt', ...FILE, text: 'tls, wss: overrides tls.cert; requires key.' })),
   key: optional(text({ example: 'tls/gateway.key', ...FILE, text: 'Unencrypted private key of cert.' })),
   ca: optional(text({ example: 'tls/clients.crt', ...FILE, text: 'Overrides tls.ca.' })),
+  crl: optional(text({ example: 'tls/clients.crl', ...FILE_OR_NONE, text: 'Overrides tls.crl.' })),
   verifyClient: optional(choice({ example: 'required', values: VERIFY_CLIENT, text: 'Overrides tls.verify_client.' })),
   connectionsMax: optional(
     integer({

@@ -33,6 +33,7 @@ const FOREIGN_NAMES: readonly (readonly [path: string, names: string])[] = [
   ['meta_addrs', 'seeds peers cluster_nodes members initial_cluster discovery_seeds'],
   ['tls.cert', 'certfile cert_file certificate ssl_cert tls_cert server_cert'],
   ['tls.key', 'keyfile key_file private_key ssl_key tls_key server_key'],
+  ['tls.crl', 'crlfile crl_file'],
   ['tls.ca', 'cafile ca_file capath cacertfile ca_cert tls_ca'],
   ['tls.verify_client', 'require_certificate verify client_auth'],
   ['tls.identity', 'use_identity_as_username use_subject_as_username peer_cert_as_username'],
