@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Resolves the secrets of an `[[archive]]` table, and redacts them from messages.
-import { type ArchiveRow, expectedOfUrl } from '#base/config/check/archive-check'
+import { type ArchiveRow, checkUrls } from '#base/config/check/archive-check'
 import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { messageOf } from '#base/error'
 import { maskUrl } from '#base/secret/mask'
@@ -8,7 +8,7 @@ import { redactor, secretsOfUrl } from '#base/secret/redaction'
 import { fillSecrets, readSecrets, secretPath } from '#base/secret/reference'
 import { type ArchiveLocation, type ArchivePorts, misconfigured } from './backend.ts'
 
-const SECRET_KEYS = ['url', 'accessKey', 'secretKey', 'sessionToken', 'password'] as const
+const SECRET_KEYS = ['url', 'accessKey', 'secretKey', 'sessionToken', 'webIdentityTokenFile', 'roleArn', 'stsUrl', 'password'] as const
 
 /**
  * Rejects with configInvalid. Archives come only from the node's configuration, so unlike connectors they may reference any variable
@@ -27,8 +27,8 @@ export async function resolveLocation(
     const text = row[key]
     if (text !== undefined) filled[key] = fillSecrets(text, values)
   }
-  const expected = filled.url === undefined ? undefined : expectedOfUrl(row, filled.url)
-  if (expected !== undefined) throw misconfigured(`url: expected ${expected}`)
+  const [conflict] = checkUrls(filled)
+  if (conflict !== undefined) throw misconfigured(`${conflict.path}: expected ${conflict.expected}`)
   if (row.ca !== undefined) filled.authority = String(await read(row.ca))
   if (filled.authority?.includes('-----BEGIN CERTIFICATE-----') === false) throw misconfigured(`${row.ca} has no certificate in PEM`)
   return filled

@@ -27,8 +27,8 @@ export interface DiskSpace {
 
 /** Rejects with PlatformError diskFull, diskFailed or notFound. Paths use '/', relative to the data directory. */
 export interface Disk {
-  /** Opens for reading and writing. 'create' fails when the file exists, 'open' when it does not. */
-  open(path: string, mode: 'create' | 'open'): Promise<DiskFile>
+  /** 'create' fails when the file exists, the others when it does not. 'read' opens read-only. */
+  open(path: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile>
   exists(path: string): Promise<boolean>
   /** The absolute path, for messages only. */
   fullPath(path: string): string

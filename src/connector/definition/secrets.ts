@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Secrets of connectors. Connectors can be defined through the API, so their references are restricted: to variables that begin with
 // CONNECTOR_, and to files directly in the directory 'secrets' of the data. Nothing else on the machine can be read through them.
-import { isPlatformError, PlatformError } from '#base/error'
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Disk } from '#base/port/disk'
 import { isUrl, MASK, maskEmbeddedPasswords, maskSecret, maskUrl } from '#base/secret/mask'
@@ -16,9 +16,9 @@ import {
   SECRETS_DIRECTORY,
   type SecretValues,
 } from '#base/secret/reference'
+import { readSecretFile, SECRET_FILE_NAME } from '../sink/secret-file.ts'
 
 const VARIABLE_PREFIX = 'CONNECTOR_'
-const FILE_BYTES_MAX = 1024 * 1024
 /** A placeholder of a template, which URLs and headers may hold beside references. */
 const PLACEHOLDER = /\$\{(?!env\b|file\b)[a-z][^{}:]*\}(?!@)/g
 
@@ -64,7 +64,7 @@ export function referenceErrorIn(value: unknown): string | undefined {
   for (const { kind, name } of stringsIn(value).flatMap(referencesIn)) {
     if (kind === 'env' && !name.startsWith(VARIABLE_PREFIX))
       return `connectors get variables whose names begin with ${VARIABLE_PREFIX}, and '${name}' does not`
-    if (kind === 'file' && !/^\w[\w.-]{0,127}$/.test(name))
+    if (kind === 'file' && !SECRET_FILE_NAME.test(name))
       return `'${name}' is no name of a file in the directory '${SECRETS_DIRECTORY}' of the data`
   }
   return undefined
@@ -73,20 +73,7 @@ export function referenceErrorIn(value: unknown): string | undefined {
 async function secretsIn(value: unknown, { disk, environment }: SecretStores): Promise<SecretValues> {
   const problem = referenceErrorIn(value)
   if (problem !== undefined) throw invalid(problem)
-  return await readSecrets(stringsIn(value), environment, (name) => readFile(disk, `${SECRETS_DIRECTORY}/${name}`))
-}
-
-async function readFile(disk: SecretStores['disk'], path: string): Promise<Buffer> {
-  let content: Buffer
-  try {
-    const file = await disk.open(path, 'open')
-    content = await file.read(0, FILE_BYTES_MAX + 1).finally(() => file.close())
-  } catch (error) {
-    if (!isPlatformError(error)) throw error
-    throw invalid(`the data directory of this node has no file '${path}' that can be read`)
-  }
-  if (content.length > FILE_BYTES_MAX) throw invalid(`the file '${path}' exceeds the limit of ${FILE_BYTES_MAX} bytes for a secret`)
-  return content
+  return await readSecrets(stringsIn(value), environment, (name) => readSecretFile(disk, name))
 }
 
 /** A definition as it may be shown: literal values of `secretKeys` and credentials in URLs are masked. */

@@ -20,7 +20,7 @@ export class BoundedDisk implements Disk {
     this.#idleMax = idleMax
   }
 
-  async open(path: string, mode: 'create' | 'open'): Promise<DiskFile> {
+  async open(path: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {
     const file = new BoundedFile(path, await this.#disk.open(path, mode), {
       open: () => this.#disk.open(path, 'open'),
       idle: (idle) => this.#onIdle(idle),

@@ -24,7 +24,7 @@ export class RetryingDisk implements Disk {
     this.#onFull = onFull
   }
 
-  async open(path: string, mode: 'create' | 'open'): Promise<DiskFile> {
+  async open(path: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {
     return new RetryingFile(await this.#retryWhileFull(() => this.#disk.open(path, mode)), this.#retryWhileFull)
   }
 

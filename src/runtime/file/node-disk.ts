@@ -10,8 +10,7 @@ import { FileSystemSpace } from './file-system-space.ts'
 import { InlineWritePolicy } from './inline-write-policy.ts'
 import { NodeFile } from './node-file.ts'
 
-const OPEN_FLAGS = constants.O_RDWR
-const CREATE_FLAGS = constants.O_RDWR | constants.O_CREAT | constants.O_EXCL
+const OPEN_FLAGS = { create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL, open: constants.O_RDWR, read: constants.O_RDONLY } as const
 /** Only the server's user may access the data. */
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -33,10 +32,10 @@ export class NodeDisk implements Disk {
     return new NodeDisk(absolute)
   }
 
-  async open(name: string, mode: 'create' | 'open'): Promise<DiskFile> {
+  async open(name: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {
     const full = this.#resolve(name)
     try {
-      return new NodeFile(name, full, await files.open(full, mode === 'create' ? CREATE_FLAGS : OPEN_FLAGS, FILE_MODE), this.#inlineWrites)
+      return new NodeFile(name, full, await files.open(full, OPEN_FLAGS[mode], FILE_MODE), this.#inlineWrites)
     } catch (cause) {
       throw fileError(mode, full, cause as NodeJS.ErrnoException)
     }

@@ -2,11 +2,16 @@
 // Signed requests to one bucket, for archives and the S3 sink.
 
 import { Semaphore } from '#base/async/semaphore'
+import { untilAborted } from '#base/async/until-aborted'
+import type { FileReader } from '#base/port/file-reader'
+import { amazonEndpoint, isAmazonHost } from '#base/s3-credentials'
+import { redactor } from '#base/secret/redaction'
 import type { PlatformError } from '#base/error'
 import type { WebClient, WebResponse } from '#base/port/backends'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
 import type { ArchiveLocation, BackendDeps } from '../backend.ts'
-import { s3ErrorOf } from './s3-error.ts'
+import { codeOf, s3ErrorOf } from './s3-error.ts'
+import { type WebIdentity, WebIdentityCredentials } from './web-identity.ts'
 
 export interface BucketRequest {
   readonly method: 'GET' | 'PUT' | 'DELETE'
@@ -27,39 +32,43 @@ export interface BucketAddress {
   readonly name: string
   /** Base URL of object keys, without a trailing '/'. */
   readonly url: string
-  readonly key: S3Key
+  readonly key: S3Key | WebIdentity
   /** CA certificates in PEM; undefined for the Node.js defaults. */
   readonly authority: string | undefined
 }
 
 type BucketPorts = Pick<BackendDeps, 'backends' | 'hashing' | 'clock'>
 
-export function archiveAddress(location: ArchiveLocation): BucketAddress {
-  const { bucket = '', accessKey = '', secretKey = '', sessionToken, region, authority } = location
+export function archiveAddress(location: ArchiveLocation, files: FileReader): BucketAddress {
+  const { bucket = '', accessKey = '', secretKey = '', sessionToken, webIdentityTokenFile, roleArn, stsUrl, authority } = location
   const { protocol, host, hostname } = new URL(
-    location.url ?? `https://s3.${region}.amazonaws.com${region?.startsWith('cn-') ? '.cn' : ''}`,
+    location.url ?? amazonEndpoint('s3', location.region),
   )
   // Amazon's wildcard certificate does not cover bucket names with dots.
   const isVirtual =
     location.addressing === undefined
-      ? /\.amazonaws\.com(\.cn)?$/.test(hostname) && /^[a-z0-9-]+$/.test(bucket)
+      ? isAmazonHost(hostname) && /^[a-z0-9-]+$/.test(bucket)
       : location.addressing === 'virtual'
   // Provider consoles show URLs that already include the bucket.
   const namesBucket = hostname.startsWith(`${bucket}.s3`) && location.addressing !== 'path'
   const url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
-  return { name: bucket, url, key: { accessKey, secretKey, sessionToken, region: region ?? regionOfHost(hostname) }, authority }
+  const region = location.region ?? regionOfHost(hostname)
+  const key = webIdentityTokenFile === undefined ? { accessKey, secretKey, sessionToken, region } : { readToken: () => files.read(webIdentityTokenFile), roleArn, stsUrl, region }
+  return { name: bucket, url, key, authority }
 }
 
 export class Bucket {
   readonly #ports: BucketPorts
   readonly #address: BucketAddress
   readonly #client: WebClient
+  readonly #credentials: S3Key | WebIdentityCredentials
   readonly #slots = new Semaphore(REQUESTS_MAX)
 
   constructor(ports: BucketPorts, address: BucketAddress) {
     this.#ports = ports
     this.#address = address
     this.#client = ports.backends.web(address.authority)
+    this.#credentials = 'readToken' in address.key ? new WebIdentityCredentials(ports.clock, this.#client, address.key) : address.key
   }
 
   /** Rejects with configInvalid when an operator has to act. */
@@ -83,11 +92,26 @@ export class Bucket {
       .join('&')
     const sha256 = await backends.digest('sha256', body)
     const md5 = method === 'PUT' ? { 'content-md5': (await backends.digest('md5', body)).toString('base64') } : {}
-    const send = (): Promise<WebResponse> => {
-      const signed = signS3(hashing, clock.realtime(), this.#address.key, { method, url, headers: { ...headers, ...md5 }, sha256 })
+    const send = (credentials: S3Key): Promise<WebResponse> => {
+      const signed = signS3(hashing, clock.realtime(), credentials, { method, url, headers: { ...headers, ...md5 }, sha256 })
       return this.#client.send({ method, url, headers: signed, body, answerBytesMax: Math.max(answerBytesMax, RESPONSE_BYTES) }, signal)
     }
-    return await this.#slots.run(send, { signal })
+    return await this.#slots.run(() => this.#withCredentials(send, signal), { signal })
+  }
+
+  /** Temporary credentials may be revoked before they expire, so a rejected request is repeated once with new ones. */
+  async #withCredentials(send: (key: S3Key) => Promise<WebResponse>, signal: AbortSignal, mayRetry = true): Promise<WebResponse> {
+    const credentials = this.#credentials
+    if (!(credentials instanceof WebIdentityCredentials)) return await send(credentials)
+    const key = await untilAborted(signal, credentials.key())
+    const response = await send(key)
+    if (response.status < 400) return response
+    if (mayRetry && (response.status === 403 || /Token/.test(codeOf(response)))) {
+      credentials.discard(key)
+      return await this.#withCredentials(send, signal, false)
+    }
+    // Callers redact only the secrets of their settings.
+    return { ...response, body: Buffer.from(redactor([key.secretKey, key.sessionToken])(response.body.toString())) }
   }
 
   errorOf(response: WebResponse): PlatformError {

@@ -17,7 +17,7 @@ export class S3Backend implements Backend {
   readonly #prefix: string
 
   constructor(deps: BackendDeps, location: ArchiveLocation) {
-    this.#bucket = new Bucket(deps, archiveAddress(location))
+    this.#bucket = new Bucket(deps, archiveAddress(location, deps.files))
     this.#prefix = location.prefix?.replace(/\/?$/, '/') ?? ''
   }
 

@@ -19,6 +19,12 @@ export const elementOf = (xml: string, name: string): string | undefined => new 
 
 export const codeOf = ({ body }: WebResponse): string => elementOf(body.toString(), 'Code') ?? ''
 
+/** The status, code and message of an error response, in parentheses. */
+export function detailOf(response: WebResponse): string {
+  const message = (elementOf(response.body.toString(), 'Message') ?? '').replaceAll(/\s+/g, ' ').slice(0, MESSAGE_CHARACTERS_MAX)
+  return `(${[response.status, codeOf(response), message].filter((part) => part !== '').join(' ')})`
+}
+
 const ADVICE: ReadonlyMap<string, string> = new Map([
   ['InvalidAccessKeyId', 'the server does not know access_key'],
   ['SignatureDoesNotMatch', 'secret_key does not match access_key, or a proxy changes the request'],
@@ -35,8 +41,7 @@ export function s3ErrorOf(response: WebResponse, context: RequestContext): Platf
   const { status, headers } = response
   const xml = response.body.toString()
   const code = codeOf(response)
-  const message = (elementOf(xml, 'Message') ?? '').replaceAll(/\s+/g, ' ').slice(0, MESSAGE_CHARACTERS_MAX)
-  const detail = `(${[status, code, message].filter((part) => part !== '').join(' ')})`
+  const detail = detailOf(response)
   if (status === 429 || code === 'SlowDown') return unreachable(`the server asks for fewer requests ${detail}`)
   if (status >= 500) return unreachable(`the server is ${status === 503 ? 'overloaded or out of service' : 'failing'} ${detail}`)
   const region = String(headers['x-amz-bucket-region'] ?? elementOf(xml, 'Region') ?? '')

@@ -11,7 +11,7 @@ import { until } from '../eventually.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
 /** `settings` as they stand in a connector. */
-export async function openSink(context: TestContext, type: SinkType, settings: Readonly<Record<string, unknown>>): Promise<Sink> {
+export async function openSink(context: TestContext, type: SinkType, settings: Readonly<Record<string, unknown>>, dataPath = temporaryDirectory(context)): Promise<Sink> {
   const services = {
     name: 'test',
     cluster: 'c1',
@@ -20,7 +20,7 @@ export async function openSink(context: TestContext, type: SinkType, settings: R
     backends: new NodeBackends(),
     fileAppends: new Semaphore(1),
     hashing: new NodeHashing(1),
-    disk: await NodeDisk.open(temporaryDirectory(context)),
+    disk: await NodeDisk.open(dataPath),
     http: (limits: SourceLimits & { readonly answerBytesMax: number }) => new NodeHttp(limits),
   } as unknown as SinkServices
   const sink = type.open(type.schema.parse(settings), services)

@@ -67,10 +67,10 @@ export class SimDisk implements Disk {
 
   // What the process under test sees.
 
-  async open(path: string, mode: 'create' | 'open'): Promise<DiskFile> {
+  async open(path: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {
     await this.enter('open')
     let inode = this.#media.names.get(path)
-    if (mode === 'open') {
+    if (mode !== 'create') {
       if (inode === undefined) throw new PlatformError(ERROR_CODES.notFound, `open ${path}: there is no such file`)
       return new SimFile(this, path, inode)
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Validates [[archive]] tables and the topics that refer to them.
 import { isLinkLocal } from '../../ip-network.ts'
+import { checkS3Credentials } from '../../s3-credentials.ts'
 import { hasReference } from '../../secret/reference.ts'
 import { hostUrls } from '../../text/host-urls.ts'
 import type { Conflict } from '../config-error.ts'
@@ -23,8 +24,8 @@ interface TypeRules {
 const TYPES: Readonly<Record<ArchiveType, TypeRules>> = {
   directory: { required: ['path'], optional: [], schemes: [] },
   s3: {
-    required: ['bucket', 'accessKey', 'secretKey'],
-    optional: ['url', 'region', 'prefix', 'addressing', 'sessionToken', 'ca'],
+    required: ['bucket'],
+    optional: ['accessKey', 'secretKey', 'url', 'region', 'prefix', 'addressing', 'sessionToken', 'ca', 'webIdentityTokenFile', 'roleArn', 'stsUrl'],
     schemes: ['https', 'http'],
   },
   postgresql: { required: ['url'], optional: ['password', 'table', 'ca'], schemes: ['postgresql', 'postgres'] },
@@ -87,21 +88,29 @@ function checkKeys(row: ArchiveRow): readonly Conflict[] {
   const takes = `type = "${row.type}" takes ${own.map(snakeCase).join(', ')}`
   const missing = rules.required.filter((key) => row[key] === undefined)
   const foreign = CONNECTION_KEYS.filter((key) => row[key] !== undefined && !own.includes(key))
+  const given = own.filter((key) => row[key] !== undefined).map(snakeCase)
   const lacksEndpoint = row.type === 's3' && row.url === undefined && row.region === undefined
   return [
     ...missing.map((key) => ({ path: snakeCase(key), expected: `a value, which type = "${row.type}" needs` })),
+    ...(row.type === 's3' ? checkS3Credentials((key) => given.includes(key), row.url) : []),
     ...foreign.map((key) => ({ path: snakeCase(key), expected: `no such key here: ${takes}` })),
     ...(lacksEndpoint ? [{ path: 'url', expected: 'the address of the server, or for Amazon a region' }] : []),
   ]
 }
 
 function checkLocation(row: ArchiveRow, dataPath: string): readonly Conflict[] {
-  const { type, path, url } = row
+  const { type, path } = row
   if (type === 'directory') return path !== undefined && isInside(path, dataPath) ? [{ path: 'path', expected: OUTSIDE_OF_DATA }] : []
-  // Secrets are read when the archive is first used.
-  const expected = url === undefined || hasReference(url) ? undefined : expectedOfUrl(row, url)
-  return expected === undefined ? [] : [{ path: 'url', expected }]
+  return checkUrls(row)
 }
+
+/** Skips URLs with references, which are resolved when the archive is first used. */
+export const checkUrls = (row: ArchiveRow): readonly Conflict[] =>
+  (['url', 'stsUrl'] as const).flatMap((key) => {
+    const url = row[key]
+    const expected = url === undefined || hasReference(url) ? undefined : expectedOfUrl(row, url)
+    return expected === undefined ? [] : [{ path: snakeCase(key), expected }]
+  })
 
 export const OUTSIDE_OF_DATA = 'a directory outside of data_path: an archive has to outlive the data of the node'
 
@@ -114,7 +123,7 @@ export function isInside(path: string, directory: string): boolean {
 }
 
 /** Completes 'expected …' for a URL that the archive type cannot use. */
-export function expectedOfUrl(row: ArchiveRow, text: string): string | undefined {
+function expectedOfUrl(row: ArchiveRow, text: string): string | undefined {
   const urls = row.type === 'postgresql' || row.type === 'mysql' ? hostUrls(text) : [text]
   return urls.map((url) => expectedOfHostUrl(row, url)).find((expected) => expected !== undefined)
 }

@@ -3,9 +3,11 @@
 import { z } from 'zod'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { checkS3Credentials } from '#base/s3-credentials'
 import { regionOfHost } from '#base/s3-signature'
 import { Bucket, type BucketAddress } from '#storage'
 import { recordJson } from '../record-json.ts'
+import { readSecretFile, SECRET_FILE_NAME } from '../secret-file.ts'
 import { CA_CERTIFICATE, connectionOutcome, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
@@ -19,14 +21,19 @@ const SCHEMA = z.strictObject({
   access_key: z
     .string()
     .min(1)
-    .describe('Access key id.')
+    .optional()
+    .describe('Access key id. Required without web_identity_token_file.')
     .meta({ examples: ['AKIAEXAMPLE'] }),
   secret_key: z
     .string()
     .min(1)
+    .optional()
     .describe('Secret access key: ${env:CONNECTOR_S3_KEY}')
     .meta({ examples: ['${env:CONNECTOR_S3_KEY}'] }),
   session_token: z.string().min(1).optional().describe('Token of a temporary key.'),
+  web_identity_token_file: z.string().regex(SECRET_FILE_NAME, 'expected the name of a file in the directory "secrets" of the data; mount or link the token there').optional().describe('File in data_path/secrets with an OIDC token, which STS exchanges for temporary credentials.'),
+  role_arn: z.string().min(1).optional().describe('Role to assume with the token.'),
+  sts_url: serverUrl(['http', 'https'], 'https://sts.eu-central-1.amazonaws.com').optional().describe('STS endpoint. Default for an AWS bucket: the endpoint of its region.'),
   region: z.string().min(1).optional().describe('Region of the bucket. By default taken from an AWS URL, otherwise us-east-1.'),
   format: FORMAT,
   ca: CA_CERTIFICATE,
@@ -49,7 +56,7 @@ class S3Sink implements Sink {
     const { format, timeout } = this.#settings
     const { backends, clock, hashing } = this.#services
     if (backends === undefined) return { kind: 'blocked', reason: 'this node cannot reach object storage' }
-    this.#bucket ??= new Bucket({ backends, clock, hashing }, addressOf(this.#settings))
+    this.#bucket ??= new Bucket({ backends, clock, hashing }, addressOf(this.#settings, this.#services))
     const content = await fileContent(records, format)
     const contentType = format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson'
     const upload = new AbortController()
@@ -70,20 +77,25 @@ class S3Sink implements Sink {
   }
 }
 
-function addressOf({ url, access_key, secret_key, session_token, region, ca }: Settings): BucketAddress {
+function addressOf(settings: Settings, { disk }: SinkServices): BucketAddress {
+  const { url, access_key = '', secret_key = '', session_token, web_identity_token_file: tokenFile, role_arn, sts_url, ca } = settings
   const { origin, hostname, pathname } = new URL(url)
   const base = origin + pathname.replace(/\/+$/, '')
-  const key = { accessKey: access_key, secretKey: secret_key, sessionToken: session_token, region: region ?? regionOfHost(hostname) }
+  const region = settings.region ?? regionOfHost(hostname)
+  const key = tokenFile === undefined ? { accessKey: access_key, secretKey: secret_key, sessionToken: session_token, region } : { readToken: () => readSecretFile(disk, tokenFile), roleArn: role_arn, stsUrl: sts_url, region }
   return { name: base, url: base, key, authority: ca }
 }
 
 export const S3_SINK = sinkType({
   type: 's3',
   summary: 'Writes messages into files in an S3 bucket, as JSON Lines or Parquet.',
-  schema: SCHEMA,
+  schema: SCHEMA.superRefine((settings, check) => {
+    for (const { path, expected } of checkS3Credentials((key) => settings[key] !== undefined, settings.url))
+      check.addIssue({ code: 'custom', path: [path], message: `expected ${expected}` })
+  }),
   secrets: ['secret_key', 'session_token'],
   batch: () => FILE_BATCH,
   open: (settings, services) => new S3Sink(settings, services),
-  defects: ({ url, access_key }) => [...urlDefects(url), ...headerDefects('access_key', access_key)],
+  defects: (settings) => [...urlDefects(settings.url), ...(settings.sts_url === undefined || URL.canParse(settings.sts_url) ? [] : ['sts_url: expected a valid URL with one host']), ...headerDefects('access_key', settings.access_key)],
   preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
 })

@@ -12,7 +12,7 @@ import { diskSuite } from '../../../suite/disk.ts'
 class CountingDisk extends SimDisk {
   openFiles = 0
 
-  override async open(path: string, mode: 'create' | 'open'): Promise<DiskFile> {
+  override async open(path: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {
     const file = await super.open(path, mode)
     this.openFiles++
     const close = file.close.bind(file)

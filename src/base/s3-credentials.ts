@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Validates the credential settings that S3 archives and the S3 sink share: an access key, or a web identity.
+import type { Conflict } from './config/config-error.ts'
+
+const KEY_SETTINGS = ['access_key', 'secret_key', 'session_token'] as const
+const ROLE_SETTINGS = ['role_arn', 'sts_url'] as const
+
+type CredentialSetting = (typeof KEY_SETTINGS | typeof ROLE_SETTINGS)[number] | 'web_identity_token_file'
+
+export const isAmazonHost = (host: string): boolean => /\.amazonaws\.com(\.cn)?$/.test(host)
+
+export const amazonEndpoint = (service: 's3' | 'sts', region = ''): string =>
+  `https://${service}.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`
+
+/** `url` is the S3 endpoint; undefined for Amazon's. */
+export function checkS3Credentials(isSet: (key: CredentialSetting) => boolean, url: string | undefined): readonly Conflict[] {
+  const missing = (keys: readonly CredentialSetting[], expected: string) => keys.filter((key) => !isSet(key)).map((path) => ({ path, expected }))
+  const unwanted = (keys: readonly CredentialSetting[], expected: string) => keys.filter(isSet).map((path) => ({ path, expected }))
+  if (!isSet('web_identity_token_file')) {
+    return [
+      ...missing(['access_key', 'secret_key'], 'a value, which type = "s3" needs unless web_identity_token_file is set'),
+      ...unwanted(ROLE_SETTINGS, 'web_identity_token_file as well'),
+    ]
+  }
+  // A token that is meant for another provider must not be sent to Amazon by default.
+  const isAmazon = url === undefined || (URL.canParse(url) && isAmazonHost(new URL(url).hostname))
+  return [
+    ...unwanted(KEY_SETTINGS, 'no value together with web_identity_token_file'),
+    ...(isAmazon ? missing(['role_arn'], 'the role to assume with the token') : missing(['sts_url'], 'the STS endpoint of the server in url')),
+  ]
+}
