@@ -16,6 +16,7 @@ import {
   parseCtl,
   tokenize,
 } from '#cli'
+import { EMBEDDED_OPTION } from './embed/messages.ts'
 
 export interface ConfigOptions {
   /** Path of the configuration file; undefined for none. */
@@ -48,6 +49,8 @@ export type Command =
   | { readonly kind: 'version' | 'help' }
   /** Internal: only a node starts workers. */
   | { readonly kind: 'worker' }
+  /** Internal: started by `startNode`. */
+  | { readonly kind: 'embedded' }
   | { readonly kind: 'hash-password'; readonly form: HashAlgorithm }
   | { readonly kind: 'misused'; readonly problem: string }
   /** An admin API command, which parses its own arguments. */
@@ -96,6 +99,7 @@ export function parseArguments(argv: readonly string[]): Command {
   if (argv[0] === 'restore') return restore(argv.slice(1))
   if (argv[0] === 'recover') return recover(argv.slice(1))
   if (argv[0] === WORKER_OPTION) return { kind: 'worker' }
+  if (argv[0] === EMBEDDED_OPTION) return { kind: 'embedded' }
   const args = new ParsedArgs(tokenize(argv, OPTIONS), hintFor)
   const settings = args.texts('set')
   if (args.has('help')) return { kind: 'help' }

@@ -17,8 +17,11 @@ import { openShell } from './command/shell.ts'
 import { type ConfigResult, readConfig } from './configuration/configuration.ts'
 import { LARGE_CONFIG_BYTES, readLargeConfig } from './configuration/large-configuration.ts'
 import { CrashPath } from './crash-path.ts'
+import { HostLink } from './embed/host-link.ts'
 import { EXIT } from './exit.ts'
 
+const invocation = parseArguments(process.argv.slice(2))
+const host = invocation.kind === 'embedded' ? HostLink.open() : undefined
 const crashPath = new CrashPath({
   say: printError,
   after: (delayMs, fire) => setTimeout(fire, delayMs),
@@ -28,7 +31,7 @@ const crashPath = new CrashPath({
 
 process.on('uncaughtException', crash)
 process.on('unhandledRejection', crash)
-void main(parseArguments(process.argv.slice(2)))
+void main(invocation)
 
 async function main(command: Command): Promise<void> {
   switch (command.kind) {
@@ -71,6 +74,8 @@ async function main(command: Command): Promise<void> {
         say: printError,
       })
     }
+    case 'embedded':
+      return await runEmbedded()
     case 'worker': {
       const { runWorker } = await import('./run-worker.ts')
       if (await runWorker({ crashPath, crash, version: version(), say: printError })) return
@@ -103,6 +108,26 @@ async function check(command: ConfigOptions): Promise<boolean> {
   for (const problem of problems) printError(problem)
   if (problems.length === 0) process.stdout.write('the configuration is valid\n')
   return problems.length === 0
+}
+
+async function runEmbedded(): Promise<void> {
+  if (host === undefined) {
+    printError("--embedded is for nodes that an application starts: import { startNode } from 'robustmq'")
+    return process.exit(EXIT.usage)
+  }
+  const setup = await host.receiveSetup()
+  const { embeddedConfigReader, portsOf } = await import('./embed/embedded-config.ts')
+  const readEmbedded = await embeddedConfigReader(setup)
+  const loaded = configOrExit(await withConnectors(readEmbedded()))
+  const { runNode } = await import('./run-node.ts')
+  await runNode(loaded, {
+    crashPath,
+    crash,
+    readAgain: (_clock, _running, runtime) => withConnectors(readEmbedded(runtime)),
+    version: version(),
+    say: printError,
+    onReady: (addresses) => host.ready(portsOf(loaded, addresses)),
+  })
 }
 
 /** Returns the report to print. */
@@ -228,7 +253,7 @@ async function runClusterCommand(command: CtlCommand): Promise<boolean> {
 }
 
 function printError(line: string): void {
-  process.stderr.write(`robustmq: ${line}\n`)
+  if (!host?.report(line)) process.stderr.write(`robustmq: ${line}\n`)
 }
 
 /** Every unhandled error terminates the process. */

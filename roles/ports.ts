@@ -35,6 +35,7 @@ import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.t
 import { recordRoles } from './cluster/role-change.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
 import { openDisk, storeSpace } from './disk-space.ts'
+import { openHostAuthorizer } from './embed/host-authorizer.ts'
 
 /** RocksDB's directory under data_path. The write-ahead log has a separate one. */
 const KV_DIRECTORY = 'kv'
@@ -131,6 +132,7 @@ export async function openPorts(
     sources: new NodeSources(),
     threads: nodeThreads,
     backends: new NodeBackends(),
+    authorizer: await openHostAuthorizer(logger),
     environment: process.env,
     logger,
     metrics: new PrometheusMetrics(),

@@ -44,6 +44,8 @@ export interface RunPorts {
   readonly readAgain: (clock: Clock, ...now: Parameters<RereadConfig>) => Promise<ConfigResult>
   readonly version: string
   readonly say: (line: string) => void
+  /** Called with the addresses of the ready line. */
+  readonly onReady?: (addresses: readonly string[]) => void
   /** Set if this process is a worker. */
   readonly worker?: ParentNode
 }
@@ -71,7 +73,10 @@ export interface WorkerControl {
 }
 
 /** Resolves once the node is serving, or was stopped during startup. */
-export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain, version, say, worker }: RunPorts): Promise<void> {
+export async function runNode(
+  given: LoadedConfig,
+  { crashPath, crash, readAgain, version, say, onReady, worker }: RunPorts,
+): Promise<void> {
   applyMemoryVariables()
   // A closed log pipe must not crash the node.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
@@ -123,6 +128,7 @@ export async function runNode(given: LoadedConfig, { crashPath, crash, readAgain
     if (worker !== undefined || isStandalone) compileEarly()
     if (worker === undefined) process.stdout.write(`robustmq ${version} ready: ${node.addresses().join(', ')}\n`)
     else worker.ready(metrics)
+    onReady?.(node.addresses())
   } catch (error) {
     crashPath.end(`cannot start: ${formatFatal(error)}`, isPlatformError(error, ERROR_CODES.configInvalid) ? EXIT.usage : EXIT.failure)
   }

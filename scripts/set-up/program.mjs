@@ -40,6 +40,9 @@ export async function bundleProgram(root) {
     logLevel: 'warning',
     metafile: true,
   })
+  // The package's entry point is CommonJS, which `import`, `require` and Jest can all load.
+  const entry = { entryPoints: ['dist/roles/embed/start-node.js'], outfile: `${OUTPUT_DIRECTORY}/index.cjs` }
+  await build({ absWorkingDir: root, ...entry, bundle: true, platform: 'node', format: 'cjs', target: 'node20' })
   const { licensesOf } = await import(pathToFileURL(path.join(root, 'dist/scripts/package/licenses.js')).href)
   writeFileSync(path.join(root, OUTPUT_DIRECTORY, 'LICENSES'), licensesOf(root, packagesIn(metafile)))
 }

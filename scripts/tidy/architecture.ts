@@ -267,6 +267,7 @@ export const EFFECTS_ALLOWED: readonly string[] = [
   'src/runtime/',
   'src/server/grpc/',
   'src/console/',
+  'roles/embed/',
   'roles/main.ts',
   'roles/config-thread.ts',
   'roles/search-thread.ts',

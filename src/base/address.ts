@@ -28,13 +28,15 @@ export const isWildcard = (host: string): boolean => host === '0.0.0.0' || /^[0:
 /** Turns an IPv4-mapped address ('::ffff:192.0.2.1'), as a dual-stack listener sees it, into plain IPv4. */
 export const unmapped = (host: string): string => host.replace(/^::ffff:(?=\d+\.)/i, '')
 
+export const ADDRESS_IN_USE = 'another process uses it; stop that process or configure another port'
+
 /** Converts a bind failure into an error with advice for the operator. */
 export function listenError(address: string, cause: Error & { readonly code?: string | undefined }): PlatformError {
   const options = { detail: { address, errno: cause.code ?? 'unknown' }, cause }
   const fail = (code: ErrorCode, why: string): PlatformError => new PlatformError(code, `cannot listen on ${address}: ${why}`, options)
   switch (cause.code) {
     case 'EADDRINUSE':
-      return fail(ERROR_CODES.addressInUse, 'another process uses it; stop that process or configure another port')
+      return fail(ERROR_CODES.addressInUse, ADDRESS_IN_USE)
     case 'EACCES':
       return fail(ERROR_CODES.configInvalid, 'not permitted; choose a port above 1023 or grant permission to bind it')
     case 'EADDRNOTAVAIL':

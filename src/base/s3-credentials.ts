@@ -14,7 +14,8 @@ export const amazonEndpoint = (service: 's3' | 'sts', region = ''): string =>
 
 /** `url` is the S3 endpoint; undefined for Amazon's. */
 export function checkS3Credentials(isSet: (key: CredentialSetting) => boolean, url: string | undefined): readonly Conflict[] {
-  const missing = (keys: readonly CredentialSetting[], expected: string) => keys.filter((key) => !isSet(key)).map((path) => ({ path, expected }))
+  const missing = (keys: readonly CredentialSetting[], expected: string) =>
+    keys.filter((key) => !isSet(key)).map((path) => ({ path, expected }))
   const unwanted = (keys: readonly CredentialSetting[], expected: string) => keys.filter(isSet).map((path) => ({ path, expected }))
   if (!isSet('web_identity_token_file')) {
     return [
@@ -26,6 +27,8 @@ export function checkS3Credentials(isSet: (key: CredentialSetting) => boolean, u
   const isAmazon = url === undefined || (URL.canParse(url) && isAmazonHost(new URL(url).hostname))
   return [
     ...unwanted(KEY_SETTINGS, 'no value together with web_identity_token_file'),
-    ...(isAmazon ? missing(['role_arn'], 'the role to assume with the token') : missing(['sts_url'], 'the STS endpoint of the server in url')),
+    ...(isAmazon
+      ? missing(['role_arn'], 'the role to assume with the token')
+      : missing(['sts_url'], 'the STS endpoint of the server in url')),
   ]
 }

@@ -30,6 +30,10 @@ export interface ConfigFile {
 }
 
 export interface ConfigLayers extends SecretSources {
+  /** Replaces defaults of the schema, by path. */
+  readonly defaults?: Readonly<Record<string, string>>
+  /** The variables that set keys, if not `environment`. */
+  readonly overrides?: SecretSources['environment']
   readonly file?: ConfigFile | undefined
   readonly runtime?: RuntimeValues | undefined
   /** 'section.key=value', in the order of the command line. */
@@ -50,10 +54,11 @@ export type LoadOutcome =
 
 export function loadConfig(layers: ConfigLayers): LoadOutcome {
   const loader = new Loader(layers.environment?.['HOME'])
+  loader.readDefaults(layers.defaults ?? {})
   if (layers.file !== undefined) loader.readFile(layers.file)
   if (layers.runtime !== undefined) loader.readRuntime(layers.runtime)
   const references = [layers.file?.text ?? '', ...(layers.settings ?? [])].flatMap(referencesIn)
-  loader.readEnvironment(layers.environment ?? {}, new Set(references.map(({ name }) => name)))
+  loader.readEnvironment(layers.overrides ?? layers.environment ?? {}, new Set(references.map(({ name }) => name)))
   loader.readArguments(layers.settings ?? [])
   return loader.finish(layers)
 }
@@ -152,6 +157,10 @@ class Loader {
 
   constructor(home: string | undefined) {
     this.#home = home
+  }
+
+  readDefaults(defaults: Readonly<Record<string, string>>): void {
+    for (const [path, text] of Object.entries(defaults)) this.#setText(path, text, DEFAULT)
   }
 
   readFile(file: ConfigFile): void {

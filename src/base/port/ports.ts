@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All of a node's I/O dependencies. Created once by roles/ports.ts or by the simulator.
+import type { Authorizer } from './authorizer.ts'
 import type { Backends } from './backends.ts'
 import type { Clock } from './clock.ts'
 import type { Compression } from './compression.ts'
@@ -34,6 +35,8 @@ export interface Ports {
   readonly threads?: Threads
   /** Absent in the simulator. */
   readonly backends?: Backends
+  /** Present only in an embedded node. */
+  readonly authorizer?: Authorizer | undefined
   /** The process environment. */
   readonly environment?: Readonly<Record<string, string | undefined>>
   readonly logger: Logger

@@ -165,7 +165,7 @@ export class Access {
 const isReserved = (topic: string): boolean =>
   isInternalTopic(topic) || ((topic === '$SYS' || topic.startsWith('$SYS/')) && !BRIDGE_STATE.test(topic))
 
-function innerFilter(filter: string): string {
+export function innerFilter(filter: string): string {
   if (filter.startsWith(EXCLUSIVE_PREFIX)) return filter.slice(EXCLUSIVE_PREFIX.length)
   const slash = filter.startsWith(SHARE_PREFIX) ? filter.indexOf('/', SHARE_PREFIX.length) : -1
   return filter.slice(slash + 1)

@@ -24,6 +24,7 @@ import type { AclBinding, AclBindings } from './acl-bindings.ts'
 import type { Credentials, Exchange, ExchangeStep } from './authenticator.ts'
 import { AuthenticatorChain, type ChainVerdict } from './authenticator-chain.ts'
 import { type Ban, BanList } from './ban-list.ts'
+import { CallbackAccess } from './callback-access.ts'
 import { FailureLog } from './failure-log.ts'
 import { type AttemptOutcome, LoginThrottle, type ThrottleSettings } from './login-throttle.ts'
 import { PasswordAuthenticator } from './password/password-authenticator.ts'
@@ -64,7 +65,7 @@ export interface DeferredPublish {
 /** The status of a logged-in client's account. 'expired': the client must reauthenticate. */
 export type AccountStatus = 'good' | 'removed' | 'changed' | 'expired' | 'banned'
 
-export type SecurityPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources'>
+export type SecurityPorts = Pick<Ports, 'clock' | 'random' | 'hashing' | 'logger' | 'files' | 'sources' | 'authorizer'>
 
 const SECRET_BYTES = 32
 const ANONYMOUS_AUTHOR: WillAuthor = Object.freeze({ userName: undefined, source: 'users', address: '' })
@@ -77,7 +78,7 @@ const PREAUTHORIZED: ExternalAccount = Object.freeze({
 
 export class Security {
   readonly metrics: SecurityMetrics
-  readonly #ports: Pick<Ports, 'clock' | 'random' | 'hashing'>
+  readonly #ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'authorizer'>
   readonly #logger: Logger
   readonly #refusals: RefusalLog
   readonly #secret: Buffer
@@ -137,6 +138,11 @@ export class Security {
 
   get allowsByDefault(): boolean {
     return this.#settings.aclDefault === 'allow'
+  }
+
+  /** Whether a denial holds until `version` changes. An application's callback may answer differently next time. */
+  get areDenialsCacheable(): boolean {
+    return this.#ports.authorizer === undefined
   }
 
   /** Closes the connections to external sources. */
@@ -282,6 +288,8 @@ export class Security {
 
   /** `account`: undefined for an anonymous client. */
   accessOf(principal: Principal, account: Access['account'], admission?: ListenerAdmission): Access {
+    const { authorizer, clock } = this.#ports
+    if (authorizer !== undefined) return new CallbackAccess(authorizer, clock, this.#list, principal, account, admission)
     return new Access(this.#list, principal, account, admission)
   }
 

@@ -94,7 +94,8 @@ export function schemaOf({ type }: ConnectorTable): z.ZodObject | undefined {
   if (typeof type !== 'string') return undefined
   const [sink, source] = [sinkTypeOf(type), sourceTypeOf(type)]
   if (source !== undefined) return z.strictObject({ ...SOURCE_SCHEMA.shape, ...source.schema.shape })
-  return sink && z.strictObject({ ...SINK_SCHEMA.shape, ...sink.schema.shape })
+  const crossKeyChecks = (sink?.schema.def.checks ?? []) as z.core.$ZodCheck<unknown>[]
+  return sink && z.strictObject({ ...SINK_SCHEMA.shape, ...sink.schema.shape }).check(...crossKeyChecks)
 }
 
 /** Rejects with configInvalid, listing every error. With `share`, compilation yields to the event loop between expressions. */

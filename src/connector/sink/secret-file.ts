@@ -19,7 +19,7 @@ export async function readSecretFile(disk: Pick<Disk, 'open'>, name: string): Pr
     if (!isPlatformError(error)) throw error
     throw new PlatformError(ERROR_CODES.configInvalid, `the data directory of this node has no file '${path}' that can be read`)
   }
-  if (content.length > FILE_BYTES_MAX) throw new PlatformError(ERROR_CODES.configInvalid, `the file '${path}' exceeds the limit of ${FILE_BYTES_MAX} bytes for a secret`)
+  if (content.length > FILE_BYTES_MAX)
+    throw new PlatformError(ERROR_CODES.configInvalid, `the file '${path}' exceeds the limit of ${FILE_BYTES_MAX} bytes for a secret`)
   return content
 }
-

@@ -10,7 +10,11 @@ import { FileSystemSpace } from './file-system-space.ts'
 import { InlineWritePolicy } from './inline-write-policy.ts'
 import { NodeFile } from './node-file.ts'
 
-const OPEN_FLAGS = { create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL, open: constants.O_RDWR, read: constants.O_RDONLY } as const
+const OPEN_FLAGS = {
+  create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL,
+  open: constants.O_RDWR,
+  read: constants.O_RDONLY,
+} as const
 /** Only the server's user may access the data. */
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700

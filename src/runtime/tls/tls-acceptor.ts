@@ -98,9 +98,9 @@ export class TlsAcceptor {
     const certificate = clientCertificateOf(socket)
     if (certificate === undefined) return UNKNOWN
     if (socket.authorized) {
- this.#watchRevocation(socket)
- return socket.destroyed ? REFUSED : { kind: 'admitted', certificate }
-}
+      this.#watchRevocation(socket)
+      return socket.destroyed ? REFUSED : { kind: 'admitted', certificate }
+    }
     // 'optional' allows a missing certificate, not an invalid one.
     this.#fail(socket, String(socket.authorizationError))
     return REFUSED

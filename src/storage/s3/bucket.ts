@@ -3,12 +3,12 @@
 
 import { Semaphore } from '#base/async/semaphore'
 import { untilAborted } from '#base/async/until-aborted'
-import type { FileReader } from '#base/port/file-reader'
-import { amazonEndpoint, isAmazonHost } from '#base/s3-credentials'
-import { redactor } from '#base/secret/redaction'
 import type { PlatformError } from '#base/error'
 import type { WebClient, WebResponse } from '#base/port/backends'
+import type { FileReader } from '#base/port/file-reader'
+import { amazonEndpoint, isAmazonHost } from '#base/s3-credentials'
 import { escapeForS3, regionOfHost, type S3Key, signS3 } from '#base/s3-signature'
+import { redactor } from '#base/secret/redaction'
 import type { ArchiveLocation, BackendDeps } from '../backend.ts'
 import { codeOf, s3ErrorOf } from './s3-error.ts'
 import { type WebIdentity, WebIdentityCredentials } from './web-identity.ts'
@@ -41,19 +41,18 @@ type BucketPorts = Pick<BackendDeps, 'backends' | 'hashing' | 'clock'>
 
 export function archiveAddress(location: ArchiveLocation, files: FileReader): BucketAddress {
   const { bucket = '', accessKey = '', secretKey = '', sessionToken, webIdentityTokenFile, roleArn, stsUrl, authority } = location
-  const { protocol, host, hostname } = new URL(
-    location.url ?? amazonEndpoint('s3', location.region),
-  )
+  const { protocol, host, hostname } = new URL(location.url ?? amazonEndpoint('s3', location.region))
   // Amazon's wildcard certificate does not cover bucket names with dots.
   const isVirtual =
-    location.addressing === undefined
-      ? isAmazonHost(hostname) && /^[a-z0-9-]+$/.test(bucket)
-      : location.addressing === 'virtual'
+    location.addressing === undefined ? isAmazonHost(hostname) && /^[a-z0-9-]+$/.test(bucket) : location.addressing === 'virtual'
   // Provider consoles show URLs that already include the bucket.
   const namesBucket = hostname.startsWith(`${bucket}.s3`) && location.addressing !== 'path'
   const url = namesBucket ? `${protocol}//${host}` : isVirtual ? `${protocol}//${bucket}.${host}` : `${protocol}//${host}/${bucket}`
   const region = location.region ?? regionOfHost(hostname)
-  const key = webIdentityTokenFile === undefined ? { accessKey, secretKey, sessionToken, region } : { readToken: () => files.read(webIdentityTokenFile), roleArn, stsUrl, region }
+  const key =
+    webIdentityTokenFile === undefined
+      ? { accessKey, secretKey, sessionToken, region }
+      : { readToken: () => files.read(webIdentityTokenFile), roleArn, stsUrl, region }
   return { name: bucket, url, key, authority }
 }
 

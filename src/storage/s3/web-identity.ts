@@ -75,7 +75,9 @@ export class WebIdentityCredentials {
 
   async #assumeRole(): Promise<S3Key> {
     const { readToken, region } = this.#identity
-    const token = await readToken().then(secretOfFile, (error) => Promise.reject(misconfigured(`web_identity_token_file: ${messageOf(error)}`)))
+    const token = await readToken().then(secretOfFile, (error) =>
+      Promise.reject(misconfigured(`web_identity_token_file: ${messageOf(error)}`)),
+    )
     if (token === '') throw misconfigured('web_identity_token_file is empty')
     const response = await this.#post(token)
     const xml = response.body.toString()
@@ -115,7 +117,8 @@ export class WebIdentityCredentials {
 
 function stsErrorOf(response: WebResponse): PlatformError {
   const [code, detail] = [codeOf(response), detailOf(response)]
-  if (response.status >= 500 || response.status === 429 || TRANSIENT_CODES.test(code)) return unreachable(`STS issued no credentials ${detail}`)
+  if (response.status >= 500 || response.status === 429 || TRANSIENT_CODES.test(code))
+    return unreachable(`STS issued no credentials ${detail}`)
   if (code === '') return misconfigured(`this is not an STS response: check sts_url ${detail}`)
   return misconfigured(`STS rejects the web identity: check the token, role_arn and the role's trust policy ${detail}`)
 }

@@ -2,12 +2,15 @@
 // What `npm pack` makes can be installed and run elsewhere, also where npm runs no install scripts.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import type * as api from '../../../roles/embed/api.d.cts'
 import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { ROUND_TRIPS } from './round-trips.ts'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const MODULES = 'node_modules/robustmq'
@@ -42,4 +45,32 @@ test('an installed package has the command, without maps or sources, and serves 
     assert.equal((await fetch(`http://127.0.0.1:${server.httpPort}/${page}`)).status, 200, page)
   }
   assert.equal(await server.stop(), 0)
+
+  await context.test("the manual's embedding examples pass the type checker and run", () => {
+    const examplesIn = (page: string): string[] =>
+      Array.from(readFileSync(join(ROOT, page), 'utf8').matchAll(/```ts\n(.*?)```/gs), ([, code = '']) => code)
+    const examples = ['README.md', 'docs/start/embedding.md'].flatMap(examplesIn)
+    const sources = {
+      ...Object.fromEntries(examples.map((code, index) => [`example${index}.mts`, code])),
+      'required.cts':
+        "import { startNode } from 'robustmq'\n// @ts-expect-error\nstartNode({ authorize: () => 'yes' }).then(({ stop }) => stop())",
+    }
+    for (const [name, code] of Object.entries(sources)) writeFileSync(join(directory, name), code)
+    const node = (...words: readonly string[]): string => run(directory, process.execPath, ...words)
+    const compiler = join(ROOT, 'node_modules/typescript-native/bin/tsc')
+    node(compiler, '--strict', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', ...Object.keys(sources))
+    const outputs = Object.keys(sources).map((name) => node(name.replace(/ts$/, 'js')).replace(/\d{5}/, 'PORT'))
+    assert.deepEqual(outputs, ['mqtt://127.0.0.1:PORT\n', 'hello\n', '', ''])
+    node('--input-type=module', '-e', "import 'robustmq/dist/src/base/topic-filter.js'")
+  })
+
+  await context.test('an embedded node serves all protocols', async () => {
+    const { startNode } = createRequire(`${directory}/`)('robustmq') as typeof api
+    const { ports, stop } = await startNode()
+    try {
+      for (const roundTrip of Object.values(ROUND_TRIPS)) assert.equal(await roundTrip(ports, 'orders'), 'hello')
+    } finally {
+      await stop()
+    }
+  })
 })

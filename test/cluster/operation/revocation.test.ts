@@ -20,7 +20,13 @@ for (const workers of [1, 2]) {
     writeFileSync(crl, first.revocationList([]) + second.revocationList([]))
     const [mqtts, wss, amqps, grpc] = [await freePort(), await freePort(), await freePort(), await freePortsFrom(3)]
     const config = `[tls]\ncert = "${own.cert}"\nkey = "${own.key}"\nca = "${ca}"\ncrl = "${crl}"\nverify_client = "required"\n`
-    const settings = [`mqtt.tls_port=${mqtts}`, `mqtt.wss_port=${wss}`, `amqp.tls_port=${amqps}`, `grpc_port=${grpc}`, `broker.workers=${workers}`]
+    const settings = [
+      `mqtt.tls_port=${mqtts}`,
+      `mqtt.wss_port=${wss}`,
+      `amqp.tls_port=${amqps}`,
+      `grpc_port=${grpc}`,
+      `broker.workers=${workers}`,
+    ]
     const server = await ServerProcess.start({ directory, config, settings, context })
     const tlsOf = (pair: IssuedPair) => ({ ...readPair(pair), ca: readFileSync(first.cert) })
     const connect = async (pair: IssuedPair, url = `mqtts://127.0.0.1:${mqtts}`) => {

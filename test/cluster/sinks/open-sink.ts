@@ -11,7 +11,12 @@ import { until } from '../eventually.ts'
 import { temporaryDirectory } from '../server-process.ts'
 
 /** `settings` as they stand in a connector. */
-export async function openSink(context: TestContext, type: SinkType, settings: Readonly<Record<string, unknown>>, dataPath = temporaryDirectory(context)): Promise<Sink> {
+export async function openSink(
+  context: TestContext,
+  type: SinkType,
+  settings: Readonly<Record<string, unknown>>,
+  dataPath = temporaryDirectory(context),
+): Promise<Sink> {
   const services = {
     name: 'test',
     cluster: 'c1',

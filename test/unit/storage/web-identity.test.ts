@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { checkS3Credentials } from '#base/s3-credentials'
 import { NodeClock } from '#runtime'
+import { schemaOf } from '../../../src/connector/definition/definition.ts'
 import { S3_SINK } from '../../../src/connector/sink/files/s3-sink.ts'
 import { until } from '../../cluster/eventually.ts'
 import { temporaryDirectory } from '../../cluster/server-process.ts'
@@ -21,7 +22,10 @@ const MINUTE_MS = 60_000
 
 type Reply = readonly [status: number, body: string]
 
-const error = (status: number, code: string, message = ''): Reply => [status, `<Error><Code>${code}</Code><Message>${message}</Message></Error>`]
+const error = (status: number, code: string, message = ''): Reply => [
+  status,
+  `<Error><Code>${code}</Code><Message>${message}</Message></Error>`,
+]
 
 class MockCloud {
   nowMs = Date.now()
@@ -74,7 +78,13 @@ test('requests share one exchange, and renewal uses the rotated token and outlas
   const { cloud, tokenFile, put } = await setUp(context)
   await Promise.all([put(), put(), put()])
   assert.deepEqual(cloud.exchanges, [
-    { Action: 'AssumeRoleWithWebIdentity', Version: '2011-06-15', RoleSessionName: 'robustmq', RoleArn: ROLE, WebIdentityToken: 'first+token' },
+    {
+      Action: 'AssumeRoleWithWebIdentity',
+      Version: '2011-06-15',
+      RoleSessionName: 'robustmq',
+      RoleArn: ROLE,
+      WebIdentityToken: 'first+token',
+    },
   ])
   assert.deepEqual(cloud.uploads, Array(3).fill('ASIA1 session-1'))
 
@@ -126,4 +136,6 @@ test('settings give either a key or a complete web identity', () => {
   assert.deepEqual(blamed('web_identity_token_file access_key'), ['access_key', 'role_arn'])
   assert.deepEqual(blamed('web_identity_token_file role_arn'), [])
   assert.deepEqual(blamed('web_identity_token_file role_arn', 'https://minio.example'), ['sts_url'])
+  const connector = { name: 'cold', type: 's3', filter: '#', url: 'https://minio.example/plant', access_key: 'AKIA1' }
+  assert.deepEqual(schemaOf(connector)?.safeParse(connector).error?.issues.map(({ path }) => path), [['secret_key']])
 })

@@ -121,9 +121,16 @@ export const ARCHIVES = tables(
     accessKey: credential('${env:AWS_ACCESS_KEY_ID}', 's3: access key id.'),
     secretKey: credential('${env:AWS_SECRET_ACCESS_KEY}', 's3: secret access key.'),
     sessionToken: credential('${file:/run/secrets/s3-token}', 's3: session token of temporary credentials.'),
-    webIdentityTokenFile: credential('${env:AWS_WEB_IDENTITY_TOKEN_FILE}', 's3: path of an OIDC token that STS exchanges for temporary credentials. Replaces access_key and secret_key.'),
+    webIdentityTokenFile: credential(
+      '${env:AWS_WEB_IDENTITY_TOKEN_FILE}',
+      's3: path of an OIDC token that STS exchanges for temporary credentials. Replaces access_key and secret_key.',
+    ),
     roleArn: credential('${env:AWS_ROLE_ARN}', 's3: role to assume with web_identity_token_file.'),
-    stsUrl: credential('https://sts.eu-central-1.amazonaws.com', 's3: STS endpoint for web_identity_token_file. Default for an AWS bucket: the endpoint of its region.', { isPublicUrl: true }),
+    stsUrl: credential(
+      'https://sts.eu-central-1.amazonaws.com',
+      's3: STS endpoint for web_identity_token_file. Default for an AWS bucket: the endpoint of its region.',
+      { isPublicUrl: true },
+    ),
     password: credential('${env:ARCHIVE_PASSWORD}', 'Databases: password of the user in url. Needs no percent-encoding here.'),
     table: optional(
       text({

@@ -47,7 +47,11 @@ export const TLS = section(
     cert: text({ default: '', ...FILE_OR_NONE, text: 'Server certificate, followed by its intermediates.' }),
     key: text({ default: '', ...FILE_OR_NONE, text: 'Unencrypted private key of the certificate.' }),
     ca: text({ default: '', ...FILE_OR_NONE, text: 'CA certificates for verifying clients.' }),
-    crl: text({ default: '', ...FILE_OR_NONE, text: 'Certificate revocation lists for verifying clients, in PEM or DER. Every CA in the chain of a client needs a current list.' }),
+    crl: text({
+      default: '',
+      ...FILE_OR_NONE,
+      text: 'Certificate revocation lists for verifying clients, in PEM or DER. Every CA in the chain of a client needs a current list.',
+    }),
     verifyClient: choice({
       default: 'none',
       values: VERIFY_CLIENT,

@@ -31,9 +31,15 @@ const SCHEMA = z.strictObject({
     .describe('Secret access key: ${env:CONNECTOR_S3_KEY}')
     .meta({ examples: ['${env:CONNECTOR_S3_KEY}'] }),
   session_token: z.string().min(1).optional().describe('Token of a temporary key.'),
-  web_identity_token_file: z.string().regex(SECRET_FILE_NAME, 'expected the name of a file in the directory "secrets" of the data; mount or link the token there').optional().describe('File in data_path/secrets with an OIDC token, which STS exchanges for temporary credentials.'),
+  web_identity_token_file: z
+    .string()
+    .regex(SECRET_FILE_NAME, 'expected the name of a file in the directory "secrets" of the data; mount or link the token there')
+    .optional()
+    .describe('File in data_path/secrets with an OIDC token, which STS exchanges for temporary credentials.'),
   role_arn: z.string().min(1).optional().describe('Role to assume with the token.'),
-  sts_url: serverUrl(['http', 'https'], 'https://sts.eu-central-1.amazonaws.com').optional().describe('STS endpoint. Default for an AWS bucket: the endpoint of its region.'),
+  sts_url: serverUrl(['http', 'https'], 'https://sts.eu-central-1.amazonaws.com')
+    .optional()
+    .describe('STS endpoint. Default for an AWS bucket: the endpoint of its region.'),
   region: z.string().min(1).optional().describe('Region of the bucket. By default taken from an AWS URL, otherwise us-east-1.'),
   format: FORMAT,
   ca: CA_CERTIFICATE,
@@ -82,7 +88,10 @@ function addressOf(settings: Settings, { disk }: SinkServices): BucketAddress {
   const { origin, hostname, pathname } = new URL(url)
   const base = origin + pathname.replace(/\/+$/, '')
   const region = settings.region ?? regionOfHost(hostname)
-  const key = tokenFile === undefined ? { accessKey: access_key, secretKey: secret_key, sessionToken: session_token, region } : { readToken: () => readSecretFile(disk, tokenFile), roleArn: role_arn, stsUrl: sts_url, region }
+  const key =
+    tokenFile === undefined
+      ? { accessKey: access_key, secretKey: secret_key, sessionToken: session_token, region }
+      : { readToken: () => readSecretFile(disk, tokenFile), roleArn: role_arn, stsUrl: sts_url, region }
   return { name: base, url: base, key, authority: ca }
 }
 
@@ -96,6 +105,10 @@ export const S3_SINK = sinkType({
   secrets: ['secret_key', 'session_token'],
   batch: () => FILE_BATCH,
   open: (settings, services) => new S3Sink(settings, services),
-  defects: (settings) => [...urlDefects(settings.url), ...(settings.sts_url === undefined || URL.canParse(settings.sts_url) ? [] : ['sts_url: expected a valid URL with one host']), ...headerDefects('access_key', settings.access_key)],
+  defects: (settings) => [
+    ...urlDefects(settings.url),
+    ...(settings.sts_url === undefined || URL.canParse(settings.sts_url) ? [] : ['sts_url: expected a valid URL with one host']),
+    ...headerDefects('access_key', settings.access_key),
+  ],
   preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
 })

@@ -48,7 +48,7 @@ export class AclPermissions implements KafkaPermissions {
     const known = this.#decisions.get(key)
     if (known !== undefined) return known
     const isAllowed = this.#decide(operation, type, name, filter)
-    if (name.length <= CACHED_LENGTH_MAX) this.#decisions.set(key, isAllowed)
+    if (name.length <= CACHED_LENGTH_MAX && (isAllowed || this.#deps.security.areDenialsCacheable)) this.#decisions.set(key, isAllowed)
     return isAllowed
   }
 
