@@ -35,10 +35,12 @@ export async function resolveLocation(
 }
 
 /** Server and client errors may quote credentials. */
-export function withoutSecrets(message: string, { url, accessKey, secretKey, sessionToken, password }: ArchiveLocation): string {
+export function withoutSecrets(message: string, location: ArchiveLocation): string {
+  const { url, accessKey, secretKey, sessionToken, webIdentityTokenFile, roleArn, password } = location
   // If `password` is set, a lone name in the URL is a user name and not a token.
   const address = password === undefined ? url : url?.replace(/\/\/[^:/@]*@/, '//')
-  return redactor([accessKey, secretKey, sessionToken, password, ...secretsOfUrl(address)])(message)
+  // A token file that is mistakenly written as ${file:…} resolves to the token itself.
+  return redactor([accessKey, secretKey, sessionToken, webIdentityTokenFile, roleArn, password, ...secretsOfUrl(address)])(message)
 }
 
 /** A human-readable location, without secrets. */

@@ -66,7 +66,12 @@ for (const workers of [1, 2]) {
       await assert.rejects(roundTrip(ports, protocol))
     }
     await assert.rejects(ROUND_TRIPS.mqtt(ports, 'ruled', LOGIN), DENIED)
-    for (const name of ['$kafka/group/kafka', '$amqp/%2F/configure-queue/amqp', '$amqp/%2F/exchange/amq/default', '$amqp/%2F/queue/amqp'])
+    for (const name of [
+      '$kafka/group/kafka-readers',
+      '$amqp/%2F/configure-queue/amqp',
+      '$amqp/%2F/exchange/amq/default',
+      '$amqp/%2F/queue/amqp',
+    ])
       assert.ok(
         asked.some(({ topic }) => topic === name),
         name,

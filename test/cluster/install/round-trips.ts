@@ -12,7 +12,7 @@ export const ROUND_TRIPS: Readonly<Record<'kafka' | 'mqtt' | 'amqp', RoundTrip>>
   async kafka(ports, topic, login) {
     const sasl = login && { sasl: { mechanism: 'plain' as const, ...login } }
     const kafka = new kafkajs.Kafka({ brokers: [`127.0.0.1:${ports.kafka}`], logLevel: 0, retry: { retries: 1 }, ...sasl })
-    const [producer, consumer] = [kafka.producer(), kafka.consumer({ groupId: topic, maxWaitTimeInMs: 50 })]
+    const [producer, consumer] = [kafka.producer(), kafka.consumer({ groupId: `${topic}-readers`, maxWaitTimeInMs: 50 })]
     try {
       await producer.connect()
       await producer.send({ topic, messages: [{ value: 'hello' }] })

@@ -114,7 +114,7 @@ test('errors name their cause, and not the token', async (context) => {
   cloud.stsFailure = [200, '<html></html>']
   await failure(put(), 'configInvalid', /check sts_url/)
   rmSync(tokenFile)
-  await failure(put(), 'configInvalid', /web_identity_token_file: .*token/)
+  await failure(put(), 'configInvalid', /web_identity_token_file: .*ENOENT/)
   assert.deepEqual(cloud.uploads, [])
 })
 
@@ -136,6 +136,11 @@ test('settings give either a key or a complete web identity', () => {
   assert.deepEqual(blamed('web_identity_token_file access_key'), ['access_key', 'role_arn'])
   assert.deepEqual(blamed('web_identity_token_file role_arn'), [])
   assert.deepEqual(blamed('web_identity_token_file role_arn', 'https://minio.example'), ['sts_url'])
-  const connector = { name: 'cold', type: 's3', filter: '#', url: 'https://minio.example/plant', access_key: 'AKIA1' }
-  assert.deepEqual(schemaOf(connector)?.safeParse(connector).error?.issues.map(({ path }) => path), [['secret_key']])
+  const connector = { type: 's3', filter: '#', url: 'https://minio.example/plant', access_key: 'AKIA1' }
+  assert.deepEqual(
+    schemaOf(connector)
+      ?.safeParse(connector)
+      .error?.issues.map(({ path }) => path),
+    [['secret_key']],
+  )
 })

@@ -59,6 +59,12 @@ export function plantSecrets(host: string, write: (secret: string, path: string)
         bucket: 'plant',
         ...secrets('archive', { url: `http://${host}`, access_key: MARKER, secret_key: MARKER, session_token: MARKER }),
       },
+      {
+        name: 'sts',
+        type: 's3',
+        bucket: 'plant',
+        ...secrets('archive', { url: `http://${host}`, sts_url: `http://${host}`, web_identity_token_file: MARKER, role_arn: MARKER }),
+      },
       { name: 'redis', type: 'redis', ...secrets('archive', { url: `redis://ann:${MARKER}@${host}`, password: MARKER }) },
     ],
   }
