@@ -36,7 +36,8 @@ for (const workers of [1, 2]) {
     }
     const replaceList = async (content: string | Buffer): Promise<void> => {
       const reloads = (): number => server.stderr.split(/certificates? reload/).length
-      const expected = reloads() + 3 * workers
+      // Each worker has both MQTT listeners, and the node itself serves AMQP.
+      const expected = reloads() + 2 * workers + 1
       writeFileSync(crl, content)
       process.kill(server.pid, 'SIGHUP')
       await until(() => reloads() >= expected)
