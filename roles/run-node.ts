@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runs a node from startup to process exit. Loaded lazily, so that other commands do not load the server.
 
+import { availableParallelism } from 'node:os'
 import type { LoadedConfig } from '#base/config/load'
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
@@ -116,7 +117,10 @@ export async function runNode(
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const target = new RuntimeTarget(disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
-    const view = { ...viewOf(node, early, { running: () => reloader.running, target }, metrics), console: await openConsole(ports) }
+    const view = {
+      ...viewOf(node, { ...early, disk: ports.disk }, { running: () => reloader.running, target }, metrics),
+      console: await openConsole(ports),
+    }
     const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
     const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
     const { sizeBytes } = await ports.disk.space()
@@ -143,7 +147,7 @@ function configOrThrow(reading: ConfigResult): LoadedConfig {
 /** What the admin API shows of this process. */
 function viewOf(
   node: Node,
-  { clock, logger }: EarlyPorts,
+  { clock, logger, disk }: EarlyPorts & Pick<RealPorts, 'disk'>,
   { running, target }: { readonly running: () => LoadedConfig; readonly target: ConfigTarget },
   metrics: MetricsSource,
 ): NodeView {
@@ -155,6 +159,8 @@ function viewOf(
     descriptors: () => ({ used: openDescriptors(), max: filesMax }),
     process: {
       startedMs: clock.realtime(),
+      cpu: { cores: availableParallelism(), seconds: cpuSeconds },
+      disk,
       addresses: () => node.addresses(),
       settings: () => listEffective(running().settings),
       config: target,
@@ -162,6 +168,11 @@ function viewOf(
       setLogLevel: (level) => logger.setLevel(level),
     },
   }
+}
+
+function cpuSeconds(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1e6
 }
 
 /** Missing console files are not fatal. */

@@ -131,7 +131,7 @@ export function composeMember(
   serveMembership(server, config, view, service, placed, placement)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
-  const adminView = viewOf(view, host, messaging.connections)
+  const adminView = viewOf(view, host, messaging)
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, { ...cluster, groupRoutes, others })
   const { engineShortage, isMoving } = placement
   const watched = { ...adminView, engineShortage, isMoving, components: [...messaging.components, ...backups.components] }

@@ -29,6 +29,7 @@ export interface MessagingComponents extends OtherApis {
   readonly routes: readonly ApiRoute[]
   /** The number of open MQTT connections. */
   readonly connections: () => number
+  readonly traffic?: AdminView['traffic']
 }
 
 export function composeMessaging(
@@ -89,14 +90,16 @@ export function composeMessaging(
     components: [topics, connectors.definitions, engine, ...broker.components, claims, connectors, searches],
     routes,
     connections: () => broker.shared.connections.count('mqtt'),
+    traffic: broker.shared.systemValues.stats,
     ingest: connectors.ingest,
     registry: registryRoutes(broker.shared.schemas, broker.shared.guards),
   }
 }
 
-/** Adds the Raft groups and the connection count to the admin server's view of the node. */
-export const viewOf = (view: NodeView, host: RaftHost, connections: () => number): AdminView => ({
+/** Adds the Raft groups and the broker's counters to the admin server's view of the node. */
+export const viewOf = (view: NodeView, host: RaftHost, { connections, traffic }: MessagingComponents): AdminView => ({
   ...view,
   raftGroups: () => host.groups().map(raftGroupReport),
   connections,
+  traffic,
 })

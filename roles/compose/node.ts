@@ -80,7 +80,7 @@ export function composeNode(
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)
-  const adminView = viewOf(view, host, messaging.connections)
+  const adminView = viewOf(view, host, messaging)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes)
   const watched = { ...adminView, components: [...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)

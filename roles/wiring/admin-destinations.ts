@@ -19,6 +19,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'publish',
   'retained',
   'rules',
+  'session-backlogs',
   'sessions',
   'shared-groups',
   'slow-subscriptions',

@@ -28,7 +28,9 @@ import {
   type ForwardingPeers,
   type HttpListener,
   HttpServer,
+  historyRoute,
   type MetricsSource,
+  NodeHistory,
   nodeRoutes,
   OperatorAccess,
   operatorRoutes,
@@ -36,6 +38,7 @@ import {
   type RaftGroupReport,
   RuntimeConfig,
   relayedAddressOf,
+  type TrafficCounters,
   withForwarding,
   withNodeSelector,
 } from '#server'
@@ -61,6 +64,8 @@ export interface AdminView extends NodeView {
   readonly raftGroups: () => readonly RaftGroupReport[]
   /** The number of client connections. */
   readonly connections: () => number
+  /** Undefined on a meta-only node. */
+  readonly traffic: TrafficCounters | undefined
 }
 
 /** Additional APIs that a broker serves on the admin port. */
@@ -89,15 +94,9 @@ export function composeAdmin(
   { ingest, registry = [] }: OtherApis = {},
   peers?: ForwardingPeers,
 ): AdminComponents {
-  const { nodeId, clusterName, roles } = config
-  const { process } = view
-  const runtime = process && new RuntimeConfig(ports.clock, tables, process.config)
-  const processRoutes =
-    process === undefined || runtime === undefined
-      ? []
-      : [...nodeRoutes(nodes, { ...view, ...process, nodeId, clusterName, roles }), ...configRoutes(process.settings, runtime)]
+  const { roles } = config
+  const { routes: processRoutes, watchers } = composeProcessAdmin(ports, config, view, nodes, tables)
   const allRoutes = withNodeSelector([...processRoutes, ...routes], nodes)
-  const watchers = runtime === undefined ? [] : [runtime]
   if (config.httpPort === 0) return { server: [], access: watchers }
   const { clock, logger } = ports
   const access = accessOf(ports, config, tables)
@@ -145,6 +144,25 @@ export function composeAdmin(
   return {
     server: [access.localToken, new HttpServer(clock, options, fetch)],
     access: [access, ...watchers],
+  }
+}
+
+/** Status, history and runtime configuration, which need a real process. */
+function composeProcessAdmin(
+  ports: Ports,
+  { nodeId, clusterName, roles }: Config,
+  view: AdminView,
+  nodes: ClusterQueries,
+  tables: ClusterTables,
+): { readonly routes: readonly ApiRoute[]; readonly watchers: readonly Component[] } {
+  const { process } = view
+  if (process === undefined) return { routes: [], watchers: [] }
+  const runtime = new RuntimeConfig(ports.clock, tables, process.config)
+  const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.disk }, view.traffic)
+  const info = { ...view, ...process, nodeId, clusterName, roles, resources: () => history.resources() }
+  return {
+    routes: [...nodeRoutes(nodes, info), historyRoute(nodes, history, ports.clock), ...configRoutes(process.settings, runtime)],
+    watchers: [runtime, history],
   }
 }
 

@@ -30,6 +30,8 @@ export { alarmRoute } from './health/alarms-admin.ts'
 export { clockSkewCheck, linkCheck, replicationCheck } from './health/cluster-checks.ts'
 export { HealthMonitor } from './health/health-monitor.ts'
 export { type DescriptorUsage, openFilesCheck, stallCheck } from './health/process-checks.ts'
+export { historyRoute } from './history/history-admin.ts'
+export { NodeHistory, type TrafficCounters } from './history/node-history.ts'
 export { type HttpListener, HttpServer, type HttpServerOptions } from './http-server.ts'
 export { AllNodes, type ClusterRpc } from './nodes/all-nodes.ts'
 

@@ -2,16 +2,21 @@
 // Admin routes for node status, the cluster's node list and the log level.
 import { z } from 'zod'
 import type { EffectiveSetting } from '#base/config/text/render'
+import type { Disk } from '#base/port/disk'
 import type { LogLevel } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { VERSION } from '#base/version'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
 import type { ConfigTarget } from '../config/runtime-config.ts'
+import type { CpuUsage, NodeResources } from '../history/node-history.ts'
 
 /** Process-level state and controls that the admin API exposes. */
 export interface ProcessView {
   readonly startedMs: number
+  readonly cpu: CpuUsage
+  /** The data directory, without retries when it is full. */
+  readonly disk: Disk
   readonly addresses: () => readonly string[]
   readonly settings: () => readonly EffectiveSetting[]
   readonly config: ConfigTarget
@@ -33,7 +38,7 @@ export interface RaftGroupReport {
   readonly learners: readonly number[]
 }
 
-export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config'> {
+export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config' | 'cpu' | 'disk'> {
   readonly nodeId: number
   readonly clusterName: string
   readonly roles: readonly string[]
@@ -42,6 +47,7 @@ export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config'> {
   readonly raftGroups: () => readonly RaftGroupReport[]
   /** The number of client connections. */
   readonly connections: () => number
+  readonly resources: () => NodeResources | undefined
 }
 
 const RAFT_GROUP = z
@@ -60,6 +66,17 @@ const RAFT_GROUP = z
   })
   .meta({ id: 'RaftGroup' })
 
+const RESOURCES = z
+  .object({
+    cpuPercent: z.number().describe('Mean over the last ten seconds; 100 is one fully used core.'),
+    cpuCores: z.number().int(),
+    memoryBytes: z.number().describe('Resident set size.'),
+    memoryTotalBytes: z.number().describe('Memory of the machine or container, divided evenly among a node and its workers.'),
+    diskUsedBytes: z.number().describe('Space that is not available on the file system of the data directory.'),
+    diskTotalBytes: z.number(),
+  })
+  .meta({ id: 'NodeResources' })
+
 const NODE = z
   .object({
     nodeId: z.number().int(),
@@ -71,6 +88,7 @@ const NODE = z
     reasons: z.array(z.string()).describe('Reasons why the node is not ready.'),
     warnings: z.array(z.string()).describe('Conditions that need attention but do not affect readiness.'),
     addresses: z.array(z.string()).describe('Listener addresses, such as "mqtt 127.0.0.1:1883".'),
+    resources: RESOURCES.optional(),
     raftGroups: z.array(RAFT_GROUP).describe('Raft groups on this node, sorted by id.'),
   })
   .meta({ id: 'Node' })
@@ -89,6 +107,7 @@ const MEMBER = z
     groupsLed: z.number().int().optional().describe('Number of Raft groups that the node leads.'),
     groups: z.number().int().optional().describe('Number of Raft groups that the node is a member of.'),
     addresses: z.array(z.string()).optional(),
+    resources: RESOURCES.optional(),
   })
   .meta({ id: 'Member' })
 
@@ -154,7 +173,7 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo): ApiRoute {
   )
 }
 
-function stateOf({ roles, startedMs, unready, warnings, addresses }: NodeInfo) {
+function stateOf({ roles, startedMs, unready, warnings, addresses, resources }: NodeInfo) {
   const reasons = [...unready()]
   return {
     version: VERSION,
@@ -164,6 +183,7 @@ function stateOf({ roles, startedMs, unready, warnings, addresses }: NodeInfo) {
     reasons,
     warnings: [...warnings()],
     addresses: [...addresses()],
+    resources: resources(),
   }
 }
 

@@ -106,6 +106,30 @@ export const NODE_COMMANDS: readonly Command[] = [
       'WARNINGS warnings',
     ),
   }),
+  command('nodes resources', 'GET /nodes', 'List the CPU, memory and disk usage of all nodes', {
+    columns: columns(
+      'NODE nodeId number',
+      'CPU% resources.cpuPercent number',
+      'CORES resources.cpuCores number',
+      'MEMORY resources.memoryBytes bytes',
+      'MEMORY_TOTAL resources.memoryTotalBytes bytes',
+      'DISK resources.diskUsedBytes bytes',
+      'DISK_TOTAL resources.diskTotalBytes bytes',
+    ),
+  }),
+  command('nodes history', 'GET /history', 'Show past traffic and resource usage, summed over all nodes', {
+    options: [option('range RANGE', 'query.range', 'How far back to go (default 1h)', ['5m', '1h', '24h']), NODE],
+    columns: columns(
+      'TIME time time',
+      'CLIENTS clients number',
+      'IN/S messagesIn number',
+      'OUT/S messagesOut number',
+      'DROPPED/S messagesDropped number',
+      'CPU% cpuPercent number',
+      'MEMORY memoryBytes bytes',
+      'DISK diskUsedBytes bytes',
+    ),
+  }),
   command('node show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', { options: [OTHER_NODE] }),
   command('node stats', 'GET /stats', 'Count clients, sessions, messages and bytes of all nodes', {
     options: [NODE],

@@ -9,6 +9,7 @@ export const QUERY_SERVICES = Object.freeze([
   'reports',
   'routes',
   'stats',
+  'history',
   'logs',
   'clients',
   'connections',
