@@ -61,7 +61,7 @@ const PROPERTIES = z
   })
   .meta({ id: 'MessageProperties' })
 
-const MESSAGE = z
+export const MESSAGE = z
   .object({
     topic: z.string(),
     partition: z.number().int().optional().describe('In a Kafka topic, where each partition has offsets of its own.'),
@@ -279,7 +279,11 @@ function rangeOf(start: ReadStart, { to, order }: ReadQuery, nowMs: number): Sea
 
 const bytesOf = (base64: string | undefined): Buffer | undefined => (base64 === undefined ? undefined : Buffer.from(base64, 'base64'))
 
-async function showAll(messages: readonly MessageExcerpt[], form: PayloadForm, share: LoopShare): Promise<z.input<typeof MESSAGE>[]> {
+export async function showAll(
+  messages: readonly MessageExcerpt[],
+  form: PayloadForm,
+  share: LoopShare,
+): Promise<z.input<typeof MESSAGE>[]> {
   const shown: z.input<typeof MESSAGE>[] = []
   for (const message of messages) {
     await share.enter()

@@ -1,12 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes about sessions, including offline ones.
 import { z } from 'zod'
-import { PlatformError } from '#base/error'
+import { LoopShare } from '#base/async/loop-share'
+import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { LogBacklog, SessionDetail, SessionDirectory } from '#contract/client/directory/session-directory'
-import { type ApiRoute, FLAG_PARAM, PAGE_QUERY, pageOf, route, TIME } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, PAGE_QUERY, pageOf, route, TIME, withField } from '#contract/http/route'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
+import { MESSAGE, showAll } from './messages-admin.ts'
+import { PAYLOAD_FORM, SHOWN_BYTES_MAX } from './payload-admin.ts'
+import { AFTER } from './search-admin.ts'
+
+/** A page of backlogs ends early once counting has taken this long. */
+const COUNTING_MS_MAX = 1000
 
 const SESSION = z
   .object({
@@ -36,7 +44,17 @@ const DETAIL = SESSION.extend({
   waiting: WAITING.describe('QoS 1 and 2 messages that the client has not got yet.'),
 }).meta({ id: 'SessionDetail' })
 
-export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
+const WITH_BACKLOG = SESSION.extend({
+  waiting: WAITING.optional().describe('Queued QoS 1 and 2 messages. Absent if the session is not persistent or a log cannot be read.'),
+}).meta({ id: 'SessionBacklog' })
+
+const LIST_QUERY = z.object({
+  ...PAGE_QUERY,
+  clientId: z.string().optional().describe('Part of the client id.'),
+  connected: FLAG_PARAM.optional().describe('"true" lists connected sessions, and "false" offline ones.'),
+})
+
+export function sessionRoutes(sessions: SessionDirectory, clock: Clock): readonly ApiRoute[] {
   const common = { tag: 'Sessions', params: z.object({ clientId: z.string() }), failures: [ERROR_CODES.notFound] } as const
   return [
     route(
@@ -46,11 +64,7 @@ export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
         tag: 'Sessions',
         summary: 'List sessions, including offline ones',
         role: 'viewer',
-        query: z.object({
-          ...PAGE_QUERY,
-          clientId: z.string().optional().describe('Part of the client id.'),
-          connected: FLAG_PARAM.optional().describe('"true" lists connected sessions, and "false" offline ones.'),
-        }),
+        query: LIST_QUERY,
         reply: pageOf(SESSION),
       },
       async ({ query: { after, limit, clientId, connected: isConnected } }) => {
@@ -79,8 +93,61 @@ export function sessionRoutes(sessions: SessionDirectory): readonly ApiRoute[] {
         if (!(await sessions.end(clientId))) throw noSession(clientId)
       },
     ),
+    backlogsRoute(sessions, clock),
+    queuedRoute(sessions, new LoopShare(clock)),
   ]
 }
+
+const backlogsRoute = (sessions: SessionDirectory, clock: Clock): ApiRoute =>
+  route(
+    {
+      method: 'get',
+      path: '/session-backlogs',
+      tag: 'Sessions',
+      summary: 'List sessions with the size of their backlog',
+      role: 'viewer',
+      query: LIST_QUERY,
+      reply: pageOf(WITH_BACKLOG),
+    },
+    async ({ query: { after, limit, clientId, connected: isConnected } }) => {
+      const page = await sessions.page(after, limit, { clientId, isConnected })
+      const deadlineMs = clock.monotonic() + COUNTING_MS_MAX
+      const data: z.input<typeof WITH_BACKLOG>[] = []
+      for (const session of page.sessions) {
+        const row: z.input<typeof WITH_BACKLOG> = shownOf(session)
+        data.push(row)
+        try {
+          if (session.expirySeconds > 0) row.waiting = waitingOf(await sessions.backlogSummary(session.clientId))
+        } catch (error) {
+          if (!isPlatformError(error)) throw error
+          // An unreachable log would cost every further session a timeout, so those are listed without a count.
+          if (clock.monotonic() >= deadlineMs) data.push(...page.sessions.slice(data.length).map(shownOf))
+        }
+        if (clock.monotonic() >= deadlineMs) break
+      }
+      return { data, meta: { next: data.length < page.sessions.length ? data.at(-1)?.clientId : page.next } }
+    },
+  )
+
+const queuedRoute = (sessions: SessionDirectory, share: LoopShare): ApiRoute =>
+  route(
+    {
+      method: 'get',
+      path: '/sessions/{clientId}/messages',
+      tag: 'Sessions',
+      summary: 'List the messages queued for a session, without consuming them',
+      role: 'viewer',
+      params: z.object({ clientId: z.string() }),
+      query: z.object({ ...PAGE_QUERY, after: AFTER.describe('`meta.next` of the previous page.'), payload: PAYLOAD_FORM }),
+      reply: pageOf(MESSAGE),
+      failures: [ERROR_CODES.notFound],
+    },
+    async ({ params: { clientId }, query: { after, limit, payload } }) => {
+      const page = await withField('query.after', () => sessions.queued(clientId, after, limit, SHOWN_BYTES_MAX))
+      if (page === undefined) throw noSession(clientId)
+      return { data: await showAll(page.messages, payload, share), meta: { next: page.next } }
+    },
+  )
 
 const noSession = (clientId: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `'${clientId}' has no session`)
 

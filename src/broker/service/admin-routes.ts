@@ -32,6 +32,7 @@ import { AllSharedGroups } from './all-shared-groups.ts'
 import { AllSlowDeliveries } from './all-slow-deliveries.ts'
 import { ClusterStats } from './cluster-stats.ts'
 import { OperatorMessages } from './operator-messages.ts'
+import { SessionBacklogs } from './session-backlogs.ts'
 import { SharedGroupList } from './shared-group-list.ts'
 import { type SampledSessions, SlowDeliveries } from './slow-deliveries.ts'
 import { type SessionExpiry, StoredSessions } from './stored-sessions.ts'
@@ -74,7 +75,7 @@ interface SessionRouteDeps {
 /** The routes for sessions and their clients, subscriptions and packet traces. */
 export function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, deps: SessionRouteDeps): readonly ApiRoute[] {
   const { clock, meta, store, clients, allClients, security, events, allTraffic: traffic, managedSecurity: managed } = shared
-  const sessions = new StoredSessions(TENANT, nodes, meta, store, clients, deps.expiry)
+  const sessions = new StoredSessions(TENANT, nodes, meta, new SessionBacklogs(store, clock), clients, deps.expiry)
   const check = new DeliveryCheck(nodes, {
     clock,
     clients,
@@ -89,7 +90,7 @@ export function sessionAdminRoutes({ nodes, topics, shared }: BrokerServices, de
   })
   return [
     ...clientRoutes(allClients, new LoopShare(clock)),
-    ...sessionRoutes(sessions),
+    ...sessionRoutes(sessions, clock),
     diagnosisRoute(check),
     subscriptionRoute(new SubscriptionList(TENANT, nodes, meta, clients)),
     slowSubscriptionRoute(new AllSlowDeliveries(nodes, new SlowDeliveries(clock, shared.slowSubscriptions, deps.sessions))),

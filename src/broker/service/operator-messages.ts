@@ -7,26 +7,16 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { isValidTopic, matches } from '#base/topic-filter'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
-import {
-  type MessageClient,
-  type MessageExcerpt,
-  type MessagePage,
-  type NewMessage,
-  PAGE_BYTES_MAX,
-  type ReadStart,
-} from '#contract/client/message-client'
-import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
+import type { MessageClient, MessagePage, NewMessage, ReadStart } from '#contract/client/message-client'
+import { encodeMessageProperties } from '#contract/record/message-properties'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
-import { storedMessageOf } from '#contract/record/stored-message'
 import { type Publisher, type ShardRouter, type ShardStore, SYSTEM_UID } from '#messaging'
+import { byStoredTime, decodePositions, type Entry, encodePositions, entryOf, fittingCount, type Positions } from './message-page.ts'
 
 /** Maximum bytes read per log for one page. */
 const READ_BYTES_MAX = 1024 * 1024
 /** The number of trailing records searched first for the newest messages. It grows eightfold per attempt. */
 const NEWEST_SPAN = 256
-
-/** What a decoded user property takes on the heap besides its text. */
-const USER_PROPERTY_BYTES = 100
 
 const AUTHOR = Object.freeze({ clientId: undefined, address: 'admin API' })
 
@@ -36,18 +26,10 @@ interface PageRequest {
   readonly payloadBytesMax: number
 }
 
-/** A message with the memory that it holds. */
-interface Entry extends MessageExcerpt {
-  readonly heldBytes: number
-}
-
 interface Reading {
   readonly messages: readonly Entry[]
   readonly next: Position
 }
-
-/** The next position in each log. An unlisted log is read from its start. */
-type Positions = Map<LogId, Position>
 
 export class OperatorMessages implements MessageClient {
   readonly #publisher: Pick<Publisher, 'publishMessage'>
@@ -121,7 +103,7 @@ export class OperatorMessages implements MessageClient {
       const reading = from === undefined ? await this.#readNewest(log, page) : await this.#readFrom(log, from, page)
       found.push(...reading.messages)
       positions.set(log, reading.next)
-      found.sort((a, b) => a.storedMs - b.storedMs || a.log - b.log || a.offset - b.offset)
+      found.sort(byStoredTime)
       if (start.kind === 'newest') keepNewest(found, limit)
       else for (const left of found.splice(fittingCount(found, limit)).reverse()) positions.set(left.log, left.offset)
       await this.#share.enter()
@@ -176,16 +158,7 @@ export class OperatorMessages implements MessageClient {
     for (const batch of batches) {
       cursor.reset(batch)
       while (cursor.next()) {
-        let headerBytes = 0
-        const message = storedMessageOf(described, batch, cursor, (headers) => {
-          headerBytes = headers.length
-          return decodeMessageProperties(headers)
-        })
-        // A copy, so that the page does not keep whole batches in memory.
-        const payload = Buffer.from(message.payload.subarray(0, payloadBytesMax))
-        const heldBytes =
-          message.topic.length + payload.length + headerBytes + USER_PROPERTY_BYTES * (message.properties.userProperties?.length ?? 0)
-        entries.push({ ...message, payload, payloadBytes: message.payload.length, heldBytes })
+        entries.push(entryOf(described, batch, cursor, payloadBytesMax))
         await this.#share.enter()
       }
     }
@@ -193,25 +166,6 @@ export class OperatorMessages implements MessageClient {
   }
 }
 
-/** How many of the first entries fit on a page. */
-function fittingCount(entries: readonly Entry[], limit: number): number {
-  let count = 0
-  for (let bytes = 0; count < Math.min(limit, entries.length) && bytes < PAGE_BYTES_MAX; count++)
-    bytes += (entries[count] as Entry).heldBytes
-  return count
-}
-
 /** Drops the oldest entries until the rest fit on a page. True when it dropped any. */
 const keepNewest = (entries: Entry[], limit: number): boolean =>
   entries.splice(0, entries.length - fittingCount(entries.toReversed(), limit)).length > 0
-
-/** places := place ('.' place)*        place := log '-' position, both in base 36 */
-const encodePositions = (positions: Positions): string =>
-  [...positions].map(([log, position]) => `${log.toString(36)}-${position.toString(36)}`).join('.')
-
-function decodePositions(text: string): Positions {
-  const pairs = text.split('.').map((place) => place.split('-').map((number) => Number.parseInt(number, 36)))
-  if (!/^[\da-z.-]*$/.test(text) || pairs.some(([log, position]) => !Number.isSafeInteger(log) || !Number.isSafeInteger(position)))
-    throw new PlatformError(ERROR_CODES.invalid, '`after` is not the `next` of an earlier page')
-  return new Map(pairs as [LogId, Position][])
-}

@@ -33,7 +33,7 @@ export class SharedGroupList implements SharedGroupDirectory {
     const progress = group.progress()
     const backlog: LogBacklog[] = []
     for (const { log, next } of progress) {
-      const counted = await countBacklog(this.#store, log, next, [shared.filter], COUNTED_MAX)
+      const counted = await countBacklog(this.#store, { log, from: next, filters: [shared.filter] }, COUNTED_MAX)
       if (counted.messages > 0) backlog.push(counted)
     }
     return {

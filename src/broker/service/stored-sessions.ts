@@ -1,20 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists, shows and deletes sessions for the admin API, including their backlog.
 import { isPlatformError } from '#base/error'
-import { matches } from '#base/topic-filter'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import type { LogBacklog, SessionDetail, SessionDirectory, SessionFilter, SessionPage } from '#contract/client/directory/session-directory'
+import type {
+  LogBacklog,
+  QueuedPage,
+  SessionDetail,
+  SessionDirectory,
+  SessionFilter,
+  SessionPage,
+} from '#contract/client/directory/session-directory'
 import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { Session, SessionKey, Subscription } from '#contract/record/session'
-import { isShared, type ShardStore, startPositionIn } from '#messaging'
 import type { ConnectedClients } from '../network/connected-clients.ts'
-import { countBacklog } from './log-backlog.ts'
+import type { SessionBacklogs } from './session-backlogs.ts'
 
 /** Maximum sessions scanned for one filtered page. */
 const SCANNED_MAX = 10_000
 const SESSIONS_READ = 1_000
-/** Backlog counting stops here per log. */
-const COUNTED_MAX = 10_000
 
 /** `expire` ends an offline session, and returns false if there is none. */
 export interface SessionExpiry {
@@ -38,7 +41,7 @@ const END_MS = 10_000
 export class StoredSessions implements SessionDirectory {
   readonly #tenant: string
   readonly #meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>
-  readonly #store: Pick<ShardStore, 'logs' | 'extent' | 'read' | 'refreshExtents'>
+  readonly #backlogs: SessionBacklogs
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #self: number
 
@@ -46,14 +49,14 @@ export class StoredSessions implements SessionDirectory {
     tenant: string,
     nodes: ClusterQueries,
     meta: Pick<MetaClient, 'sessions' | 'findSession' | 'duties'>,
-    store: Pick<ShardStore, 'logs' | 'extent' | 'read' | 'refreshExtents'>,
+    backlogs: SessionBacklogs,
     clients: Clients,
     away: SessionExpiry,
   ) {
     this.#tenant = tenant
     this.#self = nodes.self
     this.#meta = meta
-    this.#store = store
+    this.#backlogs = backlogs
     this.#nodes = nodes.share('sessions', queriesOf(tenant, clients, away))
   }
 
@@ -79,7 +82,17 @@ export class StoredSessions implements SessionDirectory {
     const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
     if (stored === undefined) return undefined
     const subscriptions = (await this.#liveSubscriptions(stored)) ?? stored.subscriptions
-    return { ...stored, session: this.#inWallTime(stored.session), subscriptions, backlog: await this.#backlogOf(stored) }
+    return { ...stored, session: this.#inWallTime(stored.session), subscriptions, backlog: await this.#backlogs.count(stored) }
+  }
+
+  async backlogSummary(clientId: string): Promise<readonly LogBacklog[]> {
+    const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
+    return stored === undefined ? [] : await this.#backlogs.summarize(stored)
+  }
+
+  async queued(clientId: string, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage | undefined> {
+    const stored = await this.#meta.findSession({ tenant: this.#tenant, clientId })
+    return stored && (await this.#backlogs.page(stored, after, limit, payloadBytesMax))
   }
 
   async end(clientId: string): Promise<boolean> {
@@ -101,22 +114,6 @@ export class StoredSessions implements SessionDirectory {
       if (!isPlatformError(error)) throw error
       return undefined
     }
-  }
-
-  async #backlogOf({ subscriptions, cursors }: StoredSession): Promise<readonly LogBacklog[]> {
-    const owed = subscriptions.filter(({ filter, qos }) => qos > 0 && !isShared(filter))
-    if (owed.length === 0) return []
-    const filters = owed.map(({ filter }) => filter)
-    const backlog: LogBacklog[] = []
-    const logs = this.#store.logs().filter(({ topic }) => topic === undefined || filters.some((filter) => matches(filter, topic)))
-    await this.#store.refreshExtents?.(logs.map(({ id }) => id))
-    for (const { id } of logs) {
-      const cursor = cursors.find(({ log }) => log === id)
-      const from = cursor?.next ?? owed.reduce((first, { since }) => Math.min(first, startPositionIn(since, id)), Number.POSITIVE_INFINITY)
-      const found = await countBacklog(this.#store, id, from, filters, COUNTED_MAX)
-      if (found.messages > 0) backlog.push(found)
-    }
-    return backlog
   }
 }
 

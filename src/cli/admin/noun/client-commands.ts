@@ -34,6 +34,10 @@ const CLIENT_FILTERS = [
   option('listener NAME', 'query.listener', 'Only clients of this listener: tcp, tls, ws, wss'),
 ]
 const DRY_RUN = option('dry-run', 'query.dryRun', 'Show what would be affected without changing anything')
+const SESSION_FILTERS = [
+  clientIdWith('Only sessions whose client id contains TEXT'),
+  option('away', 'query.connected', 'Only offline sessions', 'no'),
+]
 
 export const CLIENT_COMMANDS: readonly Command[] = [
   command('clients list', 'GET /clients', 'List connected clients', {
@@ -91,10 +95,7 @@ export const CLIENT_COMMANDS: readonly Command[] = [
   }),
   command('sessions list', 'GET /sessions', 'List sessions, including those of offline clients', {
     shows: 'pages',
-    options: [
-      clientIdWith('Only sessions whose client id contains TEXT'),
-      option('away', 'query.connected', 'Only offline sessions', 'no'),
-    ],
+    options: SESSION_FILTERS,
     columns: columns(
       'CLIENT clientId',
       'CONNECTED connected flag',
@@ -105,6 +106,17 @@ export const CLIENT_COMMANDS: readonly Command[] = [
     ),
   }),
   command('sessions show', 'GET /sessions/{clientId}', 'Show a session with its subscriptions and backlog', { operands: [CLIENT] }),
+  command('sessions backlogs', 'GET /session-backlogs', 'List sessions with the size of their backlog', {
+    shows: 'pages',
+    options: SESSION_FILTERS,
+    columns: columns('CLIENT clientId', 'CONNECTED connected flag', 'BACKLOG waiting.messages number', 'MORE waiting.isMore flag'),
+  }),
+  command('sessions messages', 'GET /sessions/{clientId}/messages', 'List the messages queued for a session, without consuming them', {
+    shows: 'pages',
+    operands: [CLIENT],
+    options: [PAYLOAD],
+    columns: MESSAGE_COLUMNS,
+  }),
   command('sessions end', 'DELETE /sessions/{clientId}', 'Delete a session and its queued messages', {
     operands: [CLIENT],
     done: 'the session of {clientId} is ended',

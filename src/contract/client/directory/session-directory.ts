@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin view of online and offline sessions and their backlogs.
 import type { Cursor, Session, Subscription } from '../../record/session.ts'
+import type { MessageExcerpt } from '../message-client.ts'
 
 /** All given fields must match. */
 export interface SessionFilter {
@@ -32,9 +33,20 @@ export interface SessionDetail {
   readonly backlog: readonly LogBacklog[]
 }
 
+export interface QueuedPage {
+  /** Oldest first. A page may be short even if more follow. */
+  readonly messages: readonly MessageExcerpt[]
+  /** The `after` value for the next page; undefined on the last. */
+  readonly next: string | undefined
+}
+
 export interface SessionDirectory {
   page(after: string | undefined, limit: number, filter: SessionFilter): Promise<SessionPage>
   find(clientId: string): Promise<SessionDetail | undefined>
+  /** Like the `backlog` of `find`, but stops counting sooner. */
+  backlogSummary(clientId: string): Promise<readonly LogBacklog[]>
+  /** The messages of the backlog. Undefined if there is no such session. */
+  queued(clientId: string, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage | undefined>
   /** Ends the session and its connection, publishing any will message. False if there is no such session. */
   end(clientId: string): Promise<boolean>
 }
