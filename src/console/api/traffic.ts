@@ -5,24 +5,19 @@ import type { AdminApi } from './admin-api.ts'
 import type { Stats } from './types.ts'
 import { usePolled } from './use-polled.ts'
 
-export const TRAFFIC_INTERVAL_MS = 2000
-/** Five minutes. */
-const RATES_MAX = 150
+const TRAFFIC_INTERVAL_MS = 2000
 
-/** Per-second rates, except for `clients`, which is a gauge. */
+/** Per-second rates. */
 export interface Rates {
-  readonly clients: number
   readonly messagesIn: number
   readonly messagesOut: number
   readonly dropped: number
-  readonly bytesIn: number
-  readonly bytesOut: number
 }
 
 export interface Traffic {
   readonly stats: Stats
-  /** Oldest first; empty until the second sample. */
-  readonly rates: readonly Rates[]
+  /** Undefined until the second sample. */
+  readonly rates: Rates | undefined
 }
 
 interface Sample {
@@ -33,13 +28,13 @@ interface Sample {
 /** The value is null for a node that serves no clients. */
 export function useTraffic(api: AdminApi) {
   const last = useRef<Sample | undefined>(undefined)
-  const rates = useRef<readonly Rates[]>([])
+  const rates = useRef<Rates | undefined>(undefined)
   return usePolled<Traffic | null>('traffic', TRAFFIC_INTERVAL_MS, async () => {
     const stats = await api.find<Stats>('/stats')
     if (stats === undefined) return null
     const now = { atMs: performance.now(), stats }
     const rate = last.current === undefined ? undefined : rateBetween(last.current, now)
-    if (rate !== undefined) rates.current = [...rates.current, rate].slice(-RATES_MAX)
+    if (rate !== undefined) rates.current = rate
     last.current = now
     return { stats, rates: rates.current }
   })
@@ -50,12 +45,9 @@ export function rateBetween(before: Sample, now: Sample): Rates | undefined {
   const seconds = (now.atMs - before.atMs) / 1000
   const rateOf = (count: (stats: Stats) => number): number => (count(now.stats) - count(before.stats)) / seconds
   const rates = {
-    clients: now.stats.clients,
     messagesIn: rateOf(({ messages }) => messages.received),
     messagesOut: rateOf(({ messages }) => messages.sent),
     dropped: rateOf(({ messages }) => messages.dropped),
-    bytesIn: rateOf(({ bytes }) => bytes.received),
-    bytesOut: rateOf(({ bytes }) => bytes.sent),
   }
   if (String(before.stats.meta?.missingNodes) !== String(now.stats.meta?.missingNodes)) return undefined
   return seconds > 0 && Object.values(rates).every((rate) => rate >= 0) ? rates : undefined

@@ -10,6 +10,8 @@ export const formatCount = (count: number): string => count.toLocaleString('en')
 /** Rates below 10 get one decimal place. */
 export const formatRate = (rate: number): string => (rate > 0 && rate < 10 ? rate.toFixed(1) : Math.round(rate).toLocaleString('en'))
 
+export const formatPercent = (percent: number): string => `${formatRate(percent)}%`
+
 export function formatBytes(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
   const power = bytes < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(bytes) / 10))

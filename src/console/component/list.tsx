@@ -43,7 +43,7 @@ interface PagerProps {
 }
 
 /** The API only pages forward, so the URL keeps the cursors of all previous pages. */
-function Pager({ path, params, next }: PagerProps) {
+export function Pager({ path, params, next }: PagerProps) {
   const cursors = params.getAll('after')
   if (cursors.length === 0 && next === undefined) return null
   const link = (after: readonly string[]): string => {

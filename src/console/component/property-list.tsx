@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A list of name-value pairs.
+import type { ComponentChildren } from 'preact'
 
-type Property = readonly [name: string, value: string, note?: string]
+type Property = readonly [name: string, value: ComponentChildren, note?: string]
 
 export const PropertyList = ({ rows }: { readonly rows: readonly Property[] }) => (
   <dl class="facts">

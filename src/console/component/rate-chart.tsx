@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Line chart of recent rates, newest on the right. Hovering shows the values of a sample.
+// Line chart of evenly spaced samples, newest on the right. Hovering shows the values of a sample.
 import type { TargetedPointerEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import { formatDuration } from './format.ts'
 
 interface Line {
-  readonly name: 'in' | 'out'
-  readonly values: readonly number[]
+  readonly name: string
+  /** Undefined leaves a gap. */
+  readonly values: readonly (number | undefined)[]
 }
 
 const WIDTH = 600
@@ -27,14 +28,16 @@ export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateCh
   /** The hovered sample, counted back from the newest. */
   const [hovered, setHovered] = useState<number>()
   const steps = Math.max(VALUES_MIN, ...lines.map(({ values }) => values.length)) - 1
-  const top = roundUp(Math.max(unitBase === 1000 ? 1 : unitBase, ...lines.flatMap(({ values }) => values)), unitBase)
+  const top = roundUp(
+    Math.max(unitBase === 1000 ? 1 : unitBase, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0))),
+    unitBase,
+  )
   const xOf = (back: number): number => WIDTH - (back * WIDTH) / steps
-  const pointsOf = (values: readonly number[]): string =>
-    values.map((value, at) => `${xOf(values.length - 1 - at).toFixed(1)},${(HEIGHT - (value * HEIGHT) / top).toFixed(1)}`).join(' ')
-  const areaOf = (values: readonly number[]): string =>
-    `${xOf(values.length - 1).toFixed(1)},${HEIGHT} ${pointsOf(values)} ${WIDTH},${HEIGHT}`
-  const valueAt = (values: readonly number[]): number | undefined => values.at(-1 - (hovered ?? 0))
-  const now = lines.map(({ name, values }) => `${name} ${format(values.at(-1) ?? 0)}`).join(', ')
+  const pointsOf = (run: Run): string =>
+    run.map(({ back, value }) => `${xOf(back).toFixed(1)},${(HEIGHT - (value * HEIGHT) / top).toFixed(1)}`).join(' ')
+  const areaOf = (run: Run): string => `${xOf(run[0]?.back ?? 0)},${HEIGHT} ${pointsOf(run)} ${xOf(run.at(-1)?.back ?? 0)},${HEIGHT}`
+  const textOf = (value: number | undefined): string => (value === undefined ? '–' : format(value))
+  const now = lines.map(({ name, values }) => `${name} ${textOf(values.at(-1))}`).join(', ')
   const hover = (event: TargetedPointerEvent<SVGSVGElement>): void => {
     const { left, width } = event.currentTarget.getBoundingClientRect()
     const back = Math.round(((left + width - event.clientX) / width) * steps)
@@ -54,10 +57,14 @@ export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateCh
           {[0, 0.5, 1].map((share) => (
             <line key={share} class="grid" x1="0" x2={WIDTH} y1={HEIGHT * share} y2={HEIGHT * share} />
           ))}
-          {lines.map(({ name, values }) => values.length > 1 && <polygon key={name} class={name} points={areaOf(values)} />)}
-          {lines.map(({ name, values }) => (
-            <polyline key={name} class={name} points={pointsOf(values)} />
-          ))}
+          {lines.map(({ name, values }, at) =>
+            runsOf(values).map((run) => (
+              <g key={`${name} ${run[0]?.back}`} class={`colour-${at}`}>
+                <polygon points={areaOf(run)} />
+                <polyline points={pointsOf(run)} />
+              </g>
+            )),
+          )}
           {hovered !== undefined && <line class="pointed" x1={xOf(hovered)} x2={xOf(hovered)} y1="0" y2={HEIGHT} />}
         </svg>
         <span class="top">{format(top)}</span>
@@ -66,9 +73,9 @@ export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateCh
       <figcaption>
         <span>{formatDuration((steps * intervalMs) / 1000)} ago</span>
         <span class="legend">
-          {lines.map(({ name, values }) => (
-            <span key={name} class={name}>
-              {name} {hovered !== undefined && <b>{format(valueAt(values) ?? 0)}</b>}
+          {lines.map(({ name, values }, at) => (
+            <span key={name} class={`colour-${at}`}>
+              {name} {hovered !== undefined && <b>{textOf(values.at(-1 - hovered))}</b>}
             </span>
           ))}
         </span>
@@ -76,6 +83,21 @@ export function RateChart({ lines, intervalMs, format, unitBase = 1000 }: RateCh
       </figcaption>
     </figure>
   )
+}
+
+/** Consecutive samples, each with its distance from the newest. */
+type Run = { readonly back: number; readonly value: number }[]
+
+/** Splits a line at its gaps. A run repeats its first sample, so that a single one is drawn as a dot. */
+function runsOf(values: Line['values']): readonly Run[] {
+  const runs: Run[] = []
+  for (const [at, value] of values.entries()) {
+    if (value === undefined) continue
+    const sample = { back: values.length - 1 - at, value }
+    if (values[at - 1] === undefined) runs.push([sample])
+    runs.at(-1)?.push(sample)
+  }
+  return runs
 }
 
 /** Rounds up to 1, 2 or 5 times a power of ten within the unit, which keeps the axis stable under small changes. */

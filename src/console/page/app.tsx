@@ -107,7 +107,7 @@ function Console({ login, onChange }: ConsoleProps) {
     waiting?.resume(next)
   }
   const route = useRoute()
-  // Polled on every page, so the overview charts keep their history.
+  // Polled on every page, because it also tells whether the node serves clients.
   const traffic = useTraffic(api)
   const [section = '', name] = route.path
   const [title, Page] = PAGES.get(section) ?? ['Overview', undefined]
@@ -123,7 +123,7 @@ function Console({ login, onChange }: ConsoleProps) {
       ) : Page !== undefined ? (
         <Page {...common} />
       ) : (
-        <OverviewPage api={api} traffic={traffic} />
+        <OverviewPage api={api} route={route} traffic={traffic} />
       )}
       {waiting && <LoginDialog onLogin={logInAgain} />}
     </Layout>

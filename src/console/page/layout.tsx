@@ -3,6 +3,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Login } from '../api/admin-api.ts'
+import { visibleText } from '../component/visible-text.tsx'
 import { linkTo } from './route.ts'
 
 const NAVIGATION: readonly (readonly [heading: string, sections: readonly (readonly [section: string, name: string])[]])[] = [
@@ -81,7 +82,7 @@ export function Layout({ login, section, title, onLogout, children }: LayoutProp
   /** Whether the menu is expanded. Only narrow screens collapse it. */
   const [isOpen, setOpen] = useState(false)
   useEffect(() => {
-    document.title = `${title} · RobustMQ`
+    document.title = `${visibleText(title)} · RobustMQ`
     setOpen(false)
     // Moves keyboard and screen reader focus to the new page.
     main.current?.focus({ preventScroll: true })

@@ -14,12 +14,13 @@ import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { Findings } from './findings.tsx'
+import { QueuedMessages } from './queued-messages.tsx'
 import { optionsOf } from './subscriptions.tsx'
 
 /** The Session Expiry Interval of a session that never expires (MQTT 5.0, 3.1.2.11.2). */
 const EXPIRY_NEVER = 0xffffffff
 
-export function ClientPage({ api, name: clientId, role }: PageProps & { readonly name: string }) {
+export function ClientPage({ api, name: clientId, role, route }: PageProps & { readonly name: string }) {
   const name = segmentOf(clientId)
   const client = usePolled(`client ${name}`, 2000, async () => (await api.find<Client>(`/clients/${name}`)) ?? null)
   const session = usePolled(`session ${name}`, 5000, async () => (await api.find<SessionDetail>(`/sessions/${name}`)) ?? null)
@@ -85,6 +86,7 @@ export function ClientPage({ api, name: clientId, role }: PageProps & { readonly
         </div>
       </div>
       <DiagnosisForm api={api} clientId={clientId} />
+      {(session.value?.waiting.messages ?? 0) > 0 && <QueuedMessages api={api} route={route} clientId={clientId} />}
     </>
   )
 }
@@ -125,6 +127,7 @@ const Session = ({ session }: { readonly session: SessionDetail }) => (
         ...(session.expiresAt === undefined ? [] : [['Expires', formatTime(session.expiresAt)] as const]),
         // The backlog is only counted for persistent sessions.
         ...(session.expiry === 0 ? [] : [['Backlog', formatCappedCount(session.waiting), 'QoS 1 and 2 messages'] as const]),
+        ...(session.connected ? [] : [['Unacknowledged', formatCount(session.inFlight), 'resent on reconnect'] as const]),
         ['Will message', session.hasWill ? 'yes' : 'no'],
       ]}
     />

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists MQTT sessions, by default only the offline ones.
 
-import type { Session } from '../../api/types.ts'
+import type { SessionBacklog } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { formatSince, formatTime } from '../../component/format.ts'
+import { formatCount, formatSince, formatTime } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
@@ -12,7 +12,7 @@ import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 
 const PATH = ['sessions']
-const COLUMNS: readonly Column<Session>[] = [
+const COLUMNS: readonly Column<SessionBacklog>[] = [
   {
     title: 'Client id',
     kind: 'name',
@@ -23,11 +23,17 @@ const COLUMNS: readonly Column<Session>[] = [
     ),
   },
   {
+    title: 'Backlog',
+    kind: 'number',
+    render: ({ waiting }) => (waiting === undefined ? '–' : `${formatCount(waiting.messages)}${waiting.isMore ? '+' : ''}`),
+  },
+  {
     title: 'Offline for',
     render: ({ disconnectedAt }) => (disconnectedAt === undefined ? <span class="good">connected</span> : formatSince(disconnectedAt)),
   },
   {
     title: 'Expires',
+    isWide: true,
     render: ({ expiresAt, connected, expiry }) =>
       expiresAt !== undefined ? formatTime(expiresAt) : connected && expiry === 0 ? 'on disconnect' : connected ? '' : 'never',
   },
@@ -37,7 +43,7 @@ const COLUMNS: readonly Column<Session>[] = [
 
 export function SessionsPage({ api, route: { query } }: PageProps) {
   const filter = { connected: query.get('of') === 'all' ? undefined : false, clientId: searchTextOf(query, 'clientId', true) }
-  const page = usePagedList<Session>(api, '/sessions', filter, query)
+  const page = usePagedList<SessionBacklog>(api, '/session-backlogs', filter, query)
   return (
     <>
       <Title text="Sessions" note="Persistent sessions keep subscriptions and messages while clients are offline" />

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for logs and archives.
+// The Cluster page: node cards, a matrix of Raft replicas by group and node, and tabs for history, logs and archives.
 import { type ClusterView, type GroupView, type Replica, useCluster, warningsOf } from '../../api/cluster.ts'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount } from '../../component/format.ts'
@@ -9,9 +9,11 @@ import { NodeCards } from '../overview/nodes.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { Archives } from './archives.tsx'
 import { Logs } from './logs.tsx'
+import { NodeHistory } from './node-history.tsx'
 
 const TABS = [
   ['groups', 'Nodes and groups'],
+  ['history', 'History'],
   ['logs', 'Message logs'],
   ['archives', 'Archives'],
 ] as const
@@ -34,6 +36,7 @@ export function ClusterPage(props: PageProps) {
       <Outcome of={actions} />
       <Tabs path={['cluster']} params={query} tabs={TABS} />
       {tab === 'groups' && <Groups api={props.api} />}
+      {tab === 'history' && <NodeHistory api={props.api} route={props.route} />}
       {tab === 'logs' && <Logs api={props.api} />}
       {tab === 'archives' && <Archives api={props.api} />}
     </>

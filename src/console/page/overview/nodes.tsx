@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // A status card for each node of the cluster.
 import type { ClusterMember } from '../../api/types.ts'
-import { formatCount, formatSince } from '../../component/format.ts'
+import { formatBytes, formatCount, formatPercent, formatSince } from '../../component/format.ts'
+import { linkTo } from '../route.ts'
 
 export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] }) => (
   <ul class="nodes" aria-label="Nodes">
     {nodes.map((node) => (
       <li key={node.nodeId} class="panel">
         <div class="line">
-          <h2>Node {node.nodeId}</h2>
+          <h2>
+            <a href={linkTo(['cluster'], new URLSearchParams({ show: 'history', node: String(node.nodeId) }))}>Node {node.nodeId}</a>
+          </h2>
           <State node={node} />
         </div>
         {node.answers && (
           <dl>
+            {node.resources && <Resources {...node.resources} />}
             <Stat name="Connections" value={formatCount(node.connections ?? 0)} />
             <Stat name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
             <Stat name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />
@@ -22,6 +26,32 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] 
       </li>
     ))}
   </ul>
+)
+
+const Resources = (resources: NonNullable<ClusterMember['resources']>) => (
+  <>
+    <Usage name="CPU" used={resources.cpuPercent} total={100 * resources.cpuCores} format={formatPercent} />
+    <Usage name="Memory" used={resources.memoryBytes} total={resources.memoryTotalBytes} format={formatBytes} />
+    <Usage name="Disk" used={resources.diskUsedBytes} total={resources.diskTotalBytes} format={formatBytes} />
+  </>
+)
+
+interface UsageProps {
+  readonly name: string
+  readonly used: number
+  readonly total: number
+  readonly format: (value: number) => string
+}
+
+const Usage = ({ name, used, total, format }: UsageProps) => (
+  <div>
+    <dt>{name}</dt>
+    <dd>
+      {format(used)}
+      <meter aria-label={name} max={total} low={0.8 * total} high={0.9 * total} optimum={0} value={used} />
+      <span class="muted small">of {format(total)}</span>
+    </dd>
+  </div>
 )
 
 const Stat = ({ name, value }: { readonly name: string; readonly value: string }) => (
@@ -35,13 +65,13 @@ export function State({ node: { answers, ready, reasons = [], warnings = [] } }:
   if (answers === false) return <span class="pill bad">Unreachable</span>
   if (ready !== true)
     return (
-      <span class="pill bad" title={reasons.join('\n')}>
+      <span class="pill bad" title={reasons.join('; ')}>
         Not ready
       </span>
     )
   if (warnings.length > 0)
     return (
-      <span class="pill warn" title={warnings.join('\n')}>
+      <span class="pill warn" title={warnings.join('; ')}>
         Ready, with warnings
       </span>
     )

@@ -1,27 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Overview page: cluster health, traffic rates, latency and totals.
 import type { AdminApi } from '../../api/admin-api.ts'
-import { TRAFFIC_INTERVAL_MS, type Traffic } from '../../api/traffic.ts'
+import type { Traffic } from '../../api/traffic.ts'
 import type { Alarm, ClusterMember, Latency, ListResponse, NodeStatus, Stats } from '../../api/types.ts'
 import { type Polled, usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
-import { formatBytes, formatCount, formatRate, formatSince, formatTime } from '../../component/format.ts'
+import { formatCount, formatRate, formatSince, formatTime } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { PropertyList } from '../../component/property-list.tsx'
-import { RateChart } from '../../component/rate-chart.tsx'
 import { Stat } from '../../component/stat.tsx'
-import { linkTo } from '../route.ts'
+import { linkTo, type PageRoute } from '../route.ts'
 import { Alerts } from './alarms.tsx'
+import { HistoryCharts, RangeSelect, TRAFFIC_CHARTS } from './history-charts.tsx'
 import { NodeCards } from './nodes.tsx'
 
 interface OverviewProps {
   readonly api: AdminApi
+  readonly route: PageRoute
   readonly traffic: Polled<Traffic | null>
 }
 
 const NO_ALARMS: readonly Alarm[] = []
 
-export function OverviewPage({ api, traffic }: OverviewProps) {
+export function OverviewPage({ api, route, traffic }: OverviewProps) {
   const node = usePolled('node', 5000, () => api.get<NodeStatus>('/node'))
   const nodes = usePolled('nodes', 5000, () => api.get<ListResponse<ClusterMember>>('/nodes'))
   const alarms = usePolled('alarms', 5000, async () => (await api.find<ListResponse<Alarm>>('/alarms'))?.data ?? NO_ALARMS)
@@ -36,12 +37,18 @@ export function OverviewPage({ api, traffic }: OverviewProps) {
           nodes.value && alarms.value && <Health nodes={members} alarms={alarms.value} />
         )}
         {node.value && <span class="muted">{node.value.clusterName}</span>}
+        {traffic.value && (
+          <div class="actions">
+            <RangeSelect route={route} />
+          </div>
+        )}
       </div>
       <Failure of={node.failure ?? nodes.failure ?? traffic.failure} />
       <MissingNodes nodes={traffic.value?.stats.meta?.missingNodes} />
       <Alerts alarms={alarms.value ?? NO_ALARMS} nodes={members} />
-      {traffic.value && <TrafficPanels {...traffic.value} />}
-      {members.length > 1 && <NodeCards nodes={members} />}
+      {traffic.value && <TrafficFigures {...traffic.value} />}
+      {traffic.value && <HistoryCharts api={api} route={route} charts={TRAFFIC_CHARTS} />}
+      {members.length > 0 && <NodeCards nodes={members} />}
       <div class="columns">
         {node.value && <NodeInfo node={node.value} isClustered={members.length > 1} />}
         {traffic.value && <Totals stats={traffic.value.stats} />}
@@ -61,48 +68,20 @@ function Health({ nodes, alarms }: { readonly nodes: readonly ClusterMember[]; r
   return <span class="pill good">{nodes.length === 1 ? 'Ready' : `All ${nodes.length} nodes ready`}</span>
 }
 
-function TrafficPanels({ stats, rates }: Traffic) {
-  const now = rates.at(-1)
+function TrafficFigures({ stats, rates: now }: Traffic) {
   return (
-    <>
-      <dl class="figures">
-        <Stat name="Clients" value={<a href={linkTo(['clients'])}>{formatCount(stats.clients)}</a>} />
-        <Stat name="Messages in" value={now && formatRate(now.messagesIn)} unit="/s" />
-        <Stat name="Messages out" value={now && formatRate(now.messagesOut)} unit="/s" />
-        <Stat name="Dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
-        {stats.latency && (
-          <>
-            <LatencyStat name="Ack latency" latency={stats.latency.acknowledged} />
-            <LatencyStat name="Delivery latency" latency={stats.latency.delivered} />
-          </>
-        )}
-      </dl>
-      <div class="columns">
-        <section class="panel">
-          <h2>Messages per second</h2>
-          <RateChart
-            intervalMs={TRAFFIC_INTERVAL_MS}
-            format={formatRate}
-            lines={[
-              { name: 'in', values: rates.map(({ messagesIn }) => messagesIn) },
-              { name: 'out', values: rates.map(({ messagesOut }) => messagesOut) },
-            ]}
-          />
-        </section>
-        <section class="panel">
-          <h2>Data per second</h2>
-          <RateChart
-            intervalMs={TRAFFIC_INTERVAL_MS}
-            format={formatBytes}
-            unitBase={1024}
-            lines={[
-              { name: 'in', values: rates.map(({ bytesIn }) => bytesIn) },
-              { name: 'out', values: rates.map(({ bytesOut }) => bytesOut) },
-            ]}
-          />
-        </section>
-      </div>
-    </>
+    <dl class="figures">
+      <Stat name="Clients" value={<a href={linkTo(['clients'])}>{formatCount(stats.clients)}</a>} />
+      <Stat name="Messages in" value={now && formatRate(now.messagesIn)} unit="/s" />
+      <Stat name="Messages out" value={now && formatRate(now.messagesOut)} unit="/s" />
+      <Stat name="Dropped" value={now && formatRate(now.dropped)} unit="/s" isBad={(now?.dropped ?? 0) > 0} />
+      {stats.latency && (
+        <>
+          <LatencyStat name="Ack latency" latency={stats.latency.acknowledged} />
+          <LatencyStat name="Delivery latency" latency={stats.latency.delivered} />
+        </>
+      )}
+    </dl>
   )
 }
 
@@ -138,7 +117,7 @@ const NodeInfo = ({ node, isClustered }: { readonly node: NodeStatus; readonly i
         ['Node', String(node.nodeId)],
         ['Roles', node.roles.join(', ')],
         ['Uptime', formatSince(node.startedAt), `since ${formatTime(node.startedAt)}`],
-        ['Listeners', node.addresses.join('\n')],
+        ['Listeners', node.addresses.map((address) => <p key={address}>{address}</p>)],
       ]}
     />
   </section>

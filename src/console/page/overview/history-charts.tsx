@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// Charts of the history that the nodes record, and the selector of their time range.
+import { type AdminApi, queryOf } from '../../api/admin-api.ts'
+import type { History, HistoryPoint } from '../../api/types.ts'
+import { usePolled } from '../../api/use-polled.ts'
+import { Failure } from '../../component/failure.tsx'
+import { formatBytes, formatPercent, formatRate } from '../../component/format.ts'
+import { RateChart } from '../../component/rate-chart.tsx'
+import { FilterSelect } from '../../component/search.tsx'
+import type { PageRoute } from '../route.ts'
+
+type Series = Exclude<keyof HistoryPoint, 'time'>
+
+interface Chart {
+  readonly title: string
+  /** By legend label. */
+  readonly lines: Readonly<Record<string, Series>>
+  readonly format: (value: number) => string
+  readonly unitBase?: number
+}
+
+const BYTES = { format: formatBytes, unitBase: 1024 }
+export const TRAFFIC_CHARTS: readonly Chart[] = [
+  { title: 'Messages per second', lines: { in: 'messagesIn', out: 'messagesOut', dropped: 'messagesDropped' }, format: formatRate },
+  { title: 'Data per second', lines: { in: 'bytesIn', out: 'bytesOut' }, ...BYTES },
+]
+export const RESOURCE_CHARTS: readonly Chart[] = [
+  { title: 'CPU', lines: { 'of one core': 'cpuPercent' }, format: formatPercent },
+  { title: 'Memory', lines: { resident: 'memoryBytes' }, ...BYTES },
+  { title: 'Disk', lines: { used: 'diskUsedBytes' }, ...BYTES },
+  { title: 'Clients', lines: { connected: 'clients' }, format: formatRate },
+]
+
+const RANGES = [
+  ['5m', 'Last 5 minutes'],
+  ['1h', 'Last hour'],
+  ['24h', 'Last 24 hours'],
+] as const
+
+export const RangeSelect = ({ route: { path, query } }: { readonly route: PageRoute }) => (
+  <FilterSelect path={path} params={query} name="range" label="Time range" options={RANGES} />
+)
+
+interface HistoryChartsProps {
+  readonly api: AdminApi
+  readonly route: PageRoute
+  readonly charts: readonly Chart[]
+  /** By default, the sum of all nodes. */
+  readonly node?: string
+}
+
+export function HistoryCharts({ api, route, charts, node }: HistoryChartsProps) {
+  const range = route.query.get('range') ?? '5m'
+  const path = `/history${queryOf({ range, node })}`
+  const { value: history, failure } = usePolled(path, range === '5m' ? 2000 : 10_000, () => api.get<History>(path))
+  const steps = history === undefined ? [] : stepsOf(history)
+  const missing = history?.meta.missingNodes ?? []
+  return (
+    <>
+      <Failure of={failure} />
+      <div class="columns">
+        {charts.map(({ title, lines, ...scale }) => (
+          <section key={title} class="panel" aria-label={title}>
+            <h2>{title}</h2>
+            <RateChart
+              {...scale}
+              intervalMs={history?.meta.stepMs ?? 0}
+              lines={Object.entries(lines).map(([name, series]) => ({ name, values: steps.map((point) => point?.[series]) }))}
+            />
+          </section>
+        ))}
+      </div>
+      {missing.length > 0 && (
+        <p class="muted small">
+          The charts lack the history of {missing.length === 1 ? 'node' : 'nodes'} {missing.join(', ')}.
+        </p>
+      )}
+    </>
+  )
+}
+
+/** One entry per step since the oldest point; undefined during downtime. */
+function stepsOf({ data, meta: { stepMs } }: History): readonly (HistoryPoint | undefined)[] {
+  const firstMs = Date.parse(data[0]?.time ?? '')
+  const steps: HistoryPoint[] = []
+  for (const point of data) steps[(Date.parse(point.time) - firstMs) / stepMs] = point
+  return Array.from(steps)
+}
