@@ -12,7 +12,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { isBrokerOnly } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import { RetryingDisk } from '#raft'
-import { applyMemoryVariables, compileEarly, descriptorLimit, NodeFileReader, openDescriptors, programFiles } from '#runtime'
+import { applyMemoryVariables, compileEarly, descriptorLimit, NodeDisk, NodeFileReader, openDescriptors, programFiles } from '#runtime'
 import { type ConfigTarget, type ConsoleFile, type MetricsSource, readConsole } from '#server'
 import { withAssignedId } from './cluster/assigned-id.ts'
 import { joinAsBroker } from './cluster/broker-node.ts'
@@ -117,8 +117,10 @@ export async function runNode(
     const disk = new RetryingDisk(ports.disk, ports.clock, async () => {})
     const target = new RuntimeTarget(disk, reloader, read)
     const metrics = workers?.withMetrics(ports.metrics) ?? ports.metrics
+    // Not `ports.disk`: a broker-only node or worker empties that subdirectory at every start.
+    const historyDisk = await NodeDisk.open(dataPath)
     const view = {
-      ...viewOf(node, { ...early, disk: ports.disk }, { running: () => reloader.running, target }, metrics),
+      ...viewOf(node, { ...early, historyDisk }, { running: () => reloader.running, target }, metrics),
       console: await openConsole(ports),
     }
     const link = config.metaAddrs.length === 0 ? undefined : await openClusterGrpc({ ...ports, disk }, config, isStandalone)
@@ -147,7 +149,7 @@ function configOrThrow(reading: ConfigResult): LoadedConfig {
 /** What the admin API shows of this process. */
 function viewOf(
   node: Node,
-  { clock, logger, disk }: EarlyPorts & Pick<RealPorts, 'disk'>,
+  { clock, logger, historyDisk }: EarlyPorts & { readonly historyDisk: NodeDisk },
   { running, target }: { readonly running: () => LoadedConfig; readonly target: ConfigTarget },
   metrics: MetricsSource,
 ): NodeView {
@@ -160,7 +162,7 @@ function viewOf(
     process: {
       startedMs: clock.realtime(),
       cpu: { cores: availableParallelism(), seconds: cpuSeconds },
-      disk,
+      historyDisk,
       addresses: () => node.addresses(),
       settings: () => listEffective(running().settings),
       config: target,

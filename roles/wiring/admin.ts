@@ -158,7 +158,7 @@ function composeProcessAdmin(
   const { process } = view
   if (process === undefined) return { routes: [], watchers: [] }
   const runtime = new RuntimeConfig(ports.clock, tables, process.config)
-  const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.disk }, view.traffic)
+  const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic)
   const info = { ...view, ...process, nodeId, clusterName, roles, resources: () => history.resources() }
   return {
     routes: [...nodeRoutes(nodes, info), historyRoute(nodes, history, ports.clock), ...configRoutes(process.settings, runtime)],

@@ -15,8 +15,8 @@ import type { CpuUsage, NodeResources } from '../history/node-history.ts'
 export interface ProcessView {
   readonly startedMs: number
   readonly cpu: CpuUsage
-  /** The data directory, without retries when it is full. */
-  readonly disk: Disk
+  /** Where the chart history is saved. */
+  readonly historyDisk: Disk
   readonly addresses: () => readonly string[]
   readonly settings: () => readonly EffectiveSetting[]
   readonly config: ConfigTarget
@@ -38,7 +38,7 @@ export interface RaftGroupReport {
   readonly learners: readonly number[]
 }
 
-export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config' | 'cpu' | 'disk'> {
+export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config' | 'cpu' | 'historyDisk'> {
   readonly nodeId: number
   readonly clusterName: string
   readonly roles: readonly string[]

@@ -127,7 +127,7 @@ const Session = ({ session }: { readonly session: SessionDetail }) => (
         ...(session.expiresAt === undefined ? [] : [['Expires', formatTime(session.expiresAt)] as const]),
         // The backlog is only counted for persistent sessions.
         ...(session.expiry === 0 ? [] : [['Backlog', formatCappedCount(session.waiting), 'QoS 1 and 2 messages'] as const]),
-        ...(session.connected ? [] : [['Unacknowledged', formatCount(session.inFlight), 'resent on reconnect'] as const]),
+        ...(session.connected ? [] : [['Unacknowledged', formatCount(session.inFlight), 'to resend on reconnect'] as const]),
         ['Will message', session.hasWill ? 'yes' : 'no'],
       ]}
     />

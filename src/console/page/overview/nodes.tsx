@@ -12,6 +12,9 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] 
           <h2>
             <a href={linkTo(['cluster'], new URLSearchParams({ show: 'history', node: String(node.nodeId) }))}>Node {node.nodeId}</a>
           </h2>
+          <span class="muted small version" title="Version">
+            {node.version}
+          </span>
           <State node={node} />
         </div>
         {node.answers && (
@@ -20,7 +23,6 @@ export const NodeCards = ({ nodes }: { readonly nodes: readonly ClusterMember[] 
             <Stat name="Connections" value={formatCount(node.connections ?? 0)} />
             <Stat name="Groups led" value={`${formatCount(node.groupsLed ?? 0)} of ${formatCount(node.groups ?? 0)}`} />
             <Stat name="Uptime" value={node.startedAt === undefined ? '–' : formatSince(node.startedAt)} />
-            <Stat name="Version" value={node.version ?? '–'} />
           </dl>
         )}
       </li>
