@@ -4,6 +4,7 @@
 //   node dist/test/bench/topic-tree.js load [QOS = 0] [TOPICS = 10000] [SECONDS = 20]
 //     CPU time per message with an open tree, relative to none. Two nodes relay the same messages to a subscriber in
 //     lockstep, first both unwatched, which calibrates them against each other, and then with one of them polled as the console does.
+//     Needs an idle machine: the sampling budget is per second, so it is a larger share of a starved node's CPU time.
 //   node dist/test/bench/topic-tree.js pages [TOPICS = 1000000]
 //     The time to read a page, with that many stored siblings and as many stored topics in branches.
 import { ConnectorApi, PASSWORD } from '../cluster/connector-api.ts'

@@ -20,7 +20,7 @@ const ENTRY_CHARACTERS = 256
 const RESERVE = 2_000
 const VIEWS_MAX = 32
 /** Work per second. Each distinct topic of a batch is one unit, and each message is `MESSAGE_WORK`. */
-const WORK_MAX = 22_000
+const WORK_MAX = 11_000
 const MESSAGE_WORK = 0.1
 /** A rate covers the current period and the one before. */
 const PERIOD_MS = 10_000

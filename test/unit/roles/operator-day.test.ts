@@ -128,6 +128,7 @@ it('what goes on is measured: groups of the node, rates of clients and topics, a
   assert.match(await done('clients', 'show', 'noisy'), /^messages +sent 0, received \d+, sentRate 0, receivedRate [\d.]+$/m)
   await client.endAsync()
   assert.match(await done('topics', 'show', 'noise/b'), /^noise\/b +segment .* no$/m)
+  assert.match(await done('topics', 'tree', 'noise/'), /^noise\/b +no +0 .* text$/m)
   const unstored = await ctl('topics', 'show', 'noise/a')
   assert.match(unstored.stderr, /no messages of 'noise\/a' are stored; QoS 0 messages/)
 })
