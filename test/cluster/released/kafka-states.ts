@@ -66,7 +66,7 @@ function partitionWithGroup(context: TestLife): StoredState {
 function idempotentProducer(context: TestLife): StoredState {
   const offsetOf = async (wire: WireClient, sequence: number): Promise<number | undefined> => {
     const partitions = [{ index: 0, records: sentBatch(['one', 'two'], { producer: 7, sequence }) }]
-    const { topics } = await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics: [{ name: 'payments', partitions }] })
+    const { topics } = await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics: [{ name: 'payments', partitions }] }, 9)
     return topics[0]?.partitions[0]?.baseOffset
   }
   return {
