@@ -56,6 +56,7 @@ export type Command =
   /** An admin API command, which parses its own arguments. */
   | { readonly kind: 'shell'; readonly words: readonly string[] }
   | { readonly kind: 'message'; readonly verb: 'pub' | 'sub' | 'bench'; readonly words: readonly string[] }
+  | { readonly kind: 'import'; readonly words: readonly string[] }
   | CtlParseResult
 
 export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]...
@@ -67,6 +68,7 @@ export const HELP = `Usage: robustmq [[--config] FILE] [--set section.key=value]
        robustmq ctl NOUN VERB           manage a running cluster; see robustmq ctl --help
        robustmq pub -t TOPIC -m TEXT    publish a message; see robustmq pub --help
        robustmq sub -t FILTER           subscribe and print messages; see robustmq sub --help
+       robustmq import SOURCE ...       migrate from another broker (mosquitto, emqx, retained); see robustmq import --help
        robustmq bench SCENARIO          benchmark a broker (conn, pub, sub, latency); see robustmq bench --help
 
   -c, --config FILE        read the configuration from FILE; without it every key has its default
@@ -96,6 +98,7 @@ const OPTIONS: readonly Option[] = [
 export function parseArguments(argv: readonly string[]): Command {
   if (argv[0] === 'ctl') return ctl(argv.slice(1))
   if (argv[0] === 'pub' || argv[0] === 'sub' || argv[0] === 'bench') return { kind: 'message', verb: argv[0], words: argv.slice(1) }
+  if (argv[0] === 'import') return { kind: 'import', words: argv.slice(1) }
   if (argv[0] === 'restore') return restore(argv.slice(1))
   if (argv[0] === 'recover') return recover(argv.slice(1))
   if (argv[0] === WORKER_OPTION) return { kind: 'worker' }

@@ -8,7 +8,7 @@ import { renderEffective } from '#base/config/text/render'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { CTL_USAGE, type CtlCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
+import { CTL_USAGE, type CtlCommand, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
 import { createSecretFile, NodeFileReader, readProgramFile } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
@@ -86,6 +86,12 @@ async function main(command: Command): Promise<void> {
     case 'restore':
     case 'archive-restore':
       return process.exit(await printOutcome(restore(command)))
+    case 'import': {
+      const [{ runImportCommand }, { openImportShell }] = await Promise.all([loadImportCommand(), import('./command/import-shell.ts')])
+      const code = await runImportCommand(command.words, openImportShell(process))
+      await new Promise((resolve) => process.stderr.write('', resolve))
+      return process.exit(code)
+    }
     case 'message': {
       const { openMessageShell } = await import('./command/message-shell.ts')
       const shell = openMessageShell(process)

@@ -8,7 +8,7 @@ import { promptForPassword } from './password-prompt.ts'
 /** The protocol's maximum; brokers usually accept less. */
 const PACKET_BYTES_MAX = 268_435_455
 
-interface MessageProcess {
+export interface MessageProcess {
   readonly pid: number
   readonly stdin: NodeJS.ReadStream
   readonly stdout: NodeJS.WriteStream

@@ -9,6 +9,7 @@ export type { BenchShell } from './bench/bench-shell.ts'
 export { CTL_USAGE, type CtlCommand, type CtlParseResult, parseCtl } from './cluster/arguments.ts'
 export type { ClusterAccess } from './cluster/cluster-inspector.ts'
 export { type CtlOutput, runCtl } from './cluster/ctl.ts'
+export type { ImportShell } from './import/import-shell.ts'
 export { runMessageCommand } from './message/message-command.ts'
 export type {
   Connection,
@@ -22,3 +23,6 @@ export type {
 export { isScram, ScramClient } from './message/scram-client.ts'
 export { longNames, type Option, option, ParsedArgs, tokenize } from './options.ts'
 export { recordText } from './text/value-text.ts'
+
+/** Loaded on demand, so that a node does not carry the importers. */
+export const loadImportCommand = () => import('./import/import-command.ts')

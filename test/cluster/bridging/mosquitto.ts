@@ -26,6 +26,11 @@ export class Mosquitto {
     // Without `user` it would not be allowed to write there when the test runs as root.
     const kept = ['persistence true', `persistence_location ${directory}/`, 'max_queued_messages 0', 'user root']
     writeFileSync(config, [`listener ${port} 127.0.0.1`, 'allow_anonymous true', ...kept, ...settings, ''].join('\n'))
+    return Mosquitto.startWith(config, port)
+  }
+
+  /** `port` is the last listener of the configuration file. */
+  static async startWith(config: string, port: number): Promise<Mosquitto> {
     const mosquitto = new Mosquitto(port, config)
     await mosquitto.start()
     return mosquitto

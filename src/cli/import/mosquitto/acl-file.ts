@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Translates Mosquitto's ACL files into first-match rules.
+//
+// Mosquitto checks a client's own `topic` lines and then the `pattern` lines, each with the denials first. A user's grant therefore
+// overrides a denying pattern. `topic` lines before the first `user` apply to anonymous clients only.
+import { isValidFilter } from '#base/topic-filter'
+import type { Report } from '../report.ts'
+import type { Table } from '../toml.ts'
+import { userNameProblem } from '../user-name.ts'
+import type { Listener } from './listeners.ts'
+import type { User } from './password-file.ts'
+import { type Directive, directiveOf, type SourceFiles } from './source-files.ts'
+
+/** In evaluation order. */
+const ACCESS_TYPES: ReadonlyMap<string, Table> = new Map([
+  ['deny', { permission: 'deny', action: 'all' }],
+  ['readwrite', { permission: 'allow', action: 'all' }],
+  ['read', { permission: 'allow', action: 'subscribe' }],
+  ['write', { permission: 'allow', action: 'publish' }],
+])
+const PLACEHOLDER = /%[cu]/
+/** Ordinary or unreachable topics in Mosquitto, for which a rule here would grant other topics or resources. */
+const RESERVED = /^\$(share|exclusive|delayed|amqp|kafka|dlq)(\/|$)/
+
+interface Entry {
+  readonly access: string
+  readonly filter: string
+}
+
+interface AclFile {
+  readonly anonymous: readonly Entry[]
+  readonly users: ReadonlyMap<string, readonly Entry[]>
+  readonly patterns: readonly Entry[]
+}
+
+/** Returns rules for `acl_default = "deny"`. */
+export function translateAcls(listeners: readonly Listener[], users: ReadonlyMap<string, User>, source: SourceFiles): readonly Table[] {
+  const open = listeners.filter(({ isLocked }) => !isLocked)
+  return open.flatMap((listener) => {
+    const { aclFile, isUserNameId } = listener
+    const group = open.filter((other) => other.aclFile === aclFile && other.isUserNameId === isUserNameId)
+    if (group[0] !== listener) return []
+    const scope = { listeners: group.length === listeners.length ? undefined : group.map(({ name }) => name) }
+    if (aclFile === undefined) return [{ ...ACCESS_TYPES.get('readwrite'), ...scope }]
+    const file = parseAclFile(aclFile, source)
+    const patterns = file.patterns.map((entry) => (isUserNameId ? { ...entry, filter: entry.filter.replaceAll('%c', '%u') } : entry))
+    const hasUserPattern = patterns.some(({ filter }) => filter.includes('%u'))
+    if (hasUserPattern) warnOfSlashes(users, source.report)
+    for (const { name, passwordFile, hasCertificateUsers } of group)
+      if (passwordFile === undefined && !hasCertificateUsers && (hasUserPattern || file.users.size > 0))
+        source.report.warn(aclFile, `user sections and %u do not apply on listener ${name}, where no password_file verifies user names`)
+    // Mosquitto applies no pattern to a user with a wildcard in its name.
+    const excluded = [...new Set([...users.keys(), ...file.users.keys()])].filter((name) => /[+#]/.test(name))
+    return [
+      ...rulesOf(file.anonymous, { anonymous: true, ...scope }),
+      ...[...file.users].flatMap(([name, entries]) => rulesOf(entries, { users: [name], ...scope })),
+      ...(excluded.length > 0 && patterns.length > 0 ? [{ ...ACCESS_TYPES.get('deny'), users: excluded, ...scope }] : []),
+      ...rulesOf(patterns, scope),
+    ]
+  })
+}
+
+function warnOfSlashes(users: ReadonlyMap<string, User>, report: Report): void {
+  for (const [name, { at }] of users)
+    if (name.includes('/')) report.warn(at, `patterns with %u grant nothing to '${name}', because the name contains "/"`)
+}
+
+const rulesOf = (entries: readonly Entry[], conditions: Table): readonly Table[] =>
+  [...ACCESS_TYPES].flatMap(([type, rule]) => {
+    const topics = new Set(entries.filter(({ access }) => access === type).map(({ filter }) => filter))
+    return topics.size === 0 ? [] : [{ ...rule, ...conditions, topics: [...topics] }]
+  })
+
+/** An invalid line is an error, as in Mosquitto: it may be a denial, or the start of another user's section. */
+function parseAclFile(path: string, source: SourceFiles): AclFile {
+  const { report } = source
+  const file = { anonymous: [] as Entry[], users: new Map<string, Entry[]>(), patterns: [] as Entry[] }
+  let section = file.anonymous
+  for (const directive of source.lines(path).map(directiveOf)) {
+    const { at, name, value } = directive
+    if (value === '' || !['user', 'topic', 'pattern'].includes(name))
+      report.error(at, 'expected "user NAME", "topic [ACCESS] FILTER" or "pattern [ACCESS] FILTER"')
+    else if (name === 'user') {
+      section = file.users.get(value) ?? []
+      const problem = userNameProblem(value)
+      if (problem === undefined) file.users.set(value, section)
+      else report.warn(at, `the section is not imported: ${problem}`)
+    } else {
+      const entry = entryOf(directive, report)
+      if (entry !== undefined) (name === 'pattern' ? file.patterns : section).push(entry)
+    }
+  }
+  return file
+}
+
+function entryOf({ at, name, value }: Directive, report: Report): Entry | undefined {
+  const words = directiveOf({ at, text: value })
+  const [access, filter] = words.value === '' ? ['readwrite', value] : [words.name, words.value]
+  if (!ACCESS_TYPES.has(access)) return report.error(at, `expected read, write, readwrite or deny, not '${access}'`)
+  if (!isValidFilter(filter)) return report.error(at, `'${filter}' is not a valid topic filter`)
+  if (value[access.length] === '\t') return report.error(at, 'Mosquitto takes a tab as part of the topic: write a space')
+  const isDenial = access === 'deny'
+  if (RESERVED.test(filter) || (!isDenial && /^\$[^/]*%[cu]/.test(filter)))
+    return report.warn(at, `not imported: the first level of '${filter}' has a special meaning in RobustMQ`)
+  if (name === 'topic' && PLACEHOLDER.test(filter)) {
+    const cause = 'Mosquitto takes %u and %c literally in a topic line (did you mean pattern?)'
+    if (!isDenial) return report.warn(at, `not imported: ${cause}`)
+    const wider = filter
+      .split('/')
+      .map((level) => (PLACEHOLDER.test(level) ? '+' : level))
+      .join('/')
+    report.warn(at, `imported as a denial of '${wider}': ${cause}`)
+    return { access, filter: wider }
+  }
+  // Here a denial of '#' would include $SYS.
+  return { access, filter: isDenial && filter === '#' ? '+/#' : filter }
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { createHash, pbkdf2Sync } from 'node:crypto'
+import { basename, dirname, resolve } from 'node:path'
+import { describe, it } from 'node:test'
+import { must } from '#base/assert'
+import { parseStoredPassword, verifyPassword } from '#base/password'
+import { openImportShell } from '../../../roles/command/import-shell.ts'
+import { readConfig } from '../../../roles/configuration/configuration.ts'
+import { runImportCommand } from '../../../src/cli/import/import-command.ts'
+import { NodeHashing } from '../../../src/runtime/node-hashing.ts'
+
+type Files = Readonly<Record<string, string | Buffer>>
+
+async function run(words: readonly string[], files: Files) {
+  let [out, err] = ['', '']
+  const code = await runImportCommand(words, {
+    ...openImportShell(process),
+    files: {
+      read: (path) => Buffer.from(must(files[path], 'the file exists')),
+      list: (directory) => Object.keys(files).flatMap((path) => (dirname(path) === directory ? basename(path) : [])),
+      exists: (wanted) => Object.keys(files).some((path) => path === wanted || dirname(path) === wanted),
+      resolve,
+    },
+    out: async (text) => {
+      out += text
+    },
+    err: (text) => {
+      err += text
+    },
+  })
+  const loaded = readConfig({ file: 'out', settings: [] }, { environment: {}, readFile: () => Buffer.from(out) })
+  assert.ok(loaded.kind === 'loaded')
+  assert.equal(out === '', code !== 0, err)
+  const located = (kind: string) => [...(err.match(new RegExp(`^.*(?=: ${kind}: )`, 'gm')) ?? [])].sort()
+  return { code, out, err, config: loaded.config, warnings: located('warning'), errors: located('error') }
+}
+
+describe('import mosquitto', () => {
+  const OPEN = 'listener 1883 127.0.0.1\nallow_anonymous true\n'
+  const hash = (letter: string): string => `$7$101$${letter.repeat(16)}$${'A'.repeat(86)}==`
+  const mosquitto = (conf: string, files: Files = {}, ...options: readonly string[]) => run(['mosquitto', '/m', ...options], { '/m': conf, ...files })
+
+  it('reads includes in order, translates limits, and names the other lines without their values', async () => {
+    const conf = `${OPEN}include_dir /d\npersistent_client_expiration 2w\nmax_packet_size 50\nplugin_opt_key hunter2\nmax_qos 1`
+    const files = { '/r/d/B.conf': 'max_keepalive 30\ninclude_dir /d', '/r/d/a.conf': 'max_keepalive 20\nprotocol websockets', '/r/d/c.off': '?' }
+    const { config, warnings, err } = await mosquitto(conf, files, '--root', '/r')
+    assert.deepEqual([config.mqtt.keepAliveMax, config.mqtt.sessionExpiryMax, config.mqtt.maxQos, config.listener[0]?.transport], [30_000, 14 * 86_400_000, 1, 'tcp'])
+    assert.deepEqual(warnings, ['/m:5', '/m:6', '/r/d/B.conf:2', '/r/d/a.conf:2'])
+    assert.doesNotMatch(err, /hunter2/)
+  })
+
+  it('follows the defaults of Mosquitto 2', async () => {
+    for (const [conf, expected] of [['', ['127.0.0.1', 1883, true]], ['port 1884', ['0.0.0.0', 1884, false]]] as const) {
+      const { listener, security } = (await mosquitto(conf)).config
+      assert.deepEqual([listener[0]?.bind, listener[0]?.port, security.allowAnonymous], expected)
+    }
+  })
+
+  it('translates WebSocket with client certificates and a revocation list', async () => {
+    const { config } = await mosquitto(`${OPEN}protocol websockets\ncertfile c\nkeyfile k\ncafile a\ncrlfile r\nrequire_certificate true\nuse_subject_as_username true`)
+    const tls = { cert: '/c', key: '/k', ca: '/a', crl: '/r', verifyClient: 'required', identity: 'dn', authenticators: ['certificate'] }
+    assert.deepEqual(config.listener, [{ name: 'port-1883', transport: 'wss', bind: '127.0.0.1', port: 1883, origins: ['*'], ...tls }])
+  })
+
+  it('closes a listener whose restrictions cannot be imported', async () => {
+    for (const line of ['mount_point a/', 'psk_hint h', 'require_certificate true', 'certfile c']) {
+      const { config, warnings } = await mosquitto(OPEN + line)
+      assert.deepEqual([config.listener, config.mqtt.tcpPort, warnings], [[], 0, ['/m:1', '/m:2', '/m:3']], line)
+    }
+    for (const line of ['auth_plugin x.so', 'clientid_prefixes a']) {
+      const { security } = (await mosquitto(`${OPEN}password_file p\n${line}`, { '/p': `ann:${hash('A')}` })).config
+      assert.deepEqual([security.allowAnonymous, security.users, security.acl, security.aclDefault], [false, [], [], 'deny'], line)
+    }
+    assert.equal((await mosquitto('listener 1883\nbind_interface eth1')).config.listener[0]?.bind, '127.0.0.1')
+  })
+
+  it('prints nothing if a restriction is missing or malformed', async () => {
+    for (const line of ['acl_file /none', 'acl_flie /a', 'include_dir /none', 'allow_anonymous no', 'per_listener_settings true', 'listener x'])
+      assert.deepEqual((await mosquitto(OPEN + line)).errors, ['/m:3'], line)
+    assert.deepEqual((await mosquitto(`${OPEN}acl_file a`, { '/a': 'usr ann\ntopic Deny a\ntopic a/#/b' })).errors, ['/a:1', '/a:2', '/a:3'])
+  })
+
+  it('leaves out users and grants that would mean more here', async () => {
+    const { config, warnings, err } = await mosquitto(`${OPEN}password_file p\nacl_file a\nuse_username_as_clientid true`, {
+      '/p': `ann:${hash('A')}\r\nplain:hunter2\ntwice:${hash('A')}\ntwice:${hash('B')}\nａnn:${hash('B')}`,
+      '/a': 'user ａnn\ntopic #\npattern $%c/#\npattern own/%c\nuser ann\ntopic deny x/%u\ntopic read "\u00a0\\',
+    })
+    assert.deepEqual(config.security.users, [{ userName: 'ann', passwordHash: hash('A') }])
+    assert.deepEqual(config.security.acl.map(({ topics }) => topics), [['x/+'], ['"\u00a0\\'], ['own/%u']])
+    assert.deepEqual(warnings, ['/a:1', '/a:3', '/a:6', '/m:5', '/p:2', '/p:4', '/p:5'])
+    assert.doesNotMatch(err, /hunter2/)
+  })
+})
+
+describe('import emqx', () => {
+  const hex = (digest: string, text: string): string => createHash(digest).update(text).digest('hex')
+  const HASH = hex('sha256', 'saltpw')
+  const HEADER = 'user_id,password_hash,salt,is_superuser\n'
+  const csv = (hash: string): string => `${HEADER}zoë,${hash},salt,true\n`
+  const emqx = (content: string | Buffer, options = '--salt-position prefix') => run(['emqx', '/u', ...options.split(' ').filter(Boolean)], { '/u': content })
+
+  it('keeps the password for each hash type', async () => {
+    const version4 = { auth_mnesia: [{ login: 'a', type: 'username', password: Buffer.from(`salt${HASH}`).toString('base64') }] }
+    for (const [content, options] of [
+      [csv(HASH.toUpperCase()), '--salt-position prefix'],
+      [csv(hex('md5', 'pwsalt')), '--salt-position suffix'],
+      [csv(hex('sha1', 'pw')), '--salt-position disable --hash sha'],
+      [csv(hex('sha512', 'pwsalt')), '--salt-position suffix'],
+      [csv(pbkdf2Sync('pw', 'salt', 9, 48, 'sha256').toString('hex')), '--hash pbkdf2-sha256 --iterations 9'],
+      ['user_id,password\na,pw', ''],
+      ['user_id,password_hash\na,pw', '--hash plain'],
+      [JSON.stringify(version4), ''],
+    ] as const) {
+      const stored = must(parseStoredPassword((await emqx(content, options)).config.security.users[0]?.passwordHash ?? ''), content)
+      const verify = (password: string) => verifyPassword(new NodeHashing(1), Buffer.from(password), stored)
+      assert.deepEqual([await verify('pw'), await verify('px')], [true, false], content)
+    }
+    const bcrypt = `$2b$10$${'a'.repeat(53)}`
+    assert.equal((await emqx(csv(bcrypt), '')).config.security.users[0]?.passwordHash, bcrypt)
+    assert.equal((await emqx(csv(HASH), '')).code, 2, 'the salt position is not guessed')
+  })
+
+  it('reads the same user however the file was saved', async () => {
+    const { out, config } = await emqx(csv(HASH))
+    assert.deepEqual([config.security.users[0]?.userName, config.security.users[0]?.superuser], ['zoë', true])
+    for (const content of [
+      `\ufeffsep=;\r\nUsers;;\r\n\r\nSalt;User ID;Note;Password Hash;Superuser;\r\n="salt"; zoë ;"a;""b""\nc";"${HASH}";WAHR;\r\n;;;;;\r\n`,
+      Buffer.from(`\ufeff${csv(HASH).replaceAll(',', '\t')}`, 'utf16le'),
+      JSON.stringify([{ user_id: 'zoë', password_hash: HASH, salt: 'salt', is_superuser: true }]),
+    ])
+      assert.equal((await emqx(content)).out, out)
+    assert.equal((await emqx(Buffer.from(csv(HASH), 'latin1'), '--salt-position prefix --encoding windows-1252')).out, out)
+  })
+
+  it('names every bad row and imports nothing', async () => {
+    const rows = [`zoë,${HASH},s,0`, `8.6E+14,${HASH},s,0`, `b,${HASH.slice(2)},s,0`, `c,${HASH},s,maybe`, `d,${HASH},s`, `,${HASH},s,0`, '"e,']
+    const { code, errors } = await emqx(csv(HASH) + rows.join('\n'))
+    assert.deepEqual([code, errors], [1, rows.map((_, index) => `/u:${index + 3}`)])
+    assert.deepEqual((await emqx('[{"user_id":"a","password":"p"},{"user_id":"b"}]')).errors, ['/u: entry 2'])
+  })
+})
