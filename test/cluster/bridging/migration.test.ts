@@ -26,11 +26,20 @@ async function connect(context: TestLife, options: IClientOptions) {
   const packets: IPublishPacket[] = []
   client.on('message', (_topic, _payload, packet) => packets.push(packet))
   context.after(() => void client.end(true))
-  await new Promise((resolve, reject) => client.on('connect', resolve).on('error', reject).on('close', () => reject(new Error('closed'))))
+  await new Promise((resolve, reject) =>
+    client
+      .on('connect', resolve)
+      .on('error', reject)
+      .on('close', () => reject(new Error('closed'))),
+  )
   return { client, packets, received: () => packets.map(({ topic, payload }) => `${topic} ${payload}`).sort() }
 }
 
-const succeeds = (attempt: Promise<unknown>): Promise<boolean> => attempt.then(() => true, () => false)
+const succeeds = (attempt: Promise<unknown>): Promise<boolean> =>
+  attempt.then(
+    () => true,
+    () => false,
+  )
 
 const ACL = `
 topic read public/#
@@ -120,11 +129,20 @@ test('the same clients get the same logins, publishes and deliveries from Mosqui
   execFileSync('mosquitto_passwd', ['-H', 'sha512', '-b', passwords, 'bob', 'b'])
   const acl = write('acl', ACL)
   mkdirSync(join(directory, 'conf.d'))
-  write('conf.d/a.conf', `listener ${secure} 127.0.0.1\ncafile ${authority.cert}\ncertfile ${server.cert}\nkeyfile ${server.key}
-require_certificate true\nuse_identity_as_username true\nacl_file ${acl}\n`)
-  write('conf.d/b.conf', `listener ${staff} 127.0.0.1\npassword_file ${staffPasswords}\nlistener ${local} 127.0.0.1\nallow_anonymous true\n`)
-  const conf = write('mosquitto.conf', `per_listener_settings true\nuser root\nmax_inflight_messages 1000\nlistener ${main} 127.0.0.1
-include_dir ${directory}/conf.d\nallow_anonymous true\npassword_file ${passwords}\nacl_file ${acl}\n`)
+  write(
+    'conf.d/a.conf',
+    `listener ${secure} 127.0.0.1\ncafile ${authority.cert}\ncertfile ${server.cert}\nkeyfile ${server.key}
+require_certificate true\nuse_identity_as_username true\nacl_file ${acl}\n`,
+  )
+  write(
+    'conf.d/b.conf',
+    `listener ${staff} 127.0.0.1\npassword_file ${staffPasswords}\nlistener ${local} 127.0.0.1\nallow_anonymous true\n`,
+  )
+  const conf = write(
+    'mosquitto.conf',
+    `per_listener_settings true\nuser root\nmax_inflight_messages 1000\nlistener ${main} 127.0.0.1
+allow_anonymous true\npassword_file ${passwords}\nacl_file ${acl}\ninclude_dir ${directory}/conf.d\n`,
+  )
   const ann = { username: 'ann', password: 'pä ss' }
   const tls = { port: secure, protocol: 'mqtts', ca: readFileSync(authority.cert) } as const
   const clients = {
@@ -175,7 +193,12 @@ test('an imported bridge remaps topics in both directions over mutual TLS', { sk
   const remote = await Mosquitto.start(directory, [`listener ${remotePort} 127.0.0.1`, 'require_certificate true', ...files])
   context.after(() => remote.stop())
   const conf = join(directory, 'edge.conf')
-  const bridge = ['connection cloud', `address 127.0.0.1:${remotePort}`, 'topic # both 1 here/ site/7/', ...files.map((line) => `bridge_${line}`)]
+  const bridge = [
+    'connection cloud',
+    `address 127.0.0.1:${remotePort}`,
+    'topic # both 1 here/ site/7/',
+    ...files.map((line) => `bridge_${line}`),
+  ]
   writeFileSync(conf, [`listener ${port} 127.0.0.1`, 'allow_anonymous true', ...bridge].join('\n'))
   await ServerProcess.start({ directory: temporaryDirectory(context), config: (await runImport(0, 'mosquitto', conf)).stdout, context })
 
@@ -198,7 +221,9 @@ test("an EMQX user copies more retained messages than the source's queue holds, 
   await client.publishAsync('denied', 'x', { retain: true })
   await client.publishAsync('binary', Buffer.from([0, 255]), { retain: true, qos: 2, properties })
   const numbers = Array.from({ length: 1500 }, (_, number) => number)
-  await Promise.all(numbers.map((number) => client.publishAsync(`n/${number}`, String(number), { retain: true, qos: number === 0 ? 0 : 1 })))
+  await Promise.all(
+    numbers.map((number) => client.publishAsync(`n/${number}`, String(number), { retain: true, qos: number === 0 ? 0 : 1 })),
+  )
   const users = join(directory, 'users.csv')
   writeFileSync(users, `user_id,password_hash,salt\nann,${createHash('sha256').update('secretNaCl').digest('hex')},NaCl\n`)
   const { stdout } = await runImport(0, 'emqx', users, '--salt-position', 'suffix')

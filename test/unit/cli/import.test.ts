@@ -39,26 +39,39 @@ async function run(words: readonly string[], files: Files) {
 describe('import mosquitto', () => {
   const OPEN = 'listener 1883 127.0.0.1\nallow_anonymous true\n'
   const hash = (letter: string): string => `$7$101$${letter.repeat(16)}$${'A'.repeat(86)}==`
-  const mosquitto = (conf: string, files: Files = {}, ...options: readonly string[]) => run(['mosquitto', '/m', ...options], { '/m': conf, ...files })
+  const mosquitto = (conf: string, files: Files = {}, ...options: readonly string[]) =>
+    run(['mosquitto', '/m', ...options], { '/m': conf, ...files })
 
   it('reads includes in order, translates limits, and names the other lines without their values', async () => {
     const conf = `${OPEN}include_dir /d\npersistent_client_expiration 2w\nmax_packet_size 50\nplugin_opt_key hunter2\nmax_qos 1`
-    const files = { '/r/d/B.conf': 'max_keepalive 30\ninclude_dir /d', '/r/d/a.conf': 'max_keepalive 20\nprotocol websockets', '/r/d/c.off': '?' }
+    const files = {
+      '/r/d/B.conf': 'max_keepalive 30\ninclude_dir /d',
+      '/r/d/a.conf': 'max_keepalive 20\nprotocol websockets',
+      '/r/d/c.off': '?',
+    }
     const { config, warnings, err } = await mosquitto(conf, files, '--root', '/r')
-    assert.deepEqual([config.mqtt.keepAliveMax, config.mqtt.sessionExpiryMax, config.mqtt.maxQos, config.listener[0]?.transport], [30_000, 14 * 86_400_000, 1, 'tcp'])
+    assert.deepEqual(
+      [config.mqtt.keepAliveMax, config.mqtt.sessionExpiryMax, config.mqtt.maxQos, config.listener[0]?.transport],
+      [30_000, 14 * 86_400_000, 1, 'tcp'],
+    )
     assert.deepEqual(warnings, ['/m:5', '/m:6', '/r/d/B.conf:2', '/r/d/a.conf:2'])
     assert.doesNotMatch(err, /hunter2/)
   })
 
   it('follows the defaults of Mosquitto 2', async () => {
-    for (const [conf, expected] of [['', ['127.0.0.1', 1883, true]], ['port 1884', ['0.0.0.0', 1884, false]]] as const) {
+    for (const [conf, expected] of [
+      ['', ['127.0.0.1', 1883, true]],
+      ['port 1884', ['0.0.0.0', 1884, false]],
+    ] as const) {
       const { listener, security } = (await mosquitto(conf)).config
       assert.deepEqual([listener[0]?.bind, listener[0]?.port, security.allowAnonymous], expected)
     }
   })
 
   it('translates WebSocket with client certificates and a revocation list', async () => {
-    const { config } = await mosquitto(`${OPEN}protocol websockets\ncertfile c\nkeyfile k\ncafile a\ncrlfile r\nrequire_certificate true\nuse_subject_as_username true`)
+    const { config } = await mosquitto(
+      `${OPEN}protocol websockets\ncertfile c\nkeyfile k\ncafile a\ncrlfile r\nrequire_certificate true\nuse_subject_as_username true`,
+    )
     const tls = { cert: '/c', key: '/k', ca: '/a', crl: '/r', verifyClient: 'required', identity: 'dn', authenticators: ['certificate'] }
     assert.deepEqual(config.listener, [{ name: 'port-1883', transport: 'wss', bind: '127.0.0.1', port: 1883, origins: ['*'], ...tls }])
   })
@@ -76,9 +89,20 @@ describe('import mosquitto', () => {
   })
 
   it('prints nothing if a restriction is missing or malformed', async () => {
-    for (const line of ['acl_file /none', 'acl_flie /a', 'include_dir /none', 'allow_anonymous no', 'per_listener_settings true', 'listener x'])
+    for (const line of [
+      'acl_file /none',
+      'acl_flie /a',
+      'include_dir /none',
+      'allow_anonymous no',
+      'per_listener_settings true',
+      'listener x',
+    ])
       assert.deepEqual((await mosquitto(OPEN + line)).errors, ['/m:3'], line)
-    assert.deepEqual((await mosquitto(`${OPEN}acl_file a`, { '/a': 'usr ann\ntopic Deny a\ntopic a/#/b' })).errors, ['/a:1', '/a:2', '/a:3'])
+    assert.deepEqual((await mosquitto(`${OPEN}acl_file a`, { '/a': 'usr ann\ntopic Deny a\ntopic a/#/b' })).errors, [
+      '/a:1',
+      '/a:2',
+      '/a:3',
+    ])
   })
 
   it('leaves out users and grants that would mean more here', async () => {
@@ -87,7 +111,10 @@ describe('import mosquitto', () => {
       '/a': 'user ａnn\ntopic #\npattern $%c/#\npattern own/%c\nuser ann\ntopic deny x/%u\ntopic read "\u00a0\\',
     })
     assert.deepEqual(config.security.users, [{ userName: 'ann', passwordHash: hash('A') }])
-    assert.deepEqual(config.security.acl.map(({ topics }) => topics), [['x/+'], ['"\u00a0\\'], ['own/%u']])
+    assert.deepEqual(
+      config.security.acl.map(({ topics }) => topics),
+      [['x/+'], ['"\u00a0\\'], ['own/%u']],
+    )
     assert.deepEqual(warnings, ['/a:1', '/a:3', '/a:6', '/m:5', '/p:2', '/p:4', '/p:5'])
     assert.doesNotMatch(err, /hunter2/)
   })
@@ -98,7 +125,8 @@ describe('import emqx', () => {
   const HASH = hex('sha256', 'saltpw')
   const HEADER = 'user_id,password_hash,salt,is_superuser\n'
   const csv = (hash: string): string => `${HEADER}zoë,${hash},salt,true\n`
-  const emqx = (content: string | Buffer, options = '--salt-position prefix') => run(['emqx', '/u', ...options.split(' ').filter(Boolean)], { '/u': content })
+  const emqx = (content: string | Buffer, options = '--salt-position prefix') =>
+    run(['emqx', '/u', ...options.split(' ').filter(Boolean)], { '/u': content })
 
   it('keeps the password for each hash type', async () => {
     const version4 = { auth_mnesia: [{ login: 'a', type: 'username', password: Buffer.from(`salt${HASH}`).toString('base64') }] }
@@ -134,7 +162,15 @@ describe('import emqx', () => {
   })
 
   it('names every bad row and imports nothing', async () => {
-    const rows = [`zoë,${HASH},s,0`, `8.6E+14,${HASH},s,0`, `b,${HASH.slice(2)},s,0`, `c,${HASH},s,maybe`, `d,${HASH},s`, `,${HASH},s,0`, '"e,']
+    const rows = [
+      `zoë,${HASH},s,0`,
+      `8.6E+14,${HASH},s,0`,
+      `b,${HASH.slice(2)},s,0`,
+      `c,${HASH},s,maybe`,
+      `d,${HASH},s`,
+      `,${HASH},s,0`,
+      '"e,',
+    ]
     const { code, errors } = await emqx(csv(HASH) + rows.join('\n'))
     assert.deepEqual([code, errors], [1, rows.map((_, index) => `/u:${index + 3}`)])
     assert.deepEqual((await emqx('[{"user_id":"a","password":"p"},{"user_id":"b"}]')).errors, ['/u: entry 2'])
