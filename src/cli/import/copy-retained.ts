@@ -15,6 +15,8 @@ import { type Option, option, ParsedArgs } from '../options.ts'
 import { plural, type Report } from './report.ts'
 
 const BATCH_TOPICS = 200
+/** The default length of a subscriber's queue in Mosquitto. */
+const SOURCE_QUEUE_MESSAGES = 1000
 const WAIT_SECONDS = 3
 const SIDES = { from: 'Source', to: 'Target' } as const
 const CONNECTION_KEYS = ['username', 'password', 'id', 'version', 'cafile', 'cert', 'key', 'insecure']
@@ -45,6 +47,11 @@ export async function copyRetained(args: ParsedArgs, shell: MessageShell, report
   const target = await RetainedClient.open(to, shell, waitMs)
   const topics = await source.list(filters, report)
   report.info(`${from.url} has ${plural(topics.length, 'retained message')} that this client may read`)
+  if (topics.length >= SOURCE_QUEUE_MESSAGES)
+    report.warn(
+      from.url,
+      'a broker may cut a long listing short: check the count, and if it is low, set max_queued_messages 0 in Mosquitto or use several -t',
+    )
   if (!args.has('dryRun')) {
     let count = 0
     for (const batch of slicesOf(topics, BATCH_TOPICS)) {

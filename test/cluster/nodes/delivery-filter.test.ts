@@ -11,7 +11,11 @@ const denying = (topic: string): string =>
   `[security]\ndenied_subscribe = "filter"\n[[security.acl]]\npermission = "deny"\naction = "subscribe"\ntopics = ["${topic}"]\n`
 
 test('a new deny rule filters existing subscriptions and in-flight messages, and stalls no shared subscription', async (context) => {
-  const cluster = await MetaCluster.startLayout(context, { founders: ['meta'], joiners: ['engine'], brokers: 2 }, { config: denying('other'), settings: ['engine.stripes=1'] })
+  const cluster = await MetaCluster.startLayout(
+    context,
+    { founders: ['meta'], joiners: ['engine'], brokers: 2 },
+    { config: denying('other'), settings: ['engine.stripes=1'] },
+  )
   const connect = async (broker: number, clientId: string, acknowledges = true) => {
     const { port } = must(cluster.brokers[broker], 'the broker exists')
     const properties = { sessionExpiryInterval: 600, receiveMaximum: 4 }
@@ -28,7 +32,10 @@ test('a new deny rule filters existing subscriptions and in-flight messages, and
   const { client: publisher } = await connect(0, 'publisher')
   const publish = (...topics: readonly string[]) => Promise.all(topics.map((topic) => publisher.publishAsync(topic, '', { qos: 1 })))
 
-  for (const [name, filter] of [['plain', 'a/#'], ['member', '$share/resent/a/#']] as const) {
+  for (const [name, filter] of [
+    ['plain', 'a/#'],
+    ['member', '$share/resent/a/#'],
+  ] as const) {
     const { client, topics } = await connect(1, name, false)
     await client.subscribeAsync(filter, { qos: 1 })
     await publish('a/secret')
@@ -43,10 +50,19 @@ test('a new deny rule filters existing subscriptions and in-flight messages, and
   await Promise.all(cluster.brokers.map((broker) => broker.reload(denying('a/secret'))))
   const allowed = Array.from({ length: 20 }, () => 'a/open')
   await publish(...Array.from({ length: 300 }, () => 'a/secret'), ...allowed)
-  for (const { topics } of [live, await connect(0, 'plain'), await connect(0, 'member')]) await eventually(() => assert.deepEqual(topics, allowed))
-  await eventually(() => assert.deepEqual(members.flatMap(({ topics }) => topics), allowed))
+  for (const { topics } of [live, await connect(0, 'plain'), await connect(0, 'member')])
+    await eventually(() => assert.deepEqual(topics, allowed))
+  await eventually(() =>
+    assert.deepEqual(
+      members.flatMap(({ topics }) => topics),
+      allowed,
+    ),
+  )
   await eventually(async () => {
     await publish('a/open')
-    assert.ok(members.every(({ topics }) => topics.length > 0), 'both members still receive messages')
+    assert.ok(
+      members.every(({ topics }) => topics.length > 0),
+      'both members still receive messages',
+    )
   })
 })
