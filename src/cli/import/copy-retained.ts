@@ -17,6 +17,8 @@ import { plural, type Report } from './report.ts'
 const BATCH_TOPICS = 200
 /** The default length of a subscriber's queue in Mosquitto. */
 const SOURCE_QUEUE_MESSAGES = 1000
+const LISTING_ADVICE = 'set max_queued_messages 0 in Mosquitto and reload it, or split the topics with several -t'
+const COUNT_TOPIC = '$SYS/broker/retained messages/count'
 const WAIT_SECONDS = 3
 const SIDES = { from: 'Source', to: 'Target' } as const
 const CONNECTION_KEYS = ['username', 'password', 'id', 'version', 'cafile', 'cert', 'key', 'insecure']
@@ -46,12 +48,17 @@ export async function copyRetained(args: ParsedArgs, shell: MessageShell, report
   const source = await RetainedClient.open(from, shell, waitMs)
   const target = await RetainedClient.open(to, shell, waitMs)
   const topics = await source.list(filters, report)
-  report.info(`${from.url} has ${plural(topics.length, 'retained message')} that this client may read`)
-  if (topics.length >= SOURCE_QUEUE_MESSAGES)
-    report.warn(
-      from.url,
-      'a broker may cut a long listing short: check the count, and if it is low, set max_queued_messages 0 in Mosquitto or use several -t',
-    )
+  report.info(`${from.url} listed ${plural(topics.length, 'retained message')}`)
+  if (topics.length >= SOURCE_QUEUE_MESSAGES) {
+    const total = args.has('topic') ? undefined : await source.reportedCount(report)
+    if (total === undefined)
+      report.warn(from.url, `a broker may cut a long listing short, so check this count; if it is low, ${LISTING_ADVICE}`)
+    else if (total > topics.length)
+      throw new PlatformError(
+        ERROR_CODES.quotaExceeded,
+        `nothing was copied, because the source counts ${total} retained messages: ${LISTING_ADVICE}. If the others are expired or not meant for this client, pass -t '#'`,
+      )
+  }
   if (!args.has('dryRun')) {
     let count = 0
     for (const batch of slicesOf(topics, BATCH_TOPICS)) {
@@ -139,6 +146,19 @@ class RetainedClient {
         return false
       })
     return [...topics]
+  }
+
+  /** Mosquitto's own count of retained messages, less those under $SYS. Undefined if the broker does not show it to this client. */
+  async reportedCount(report: Report): Promise<number | undefined> {
+    try {
+      const system = await this.list(['$SYS/#'], report)
+      if (!system.includes(COUNT_TOPIC)) return undefined
+      const count = Number((await this.fetch([COUNT_TOPIC], 0)).get(COUNT_TOPIC)?.payload.toString())
+      return Number.isInteger(count) ? count - system.length : undefined
+    } catch (error) {
+      if (isPlatformError(error, ERROR_CODES.notPermitted)) return undefined
+      throw error
+    }
   }
 
   async fetch(topics: readonly string[], qos: Qos): Promise<ReadonlyMap<string, Message>> {

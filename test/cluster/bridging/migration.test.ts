@@ -214,7 +214,7 @@ test('an imported bridge remaps topics in both directions over mutual TLS', { sk
 
 test("an EMQX user copies more retained messages than the source's queue holds, and refused ones are named", { skip }, async (context) => {
   const directory = temporaryDirectory(context)
-  const source = await Mosquitto.start(directory, ['max_queued_messages 1000'])
+  const source = await Mosquitto.start(directory, ['max_queued_messages 1000', 'sys_interval 1'])
   context.after(() => source.stop())
   const { client } = await connect(context, { port: source.port })
   const properties = { contentType: 'a/b', messageExpiryInterval: 3600, userProperties: { unit: '°C' } }
@@ -240,4 +240,9 @@ test("an EMQX user copies more retained messages than the source's queue holds, 
   assert.deepEqual([zero?.qos, one?.qos, binary?.qos, binary?.payload], [0, 1, 2, Buffer.from([0, 255])])
   const { contentType, userProperties, messageExpiryInterval = 0 } = binary?.properties ?? {}
   assert.deepEqual([contentType, userProperties?.['unit'], messageExpiryInterval > 3000], ['a/b', '°C', true])
+
+  // A listing that is shorter than Mosquitto's own count is not taken for complete.
+  await client.publishAsync('$unlisted/a', 'x', { retain: true, qos: 1 })
+  const short = await runImport(1, 'retained', `127.0.0.1:${source.port}`, `mqtt://ann:secret@127.0.0.1:${port}`)
+  assert.match(short.stderr, /nothing was copied, because the source counts 1503 /)
 })

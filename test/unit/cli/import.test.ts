@@ -43,7 +43,7 @@ describe('import mosquitto', () => {
     run(['mosquitto', '/m', ...options], { '/m': conf, ...files })
 
   it('reads includes in order, translates limits, and names the other lines without their values', async () => {
-    const conf = `${OPEN}include_dir /d\npersistent_client_expiration 2w\nmax_packet_size 50\nplugin_opt_key hunter2\nmax_qos 1`
+    const conf = `${OPEN}include_dir /d\npersistent_client_expiration 2w\nmax_packet_size 50\nplugin_opt_key hunter2\nmax_qos 1\npid_file /p`
     const files = {
       '/r/d/B.conf': 'max_keepalive 30\ninclude_dir /d',
       '/r/d/a.conf': 'max_keepalive 20\nprotocol websockets',
@@ -54,7 +54,7 @@ describe('import mosquitto', () => {
       [config.mqtt.keepAliveMax, config.mqtt.sessionExpiryMax, config.mqtt.maxQos, config.listener[0]?.transport],
       [30_000, 14 * 86_400_000, 1, 'tcp'],
     )
-    assert.deepEqual(warnings, ['/m:5', '/m:6', '/r/d/B.conf:2', '/r/d/a.conf:2'])
+    assert.deepEqual(warnings, ['/m:5', '/m:6', '/m:8', '/r/d/B.conf:2', '/r/d/a.conf:2'])
     assert.doesNotMatch(err, /hunter2/)
   })
 
@@ -155,6 +155,7 @@ describe('import emqx', () => {
     for (const content of [
       `\ufeffsep=;\r\nUsers;;\r\n\r\nSalt;User ID;Note;Password Hash;Superuser;\r\n="salt"; zoë ;"a;""b""\nc";"${HASH}";WAHR;\r\n;;;;;\r\n`,
       Buffer.from(`\ufeff${csv(HASH).replaceAll(',', '\t')}`, 'utf16le'),
+      csv(HASH).normalize('NFD'),
       JSON.stringify([{ user_id: 'zoë', password_hash: HASH, salt: 'salt', is_superuser: true }]),
     ])
       assert.equal((await emqx(content)).out, out)

@@ -48,7 +48,9 @@ export function importEmqx(path: string, args: ParsedArgs, shell: ImportShell, r
   const users: Table[] = []
   for (const [index, row] of rows.entries()) {
     report.progress(index + 1, `of ${rows.length} users read`)
-    const { at, user_id: name = '', is_superuser: superuser = '' } = row
+    const { at, user_id: id = '', is_superuser: superuser = '' } = row
+    // Logins are normalized too, so a device may keep sending decomposed accents.
+    const name = id.normalize('NFC')
     const nameProblem = locations.has(name) ? `'${name}' is already defined at ${locations.get(name)}` : userNameProblem(name)
     const hash = hashOf(row, args, shell)
     if (nameProblem !== undefined) report.error(at, `user_id: ${nameProblem}`)

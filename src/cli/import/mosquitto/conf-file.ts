@@ -26,7 +26,7 @@ const ALIASES: ReadonlyMap<string, string> = new Map([
 const RESTRICTING_OPTIONS = [
   ...SECURITY_OPTIONS,
   ...LISTENER_OPTIONS,
-  ...names('listener bind_address include_dir per_listener_settings clientid_prefixes psk_file'),
+  ...names('listener bind_address include_dir per_listener_settings clientid_prefixes'),
 ]
 
 export class Scope {
