@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The program's entry point: runs the command and exits with its code.
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { resolve as resolvePath } from 'node:path'
 import { assertNever } from '#base/assert'
 import type { LoadedConfig } from '#base/config/load'
 import type { Config } from '#base/config/schema'
@@ -86,12 +87,8 @@ async function main(command: Command): Promise<void> {
     case 'restore':
     case 'archive-restore':
       return process.exit(await printOutcome(restore(command)))
-    case 'import': {
-      const [{ runImportCommand }, { openImportShell }] = await Promise.all([loadImportCommand(), import('./command/import-shell.ts')])
-      const code = await runImportCommand(command.words, openImportShell(process))
-      await new Promise((resolve) => process.stderr.write('', resolve))
-      return process.exit(code)
-    }
+    case 'import':
+      return process.exit(await runImport(command.words))
     case 'message': {
       const { openMessageShell } = await import('./command/message-shell.ts')
       const shell = openMessageShell(process)
@@ -134,6 +131,20 @@ async function runEmbedded(): Promise<void> {
     say: printError,
     onReady: (addresses) => host.ready(portsOf(loaded, addresses)),
   })
+}
+
+/** Returns the exit code, once all diagnostics are written. */
+async function runImport(words: readonly string[]): Promise<number> {
+  const [{ runImportCommand }, { openImportShell }] = await Promise.all([loadImportCommand(), import('./command/import-shell.ts')])
+  const files = {
+    read: (path: string) => readFileSync(path),
+    list: (path: string) => readdirSync(path),
+    exists: existsSync,
+    resolve: resolvePath,
+  }
+  const code = await runImportCommand(words, openImportShell(process, files))
+  await new Promise((resolve) => process.stderr.write('', resolve))
+  return code
 }
 
 /** Returns the report to print. */

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gives `robustmq import` access to files, the standard streams and the configuration check.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+// Gives `robustmq import` access to the standard streams and the configuration check.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ImportShell } from '#cli'
@@ -9,10 +7,10 @@ import { CryptoRandom, NodeHashing } from '#runtime'
 import { readConfig } from '../configuration/configuration.ts'
 import type { MessageProcess } from './message-shell.ts'
 
-export function openImportShell(process: MessageProcess): ImportShell {
+export function openImportShell(process: MessageProcess, files: ImportShell['files']): ImportShell {
   const { stdout, stderr } = process
   return {
-    files: { read: (path) => readFileSync(path), list: (path) => readdirSync(path), exists: existsSync, resolve },
+    files,
     hashing: new NodeHashing(1),
     random: new CryptoRandom(),
     out: (text) =>

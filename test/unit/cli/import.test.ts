@@ -15,13 +15,12 @@ type Files = Readonly<Record<string, string | Buffer>>
 async function run(words: readonly string[], files: Files) {
   let [out, err] = ['', '']
   const code = await runImportCommand(words, {
-    ...openImportShell(process),
-    files: {
+    ...openImportShell(process, {
       read: (path) => Buffer.from(must(files[path], 'the file exists')),
       list: (directory) => Object.keys(files).flatMap((path) => (dirname(path) === directory ? basename(path) : [])),
       exists: (wanted) => Object.keys(files).some((path) => path === wanted || dirname(path) === wanted),
       resolve,
-    },
+    }),
     out: async (text) => {
       out += text
     },
