@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // RobustMQ beside the other brokers that are installed here, under the loads that people have. Prints a table with ratios and goals; docs/reference/benchmarks.md explains its rows.
 //
-//   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--goals FILE] [--check] [--list] [PART-OF-A-ROW ...]]
+//   npm run bench [-- [--rounds COUNT] [--seconds COUNT] [--beside EXECUTABLE] [--skip BROKER] [--goals FILE] [--check] [--list] [PART-OF-A-ROW ...]]
 //
 // With --check it fails when a goal is missed. That is for a quiet machine and a person: no test runs it.
 import { readFileSync } from 'node:fs'
@@ -12,6 +12,7 @@ import { messageOf } from '#base/error'
 import { AMQP_ROWS } from './table/amqp-rows.ts'
 import { CONNECTION_ROWS } from './table/connection-rows.ts'
 import { Contenders } from './table/contenders.ts'
+import { FLEET_ROWS } from './table/fleet-rows.ts'
 import { BATCH_ROWS, NODE_ROWS, SCATTERED_ROWS } from './table/message-rows.ts'
 import { median, type Readings, type Row } from './table/row.ts'
 
@@ -25,13 +26,15 @@ interface Goal {
   readonly least?: number
 }
 
-const ROWS: readonly Row[] = [...CONNECTION_ROWS, ...NODE_ROWS, ...SCATTERED_ROWS, ...BATCH_ROWS, ...AMQP_ROWS]
+const SECONDS = 2
+const ROWS: readonly Row[] = [...CONNECTION_ROWS, ...FLEET_ROWS, ...NODE_ROWS, ...SCATTERED_ROWS, ...BATCH_ROWS, ...AMQP_ROWS]
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: 'string', default: '1' },
-    seconds: { type: 'string', default: '2' },
+    seconds: { type: 'string' },
+    skip: { type: 'string', multiple: true, default: [] },
     beside: { type: 'string' },
     goals: { type: 'string', default: fileURLToPath(new URL('../../../test/bench/goals.json', import.meta.url)) },
     check: { type: 'boolean', default: false },
@@ -70,7 +73,7 @@ function report(row: Row, rounds: readonly Readings[], goals: readonly Goal[]): 
 
 async function main(rows: readonly Row[]): Promise<void> {
   const goals = JSON.parse(readFileSync(values.goals, 'utf8')) as readonly Goal[]
-  const contenders = new Contenders(values.beside === undefined ? undefined : resolve(values.beside))
+  const contenders = new Contenders(values.beside === undefined ? undefined : resolve(values.beside), values.skip)
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void contenders.stop().finally(() => process.exit(1)))
   const beganMs = performance.now()
   let missed = 0
@@ -78,7 +81,8 @@ async function main(rows: readonly Row[]): Promise<void> {
   for (const row of rows) {
     try {
       const rounds: Readings[] = []
-      while (rounds.length < Number(values.rounds)) rounds.push(await row.measure(contenders, Number(values.seconds)))
+      while (rounds.length < Number(values.rounds))
+        rounds.push(await row.measure(contenders, Number(values.seconds ?? row.seconds ?? SECONDS)))
       missed += report(row, rounds, goals)
     } catch (error) {
       console.log(`| ${row.name} | not measured: ${messageOf(error).split('\n')[0]} | | | |`)

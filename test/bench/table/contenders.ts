@@ -11,23 +11,26 @@ import { fileURLToPath } from 'node:url'
 import { startAmqpNode } from '../../cluster/amqp/amqp-nodes.ts'
 import { findReferenceRabbitmq, launchRabbitmq } from '../../cluster/amqp/rabbitmq-server.ts'
 import type { IssuedPair } from '../../cluster/certificates.ts'
+import { until } from '../../cluster/eventually.ts'
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
 import { EXECUTABLE, freePort, ServerProcess, type TestLife } from '../../cluster/server-process.ts'
 
 /** 'other build': RobustMQ from the executable that `--beside` names. */
-export type BrokerName = 'RobustMQ' | 'other build' | 'Mosquitto' | 'NATS' | 'Aedes' | 'bare Node.js'
+export type BrokerName = 'RobustMQ' | 'other build' | 'Mosquitto' | 'NATS' | 'RabbitMQ' | 'Aedes' | 'bare Node.js'
 export type AmqpBrokerName = 'RobustMQ' | 'other build' | 'RabbitMQ'
 
 export interface Contender {
   readonly port: number
   /** Where subscribers connect, when that is another node. */
   readonly subscriberPort?: number
+  /** The issuer of the certificate, if the port speaks TLS. */
+  readonly ca?: Buffer | undefined
   readonly pids: readonly number[]
   stop(): Promise<void>
 }
 
 export interface StartOptions {
-  /** The port speaks TLS. Not for NATS and Aedes. */
+  /** The port speaks TLS. Not for Aedes. */
   readonly tls?: IssuedPair
   /** Tables of RobustMQ's configuration. */
   readonly config?: string
@@ -46,11 +49,13 @@ const READY_MS_MAX = 10_000
 export class Contenders {
   readonly #directory = mkdtempSync(join(tmpdir(), 'robustmq-compare-'))
   readonly #otherBuild: string | undefined
+  readonly #skipped: readonly string[]
   readonly #shared = new Map<BrokerName, Contender | undefined>()
   readonly #stops: (() => Promise<void> | void)[] = []
 
-  /** The load, which is this process, leaves the first core to the brokers. */
-  constructor(otherBuild: string | undefined) {
+  /** The load, which is this process, leaves the first core to the brokers. `skipped` brokers count as not installed. */
+  constructor(otherBuild: string | undefined, skipped: readonly string[]) {
+    this.#skipped = skipped
     this.#otherBuild = otherBuild
     if (CAN_PIN) pin(process.pid, `1-${CORES - 1}`)
   }
@@ -71,6 +76,8 @@ export class Contenders {
   /** A new process. Undefined when the broker is not installed. */
   async start(name: BrokerName, options: StartOptions = {}): Promise<Contender | undefined> {
     if (name === 'RobustMQ') return this.#startNode(options)
+    if (this.#skipped.includes(name)) return undefined
+    if (name === 'RabbitMQ') return this.#startRabbitmqMqtt(options.tls)
     if (name === 'other build') return this.#otherBuild === undefined ? undefined : this.#startNode(options, this.#otherBuild)
     const port = await freePort()
     const words = await this.#commandOf(name, port, options.tls)
@@ -89,7 +96,7 @@ export class Contenders {
   /** A new process whose `port` speaks AMQP. Undefined when the broker is not installed. */
   async startAmqp(name: AmqpBrokerName): Promise<Contender | undefined> {
     const executable = { RobustMQ: EXECUTABLE, 'other build': this.#otherBuild, RabbitMQ: findReferenceRabbitmq() }[name]
-    if (executable === undefined) return undefined
+    if (executable === undefined || this.#skipped.includes(name)) return undefined
     const { context, stop } = this.#newScope()
     if (name === 'RabbitMQ') {
       const server = await launchRabbitmq(context, executable)
@@ -124,6 +131,29 @@ export class Contenders {
     return { port: tls === undefined ? node.port : tlsPort, pids: [node.pid], stop: async () => void (await node.stop()) }
   }
 
+  /** QoS 1 subscriptions of persistent sessions get quorum queues. */
+  async #startRabbitmqMqtt(tls: IssuedPair | undefined): Promise<Contender | undefined> {
+    const program = findReferenceRabbitmq()
+    if (program === undefined) return undefined
+    const port = await freePort()
+    const listener =
+      tls === undefined
+        ? [`mqtt.listeners.tcp.1 = 127.0.0.1:${port}`]
+        : [
+            'mqtt.listeners.tcp = none',
+            `mqtt.listeners.ssl.1 = 127.0.0.1:${port}`,
+            `ssl_options.certfile = ${tls.cert}`,
+            `ssl_options.keyfile = ${tls.key}`,
+          ]
+    // The defaults allow a subscriber only 10 messages in flight, and drop QoS 0 messages beyond 200.
+    const settings = [...listener, 'mqtt.durable_queue_type = quorum', 'mqtt.prefetch = 1000', 'mqtt.mailbox_soft_limit = 0']
+    const { context, stop } = this.#newScope()
+    const pid = (await launchRabbitmq(context, program, settings, ['rabbitmq_mqtt'])).process.pid as number
+    await until(() => answers(port))
+    if (CAN_PIN) pin(pid, '0')
+    return { port, pids: [pid], stop }
+  }
+
   async #commandOf(name: BrokerName, port: number, tls: IssuedPair | undefined): Promise<readonly string[] | undefined> {
     const directory = this.newDirectory()
     const file = (lines: readonly string[]): string => {
@@ -139,7 +169,8 @@ export class Contenders {
     }
     if (name === 'NATS') {
       const lines = ['server_name: bench', 'host: 127.0.0.1', `port: ${await freePort()}`, `jetstream { store_dir: "${directory}" }`]
-      return has('nats-server') ? ['nats-server', '-c', file([...lines, `mqtt { host: 127.0.0.1, port: ${port} }`])] : undefined
+      const secure = tls === undefined ? '' : `, tls { cert_file: "${tls.cert}", key_file: "${tls.key}" }`
+      return has('nats-server') ? ['nats-server', '-c', file([...lines, `mqtt { host: 127.0.0.1, port: ${port}${secure} }`])] : undefined
     }
     if (name === 'Aedes') {
       const aedes = packageAt('aedes')

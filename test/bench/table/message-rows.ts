@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rows about messages: lone ones, scattered ones, batches, three nodes, and long tables.
-import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs'
-import { join } from 'node:path'
 import { must } from '#base/assert'
 import { type BrokerName, type Contender, type Contenders, MEMORY_ROOT } from './contenders.ts'
+import { fsyncTimesMs } from './fsync-times.ts'
 import { gather, idleTally, Peer } from './peer.ts'
 import { type Figures, median, percentile, type Readings, type Row } from './row.ts'
 import { runTraffic, type Traffic, type TrafficCost } from './traffic.ts'
@@ -53,23 +52,11 @@ function trafficRow(name: string, traffic: Traffic, figuresOf: (cost: TrafficCos
         samples.set(broker, [...(samples.get(broker) ?? []), figuresOf(cost)])
       }
     const readings: Readings = new Map([...samples].map(([broker, figures]) => [broker, summaryOf(figures)]))
-    if (figuresOf === scatteredFigures && traffic.qos > 0) readings.set('fsync + 1 ms', { 'p50 ms': fsyncMs(contenders) + 1 })
+    if (figuresOf === scatteredFigures && traffic.qos > 0)
+      readings.set('fsync + 1 ms', { 'p50 ms': percentile(fsyncTimesMs(contenders), 0.5) + 1 })
     return readings
   }
   return { name, measure }
-}
-
-/** The median time for which a small append waits until it is durable, on the disk of the brokers. */
-function fsyncMs(contenders: Contenders): number {
-  const file = openSync(join(contenders.newDirectory(), 'appends'), 'w')
-  const timesMs = Array.from({ length: 200 }, () => {
-    const beganMs = performance.now()
-    writeSync(file, Buffer.alloc(256))
-    fdatasyncSync(file)
-    return performance.now() - beganMs
-  })
-  closeSync(file)
-  return median(timesMs)
 }
 
 /** Medians, but all messages that are missing. */

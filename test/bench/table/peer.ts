@@ -5,11 +5,14 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { generate, type Packet } from 'mqtt-packet'
+import { descriptorOf, writeAtOnce } from '../../../src/runtime/socket/socket-descriptor.ts'
 
 export interface Endpoint {
   readonly port: number
   /** The issuer of the broker's certificate; without it the connection is plain. */
-  readonly ca?: Buffer
+  readonly ca?: Buffer | undefined
+  /** Connects with a persistent session. MQTT 3.1.1 only. */
+  readonly isPersistent?: boolean | undefined
 }
 
 /** What the clients of a load have done together. */
@@ -38,12 +41,14 @@ const TOPIC_DIGITS = 7
 const INPUT = Buffer.allocUnsafe(256 * 1024)
 /** No packet is shorter than the acknowledgement that answers it; one more may have begun in the read before. */
 const ANSWERS = Buffer.allocUnsafe(INPUT.length + 4)
+const DISCONNECT = Buffer.from([0xe0, 0])
 const EMPTY: Buffer = Buffer.alloc(0)
 
 export class Peer {
   readonly #socket: Socket
   readonly #version: 4 | 5
   readonly #tally: Tally
+  #descriptor = -1
   /** The beginning of a packet whose end has not come. */
   #rest = EMPTY
   #answerBytes = 0
@@ -59,7 +64,7 @@ export class Peer {
     this.#tally = tally
     const onread = { buffer: INPUT, callback: (length: number): boolean => this.#read(INPUT.subarray(0, length)) }
     const options = { port, host: '127.0.0.1', noDelay: true, onread }
-    this.#socket = ca === undefined ? connect(options) : connectTls({ ...options, ca })
+    this.#socket = ca === undefined ? connect(options) : connectTls({ ...options, ca }).setNoDelay()
     this.#socket.on('error', () => undefined)
     this.#socket.on('close', () => this.#onReply(false))
   }
@@ -67,7 +72,8 @@ export class Peer {
   static async connect(endpoint: Endpoint, clientId: string, version: 4 | 5, tally: Tally): Promise<Peer> {
     const peer = new Peer(endpoint, version, tally)
     await once(peer.#socket, endpoint.ca === undefined ? 'connect' : 'secureConnect')
-    await peer.#ask({ cmd: 'connect', protocolVersion: version, clientId, clean: true, keepalive: 600 })
+    peer.#descriptor = descriptorOf(peer.#socket)
+    await peer.#ask({ cmd: 'connect', protocolVersion: version, clientId, clean: endpoint.isPersistent !== true, keepalive: 600 })
     return peer
   }
 
@@ -90,7 +96,7 @@ export class Peer {
     const payloadAt = size - payloadBytes
     const topicEnd = payloadAt - (this.#version === 5 ? 1 : 0) - (qos > 0 ? 2 : 0)
     this.#template.writeDoubleLE(performance.now(), payloadAt)
-    const bytes = Buffer.allocUnsafe(size * count).fill(this.#template)
+    const bytes = count === 1 ? this.#template : Buffer.allocUnsafe(size * count).fill(this.#template)
     for (let index = 0; (qos > 0 || isTopicNew) && index < count; index++) {
       const number = this.sent + index
       if (qos > 0) bytes.writeUInt16BE((number % PACKET_IDS) + 1, index * size + topicEnd)
@@ -98,13 +104,25 @@ export class Peer {
     }
     this.sent += count
     this.#tally.sent += count
-    this.#socket.write(bytes)
+    this.#write(bytes)
+  }
+
+  /** Resolves when the connection is closed. */
+  async disconnect(): Promise<void> {
+    await once(this.#socket.end(DISCONNECT), 'close')
   }
 
   /** With a reset where there can be one: tens of thousands of ports that wait after a close would slow the next load down. */
   close(): void {
     if ('encrypted' in this.#socket || this.#socket.destroyed) this.#socket.destroy()
     else this.#socket.resetAndDestroy()
+  }
+
+  /** Bypasses the stream where it can. The caller may reuse `bytes`. */
+  #write(bytes: Buffer): void {
+    const socket = this.#socket
+    const taken = socket.writable && socket.writableLength === 0 ? writeAtOnce(this.#descriptor, bytes) : 0
+    if (taken < bytes.length) socket.write(Buffer.from(bytes.subarray(taken)))
   }
 
   #encode(packet: Packet): Buffer {
@@ -134,7 +152,7 @@ export class Peer {
       at = body + length
     }
     this.#rest = at === bytes.length ? EMPTY : Buffer.from(bytes.subarray(at))
-    if (this.#answerBytes > 0) this.#socket.write(Buffer.from(ANSWERS.subarray(0, this.#answerBytes)))
+    if (this.#answerBytes > 0) this.#write(ANSWERS.subarray(0, this.#answerBytes))
     this.#answerBytes = 0
     this.#tally.onProgress()
     return true

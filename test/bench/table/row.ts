@@ -10,12 +10,14 @@ export type Readings = Map<string, Figures>
 
 export interface Row {
   readonly name: string
+  /** How long a load is measured unless `--seconds` is given. */
+  readonly seconds?: number
   /** One round. `seconds`: how long a load is measured. */
   measure(contenders: Contenders, seconds: number): Promise<Readings>
 }
 
 /** `part` of the values, which rise, are at most this. */
-export const percentile = (values: readonly number[], part: number): number =>
+export const percentile = (values: ArrayLike<number>, part: number): number =>
   values[Math.min(values.length - 1, Math.floor(values.length * part))] ?? Number.NaN
 
 export const median = (values: readonly number[]): number =>

@@ -21,10 +21,16 @@ export interface Traffic {
   readonly root?: string
   /** No two messages have the same topic. */
   readonly isTopicNew?: boolean
+  /** All clients have persistent sessions. */
+  readonly isPersistent?: boolean
+  /** Without a rate: each publisher sends its next message when the previous one has reached the subscribers. */
+  readonly isClosedLoop?: boolean
 }
 
 export interface TrafficCost {
   readonly processorUs: number
+  /** The share of the time in which the load generator was busy. Near 1, it limits the result. */
+  readonly generatorLoad: number
   /** Between clients and nodes and among the nodes, with the headers of TCP and IP. */
   readonly wireBytes: number
   readonly sent: number
@@ -32,7 +38,7 @@ export interface TrafficCost {
   /** Never came, warm-up included. */
   readonly missing: number
   /** From publisher to subscriber, rising; of traffic with a rate only. */
-  readonly timesMs: readonly number[]
+  readonly timesMs: Float64Array
 }
 
 /** Messages of a publisher that the broker has not acknowledged, by QoS. Mosquitto closes a connection with more than 20 of QoS 2. */
@@ -43,28 +49,45 @@ const BURST = 256
 const UNDER_WAY_MAX = 1024
 /** Messages are missing when none has come for so long. */
 const SILENCE_MS = 2000
+/** Messages that an overloaded broker has not delivered this long after a run count as missing. */
+const DRAIN_MS_MAX = 5000
 
-export async function runTraffic(contender: Contender, traffic: Traffic, seconds: number, warmUpSeconds = 1): Promise<TrafficCost> {
+/** Measures the traffic for some seconds. `rate` replaces the traffic's own. */
+export type TrafficRun = (seconds: number, rate?: number) => Promise<TrafficCost>
+
+export const runTraffic = (contender: Contender, traffic: Traffic, seconds: number, warmUpSeconds = 1): Promise<TrafficCost> =>
+  withClients(contender, traffic, async (run) => {
+    await run(warmUpSeconds)
+    return await run(seconds)
+  })
+
+/** Keeps the clients of the traffic connected for several runs. */
+export async function withClients<T>(contender: Contender, traffic: Traffic, use: (run: TrafficRun) => Promise<T>): Promise<T> {
   const load = new Load(traffic)
-  const spentUs = (): number => contender.pids.reduce((sum, pid) => sum + processorUs({ pid }), 0)
-  try {
-    await load.connect(contender)
-    await load.run(warmUpSeconds)
-    const before = { us: spentUs(), bytes: loopbackBytes(), sent: load.sent, received: load.received }
+  const run: TrafficRun = async (seconds, rate = traffic.rate) => {
+    const before = { us: spentUs(contender), bytes: loopbackBytes(), sent: load.sent, received: load.received }
+    const loopBefore = performance.eventLoopUtilization()
     load.timesMs?.splice(0)
-    await load.run(seconds)
+    await load.run(seconds, rate)
     return {
-      processorUs: spentUs() - before.us,
+      generatorLoad: performance.eventLoopUtilization(loopBefore).utilization,
+      processorUs: spentUs(contender) - before.us,
       wireBytes: loopbackBytes() - before.bytes,
       sent: load.sent - before.sent,
       received: load.received - before.received,
       missing: load.owed,
-      timesMs: load.timesMs?.sort((a, b) => a - b) ?? [],
+      timesMs: Float64Array.from(load.timesMs ?? []).sort(),
     }
+  }
+  try {
+    await load.connect(contender)
+    return await use(run)
   } finally {
     load.close()
   }
 }
+
+export const spentUs = ({ pids }: Contender): number => pids.reduce((sum, pid) => sum + processorUs({ pid }), 0)
 
 const loopbackBytes = (): number => Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1])
 
@@ -90,29 +113,30 @@ class Load implements Tally {
     return this.sent * this.#copies - this.received
   }
 
-  async connect({ port, subscriberPort = port }: Contender): Promise<void> {
+  async connect({ port, subscriberPort = port, ca }: Contender): Promise<void> {
     const { shape, publishers, subscribers, qos, payloadBytes = 64, version = 4, root = 'bench', isTopicNew = false } = this.#traffic
+    const { isPersistent } = this.#traffic
     const run = randomUUID().slice(0, 4)
     const topicOf = (index: number | '+'): string => `${root}/${run}/${index}`
     this.#subscribers = await gather(subscribers, async (index) => {
-      const peer = await Peer.connect({ port: subscriberPort }, `s${run}-${index}`, version, this)
+      const peer = await Peer.connect({ port: subscriberPort, ca, isPersistent }, `s${run}-${index}`, version, this)
       await peer.subscribe([topicOf(shape === 'fan' ? '+' : index) + (isTopicNew ? '/+' : '')], qos)
       return peer
     })
-    this.#publishers = await gather(publishers, (index) => Peer.connect({ port }, `p${run}-${index}`, version, this))
+    this.#publishers = await gather(publishers, (index) => Peer.connect({ port, ca, isPersistent }, `p${run}-${index}`, version, this))
     for (const [index, peer] of this.#publishers.entries()) peer.prepare({ topic: topicOf(index), qos, payloadBytes, isTopicNew })
   }
 
   /** Resolves when what was sent in that time has come, or comes no more. */
-  async run(seconds: number): Promise<void> {
-    const { rate } = this.#traffic
+  async run(seconds: number, rate: number | undefined): Promise<void> {
     if (rate === undefined) {
       this.#isFlooding = true
       this.#flood()
       await sleep(seconds * 1000)
       this.#isFlooding = false
     } else await this.#pace(rate * this.#publishers.length, seconds)
-    for (let silentMs = 0; this.owed > 0 && silentMs < SILENCE_MS; ) {
+    const deadlineMs = performance.now() + DRAIN_MS_MAX
+    for (let silentMs = 0; this.owed > 0 && silentMs < SILENCE_MS && performance.now() < deadlineMs; ) {
       const { received } = this
       await sleep(10)
       silentMs = this.received === received ? silentMs + 10 : 0
@@ -142,11 +166,12 @@ class Load implements Tally {
   readonly #flood = (): void => {
     this.#isFloodDue = false
     if (!this.#isFlooding) return
-    const { qos } = this.#traffic
+    const { qos, isClosedLoop = false } = this.#traffic
+    const underWayMax = isClosedLoop ? 1 : UNDER_WAY_MAX
     const arrivedOfEach = Math.floor(this.received / this.#copies / this.#publishers.length)
     for (const peer of this.#publishers) {
-      const room = qos === 0 ? BURST : WINDOWS[qos] - (peer.sent - peer.acknowledged)
-      if (room > 0 && peer.sent + room - arrivedOfEach <= UNDER_WAY_MAX) peer.publish(room)
+      const room = Math.min(underWayMax, qos === 0 ? BURST : WINDOWS[qos] - (peer.sent - peer.acknowledged))
+      if (room > 0 && peer.sent + room - arrivedOfEach <= underWayMax) peer.publish(room)
     }
   }
 }

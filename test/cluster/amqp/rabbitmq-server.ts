@@ -19,10 +19,16 @@ export function findReferenceRabbitmq(): string | undefined {
 }
 
 /** `settings` are lines of rabbitmq.conf. */
-export async function launchRabbitmq(context: TestLife, program: string, settings: readonly string[] = []): Promise<UserServer> {
+export async function launchRabbitmq(
+  context: TestLife,
+  program: string,
+  settings: readonly string[] = [],
+  plugins: readonly string[] = [],
+): Promise<UserServer> {
   const directory = temporaryDirectory(context)
   const [port, names, distribution] = [await freePort(), await freePort(), await freePort()]
   writeFileSync(`${directory}/rabbitmq.conf`, [...settings, ''].join('\n'))
+  writeFileSync(`${directory}/plugins`, `[${plugins.join(',')}].\n`)
   const env = {
     // The Erlang that was installed with this RabbitMQ comes first.
     PATH: [dirname(program), process.env['PATH']].join(delimiter),
