@@ -20,10 +20,11 @@ const CONCURRENT_VISITS = 20
 
 const BROKERS: readonly BrokerName[] = ['RobustMQ', 'other build', 'Mosquitto', 'NATS', 'RabbitMQ']
 const SHAPES = ['fan-in', 'pairs'] as const
+const VARIANTS = ['plain', 'TLS', 'persistent', 'bursts'] as const
 const QOS = [0, 1] as const
 
 type Shape = (typeof SHAPES)[number]
-type Variant = 'plain' | 'TLS' | 'persistent'
+type Variant = (typeof VARIANTS)[number]
 
 /** RabbitMQ uses quorum queues, and so fsyncs, only for persistent sessions. */
 const fleetOf = (broker: BrokerName, shape: Shape, qos: 0 | 1, variant: Variant = 'plain'): Traffic => ({
@@ -31,6 +32,7 @@ const fleetOf = (broker: BrokerName, shape: Shape, qos: 0 | 1, variant: Variant 
   publishers: DEVICES,
   qos,
   rate: RATE,
+  isEvenlySpaced: variant !== 'bursts',
   isPersistent: variant === 'persistent' || (broker === 'RabbitMQ' && qos > 0),
 })
 
@@ -94,7 +96,9 @@ const highestRateRow = (shape: Shape, qos: 0 | 1): Row => ({
   name: `highest rate, ${shape}, QoS ${qos}`,
   seconds: 5,
   measure: (contenders, seconds) =>
-    measureEach(contenders, (contender, broker) => withClients(contender, fleetOf(broker, shape, qos), (run) => highestRate(run, seconds))),
+    measureEach(contenders, (contender, broker) =>
+      withClients(contender, fleetOf(broker, shape, qos, 'bursts'), (run) => highestRate(run, seconds)),
+    ),
 })
 
 /** Batching that pays for a fleet must not slow down a client that waits for each message. */
@@ -140,7 +144,7 @@ const visitRow: Row = {
 const eachLoad = (rowOf: (shape: Shape, qos: 0 | 1) => Row): Row[] => QOS.flatMap((qos) => SHAPES.map((shape) => rowOf(shape, qos)))
 
 export const FLEET_ROWS: readonly Row[] = [
-  ...(['plain', 'TLS', 'persistent'] as const).flatMap((variant) => eachLoad((shape, qos) => steadyRow(variant, shape, qos))),
+  ...VARIANTS.flatMap((variant) => eachLoad((shape, qos) => steadyRow(variant, shape, qos))),
   ...eachLoad(highestRateRow),
   ...QOS.map(closedLoopRow),
   visitRow,

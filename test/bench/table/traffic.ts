@@ -2,7 +2,7 @@
 // Publishers and subscribers on a broker for some seconds, and what that cost the broker. Connecting and warming up are not counted.
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { processorUs } from '../../cluster/process-figures.ts'
 import type { Contender } from './contenders.ts'
 import { gather, Peer, type Tally } from './peer.ts'
@@ -15,6 +15,8 @@ export interface Traffic {
   readonly qos: 0 | 1 | 2
   /** Messages a second of each publisher; without it, as many as the broker takes. */
   readonly rate?: number
+  /** Messages leave evenly spaced, as from independent devices, instead of in a burst per millisecond. The generator busy-polls. */
+  readonly isEvenlySpaced?: boolean
   readonly payloadBytes?: number
   readonly version?: 4 | 5
   /** The first level of the topics. */
@@ -157,7 +159,7 @@ class Load implements Tally {
   async #pace(perSecond: number, seconds: number): Promise<void> {
     const beganMs = performance.now()
     for (let count = 0; count < perSecond * seconds; ) {
-      await sleep(1)
+      await (this.#traffic.isEvenlySpaced === true ? nextTurn() : sleep(1))
       const due = Math.min(seconds, (performance.now() - beganMs) / 1000) * perSecond
       for (; count < due; count++) this.#publishers[count % this.#publishers.length]?.publish(1)
     }
