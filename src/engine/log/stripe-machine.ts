@@ -32,7 +32,7 @@ import { TableSet, type Tables, type TableTypes } from './state/table-set.ts'
 import { EntryBatches } from './store/entry-batches.ts'
 import type { EntryCache } from './store/entry-cache.ts'
 import { EntryRecords } from './store/entry-records.ts'
-import { type BacklogBounds, type ChunkBuilders, StateWriter, type WriterSource } from './store/state-writer.ts'
+import { type BacklogBounds, type ChunkBuilders, StateWriter, staggered, type WriterSource } from './store/state-writer.ts'
 import { StoredLog } from './store/stored-log.ts'
 import { RunRecords, type StoredRecords } from './store/stored-records.ts'
 import type { StripeMetrics } from './stripe-metrics.ts'
@@ -154,7 +154,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
         this.entries === undefined
           ? new RunRecords(stored, start)
           : new EntryRecords(stored, dictionary, this.entries, () => this.#neededFrom)
-      const writer = new StateWriter(kv, clock, crash, stored.keys, deps, dictionary, this, deps.backlog)
+      const writer = new StateWriter(kv, clock, crash, stored.keys, deps, dictionary, this, staggered(deps.backlog, log))
       this.stored = { log: stored, records, dictionary, writer, removed: new RemovedRecords() }
     }
     this.aborted = new AbortedIndex(kv, this.tables.transactions, this.tail, this.stored?.writer)

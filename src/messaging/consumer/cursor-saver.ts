@@ -34,8 +34,10 @@ export interface UnsavedCursors {
 }
 
 const SAVE_INTERVAL_MS = 100
-/** Maximum sessions per call, which bounds the Raft entry size. */
-const SOURCES_MAX = 500
+/** A periodic save is split into this many consecutive commits, because applying one blocks the event loop. */
+const COMMITS = 16
+/** Sessions per commit. The maximum bounds the Raft entry size. */
+const SOURCES = { min: 64, max: 500 } as const
 /** Errors caused by a leader change. Saves are idempotent, so they can be retried. */
 const RETRIABLE: ReadonlySet<ErrorCode> = new Set([ERROR_CODES.notLeader, ERROR_CODES.notReady, ERROR_CODES.outcomeUnknown])
 /** Longer than a normal election. */
@@ -175,8 +177,9 @@ export class CursorSaver {
       const dependents = sources.filter(({ before }) => before.length > 0)
       const dependencies = new Set(dependents.flatMap(({ before }) => before))
       const independent = sources.filter((source) => source.before.length === 0 && !dependencies.has(source))
-      for (let from = 0; from < independent.length; from += SOURCES_MAX) {
-        const part = independent.slice(from, from + SOURCES_MAX)
+      const step = Math.min(Math.max(Math.ceil(independent.length / COMMITS), SOURCES.min), SOURCES.max)
+      for (let from = 0; from < independent.length; from += step) {
+        const part = independent.slice(from, from + step)
         await this.#retry(() => this.#commit(part.filter(({ stored }) => stored).map(saveOf)), TIMEOUT_MS)
       }
       await Promise.all(dependents.map((source) => this.saveNow(source)))

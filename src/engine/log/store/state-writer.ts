@@ -6,7 +6,7 @@
 import { must } from '#base/assert'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Kv, KvOperation } from '#base/port/kv'
-import type { Position } from '#contract/client/engine-client'
+import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { WrittenEntry } from '../state/replicated-table.ts'
 import type { Topic } from '../topic/topic.ts'
@@ -64,6 +64,12 @@ export interface BacklogBounds {
   /** How long a write is delayed to collect more batches. */
   readonly lingerMs: number
 }
+
+/** Shortens the linger time by up to 14 %, depending on the log. Logs that write in step would add up to one long pause. */
+export const staggered = ({ bytesMax, lingerMs }: BacklogBounds, log: LogId): BacklogBounds => ({
+  bytesMax,
+  lingerMs: lingerMs * (1 - 0.02 * ((3 * log) % 8)),
+})
 
 export interface ChunkBuilders {
   readonly chunkBuilder: ChunkWriter

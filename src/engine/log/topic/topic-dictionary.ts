@@ -17,8 +17,12 @@ import { CachedTopic, TopicCache } from './topic-cache.ts'
 import { type LoadedTopics, loadTopics } from './topic-loader.ts'
 import { TopicSearch } from './topic-search.ts'
 
-/** Last positions are saved after this many runs, which bounds the pinned topics and the chunks that a restart must scan. */
+/** Last positions are saved after this many runs, which bounds the chunks that a restart must scan. */
 const SAVE_RUNS = 2048
+/** With many active topics, a save waits for this many runs per row, so that rows remain a small part of all writes. */
+const RUNS_PER_ROW = 16
+/** Bounds the pinned topics and the rows of one save. */
+const UNSAVED_TOPICS_MAX = 2048
 /** The `savedLast` of a topic that has no row yet. */
 const NEVER_SAVED = -1
 
@@ -32,6 +36,8 @@ export class TopicDictionary {
   #nextId = 0
   #savedUpTo: Position = 0
   #unsavedRuns = 0
+  /** Topics written since the last save or restore. */
+  #unsavedTopics = 0
   /** The existing topics among those that the current write uses. Includes cached ones, which may be evicted during the lookup. */
   #prefetched: Map<string, TopicRow> | undefined
   /** Topics whose rows must be part of the current write. */
@@ -78,6 +84,7 @@ export class TopicDictionary {
     this.#nextId = state.nextTopicId
     this.#savedUpTo = state.topicsSavedUpTo
     this.#unsavedRuns = unsavedRuns
+    this.#unsavedTopics = 0
     this.#cache.reset(cached, cached.length === count ? undefined : state.end)
     this.search.forgetBroadFilters()
     this.onWritten()
@@ -136,6 +143,7 @@ export class TopicDictionary {
   /** Sets a topic's last position, creating the topic on first use. */
   touch(name: string, last: Position): CachedTopic {
     const cached = this.#cache.byName(name)
+    if (cached === undefined || cached.last < this.#savedUpTo) this.#unsavedTopics++
     if (cached === undefined) return this.#admit(name, last)
     this.#cache.raise(cached, last)
     return cached
@@ -172,10 +180,12 @@ export class TopicDictionary {
     for (const topic of this.#due) if (this.#cache.byId(topic.id) === topic) this.#saveRow(topic, operations)
     this.#due.length = 0
     this.#prefetched = undefined
-    if (this.#unsavedRuns < SAVE_RUNS && !this.#cache.isBlocked) return
+    const isDue = this.#unsavedTopics >= UNSAVED_TOPICS_MAX || this.#unsavedRuns >= Math.max(SAVE_RUNS, RUNS_PER_ROW * this.#unsavedTopics)
+    if (!isDue && !this.#cache.isBlocked) return
     for (const topic of this.#cache.recent(this.#savedUpTo)) this.#saveRow(topic, operations)
     this.#savedUpTo = end
     this.#unsavedRuns = 0
+    this.#unsavedTopics = 0
     this.#cache.isBlocked = false
   }
 
