@@ -74,6 +74,8 @@ export class Consumer {
   readonly #sink: ConsumerSink
   /** Created on demand. A log without an entry is consumed live. */
   readonly #progress = new LazyMap<LogId, LogProgress>()
+  /** The entry of `#progress` that was used last. A device usually reads one log, and the lookup would miss the CPU cache. */
+  #recent: LogProgress | undefined
   /** Logs that are not live, in round-robin read order. */
   readonly #behind = new LazySet<LogProgress>()
   #readsInFlight = 0
@@ -94,9 +96,14 @@ export class Consumer {
     this.#sink = sink
   }
 
+  get isBehind(): boolean {
+    return this.#behind.size > 0
+  }
+
   /** Handles a live record to be delivered at QoS 1 or 2. */
   live(target: Target, log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
-    const progress = this.#progress.get(log) ?? this.#track(log)
+    if (this.#recent?.log !== log) this.#recent = this.#progress.get(log) ?? this.#track(log)
+    const progress = this.#recent
     // The fan-out scheduler may deliver a record that was already read from the log.
     if (!progress.live || cursor.position < progress.next || this.#closed) return
     if (!this.#sink.offer(target, log, batch, cursor)) this.#fallBehindAt(progress, cursor.position)
@@ -121,9 +128,9 @@ export class Consumer {
    * instead. Memory logs may discard QoS 0 batches, so those are always sent.
    */
   liveQos0(grantedQos: number, log: LogId, batch: RecordBatch, position: Position): boolean {
+    if (grantedQos === 0 && !this.#sink.storesQos0) return true
     const progress = this.#progress.get(log)
     if (progress === undefined || (progress.live && position >= progress.next)) return true
-    if (grantedQos === 0 && !this.#sink.storesQos0) return true
     return batch.qosMax === 0 && this.#store.describe(log)?.storage === 'memory'
   }
 
@@ -195,6 +202,7 @@ export class Consumer {
     const before = this.#progress.get(log)
     if (before !== undefined && !before.live) this.#goLive(before)
     this.#progress.set(log, progress)
+    this.#recent = progress
     return progress
   }
 

@@ -9,6 +9,8 @@ import { Readable } from 'node:stream'
 
 /** Node's own read size. */
 const SHARED = Buffer.allocUnsafeSlow(64 * 1024)
+/** Views of the shared buffer by size. A connection refers to its last chunk, so a new view per read would survive a scavenge. */
+const SMALL_VIEWS = new Array<Buffer | undefined>(2048).fill(undefined)
 const FIELDS = findFields()
 
 interface Fields {
@@ -29,11 +31,17 @@ export type SharedReader = (this: Socket, size: number) => boolean
  */
 export function sharedReader(onData: (this: Socket, chunk: Buffer) => void): SharedReader {
   return function (size) {
-    const chunk = SHARED.subarray(0, size)
+    const chunk = sharedView(size)
     if (this.isPaused() || this.readableLength > 0) return this.push(Buffer.from(chunk))
     onData.call(this, chunk)
     return true
   }
+}
+
+function sharedView(size: number): Buffer {
+  if (size >= SMALL_VIEWS.length) return SHARED.subarray(0, size)
+  SMALL_VIEWS[size] ??= SHARED.subarray(0, size)
+  return SMALL_VIEWS[size]
 }
 
 /** Plain TCP only. */

@@ -5,17 +5,17 @@
 import { PACKET } from '../codec/index.ts'
 
 /** The reason code of a message that is not stored yet. */
-const PENDING = -1
-const NO_IDS = new Uint16Array(0)
-const NO_TYPES = new Uint8Array(0)
-const NO_REASONS = new Int16Array(0)
+const PENDING = 0x100
+/** An entry is one small integer: reason code, packet type and packet id, from the high bits to the low. */
+const TYPE_SHIFT = 16
+const REASON_SHIFT = 20
+const RING_MIN = 4
+const NO_ENTRIES: number[] = []
 
 export class InboundWindow {
   // Nothing is allocated for a client that only subscribes.
   #mask = -1
-  #packetIds = NO_IDS
-  #types = NO_TYPES
-  #reasons = NO_REASONS
+  #entries = NO_ENTRIES
   #head = 0
   #tail = 0
   #pubacks = 0
@@ -33,37 +33,34 @@ export class InboundWindow {
   /** Adds a message to be acknowledged with a packet of `type`. Returns its tag for `settle`. */
   push(packetId: number, type: number): number {
     if (this.#tail - this.#head > this.#mask) this.#grow()
-    const slot = this.#tail & this.#mask
-    this.#packetIds[slot] = packetId
-    this.#types[slot] = type
-    this.#reasons[slot] = PENDING
+    this.#entries[this.#tail & this.#mask] = (PENDING << REASON_SHIFT) | (type << TYPE_SHIFT) | packetId
     if (type === PACKET.puback) this.#pubacks++
     return this.#tail++
   }
 
   packetIdOf(tag: number): number {
-    return this.#packetIds[tag & this.#mask] as number
+    return this.#entry(tag) & 0xffff
   }
 
   settle(tag: number, reasonCode: number): void {
-    this.#reasons[tag & this.#mask] = reasonCode
+    this.#entries[tag & this.#mask] = (reasonCode << REASON_SHIFT) | (this.#entry(tag) & ((1 << REASON_SHIFT) - 1))
   }
 
   /** Whether the oldest message can be acknowledged. */
   get ready(): boolean {
-    return this.#head < this.#tail && this.#reasons[this.#head & this.#mask] !== PENDING
+    return this.#head < this.#tail && this.reasonCode !== PENDING
   }
 
   get packetId(): number {
-    return this.#packetIds[this.#head & this.#mask] as number
+    return this.packetIdOf(this.#head)
   }
 
   get type(): number {
-    return this.#types[this.#head & this.#mask] as number
+    return (this.#entry(this.#head) >> TYPE_SHIFT) & 0xf
   }
 
   get reasonCode(): number {
-    return this.#reasons[this.#head & this.#mask] as number
+    return this.#entry(this.#head) >> REASON_SHIFT
   }
 
   /** Forgets the oldest message. */
@@ -81,21 +78,15 @@ export class InboundWindow {
     })
   }
 
+  #entry(tag: number): number {
+    return this.#entries[tag & this.#mask] as number
+  }
+
   #grow(): void {
-    const size = Math.max(16, (this.#mask + 1) * 2)
-    const packetIds = new Uint16Array(size)
-    const types = new Uint8Array(size)
-    const reasons = new Int16Array(size)
-    for (let at = this.#head; at < this.#tail; at++) {
-      const from = at & this.#mask
-      const to = at & (size - 1)
-      packetIds[to] = this.#packetIds[from] as number
-      types[to] = this.#types[from] as number
-      reasons[to] = this.#reasons[from] as number
-    }
+    const size = Math.max(RING_MIN, (this.#mask + 1) * 2)
+    const entries = new Array<number>(size).fill(0)
+    for (let at = this.#head; at < this.#tail; at++) entries[at & (size - 1)] = this.#entry(at)
     this.#mask = size - 1
-    this.#packetIds = packetIds
-    this.#types = types
-    this.#reasons = reasons
+    this.#entries = entries
   }
 }

@@ -6,29 +6,25 @@ import type { InFlight } from '#contract/record/session'
 
 const PACKET_ID_MAX = 65_535
 const FREE = 0
-const NO_IDS = new Uint16Array(0)
-const NO_STATES = new Uint8Array(0)
-const NO_LOGS = new Uint32Array(0)
-const NO_POSITIONS = new Float64Array(0)
-const NO_GROUPS = new Uint32Array(0)
+/** The fields of a slot. */
+const FIELD = { packetId: 0, state: 1, log: 2, position: 3, group: 4 } as const
+const SLOT_LENGTH = 5
+const NO_SLOTS: number[] = []
 const nextPacketId = (packetId: number): number => (packetId === PACKET_ID_MAX ? 1 : packetId + 1)
 
 /** An in-flight message with its log and, if a shared subscription dispatched it, that group's number. */
 export type WindowEntry = InFlight & { readonly log: LogId; readonly group?: number }
 
 /**
- * A ring of parallel arrays. Packet ids are assigned sequentially, so an id's slot follows from its distance to the oldest one. An
+ * A ring of slots. Packet ids are assigned sequentially, so an id's slot follows from its distance to the oldest one. An
  * out-of-order acknowledgement leaves a hole until the head reaches it.
  */
 export class OutboundWindow {
   readonly #limit: number
   // Nothing is allocated for a client that gets nothing above QoS 0.
   #mask = -1
-  #packetIds = NO_IDS
-  #states = NO_STATES
-  #logs = NO_LOGS
-  #positions = NO_POSITIONS
-  #groups = NO_GROUPS
+  /** One array for all fields, so that a message touches one cache line (D-1401). */
+  #slots = NO_SLOTS
   #head = 0
   #tail = 0
   #size = 0
@@ -81,12 +77,11 @@ export class OutboundWindow {
   finish(packetId: number): LogId | -1 {
     const at = this.#find(packetId)
     if (at === -1) return -1
-    const slot = at & this.#mask
-    this.#packetIds[slot] = FREE
+    this.#set(at, FIELD.packetId, FREE)
     this.#size--
     if (this.#phase(at) === RELEASED_BEFORE) this.#exempt--
-    while (this.#head < this.#tail && this.#packetIds[this.#head & this.#mask] === FREE) this.#head++
-    return this.#logs[slot] as number
+    while (this.#head < this.#tail && this.#get(this.#head, FIELD.packetId) === FREE) this.#head++
+    return this.#get(at, FIELD.log)
   }
 
   /** QoS of a message in flight; 0 when the id is not in use. */
@@ -105,34 +100,32 @@ export class OutboundWindow {
   /** Number of the shared group that a message in flight is from; 0 for none, or when the id is not in use. */
   group(packetId: number): number {
     const at = this.#find(packetId)
-    return at === -1 ? 0 : (this.#groups[at & this.#mask] as number)
+    return at === -1 ? 0 : this.#get(at, FIELD.group)
   }
 
   /** Position in its log of a message in flight. */
   position(packetId: number): Position {
-    return this.#positions[this.#find(packetId) & this.#mask] as number
+    return this.#get(this.#find(packetId), FIELD.position)
   }
 
   /** PUBREC has come: the message itself is never sent again. */
   markReleased(packetId: number): void {
     const at = this.#find(packetId)
     if (at === -1 || this.#phase(at) >= RELEASED) return
-    const slot = at & this.#mask
-    this.#states[slot] = RELEASED | ((this.#states[slot] as number) & RETAINED)
+    this.#set(at, FIELD.state, RELEASED | (this.#get(at, FIELD.state) & RETAINED))
   }
 
   /** What is in flight, in order of sending, with its log. */
   entries(): readonly WindowEntry[] {
     const entries: WindowEntry[] = []
     for (let at = this.#head; at < this.#tail; at++) {
-      const slot = at & this.#mask
-      const packetId = this.#packetIds[slot] as number
+      const packetId = this.#get(at, FIELD.packetId)
       if (packetId === FREE) continue
       const phase = this.#phase(at)
-      const log = this.#logs[slot] as number
-      const position = this.#positions[slot] as number
-      const group = this.#groups[slot] as number
-      const retained = ((this.#states[slot] as number) & RETAINED) === 0 ? undefined : RETAINED_ENTRY
+      const log = this.#get(at, FIELD.log)
+      const position = this.#get(at, FIELD.position)
+      const group = this.#get(at, FIELD.group)
+      const retained = (this.#get(at, FIELD.state) & RETAINED) === 0 ? undefined : RETAINED_ENTRY
       const entry: WindowEntry = {
         log,
         packetId,
@@ -147,19 +140,27 @@ export class OutboundWindow {
     return entries
   }
 
+  #get(at: number, field: number): number {
+    return this.#slots[(at & this.#mask) * SLOT_LENGTH + field] as number
+  }
+
+  #set(at: number, field: number, value: number): void {
+    this.#slots[(at & this.#mask) * SLOT_LENGTH + field] = value
+  }
+
   #phase(at: number): number {
-    return (this.#states[at & this.#mask] as number) & ~RETAINED
+    return this.#get(at, FIELD.state) & ~RETAINED
   }
 
   #put(packetId: number, state: number, log: LogId, position: Position, group: number): void {
     if (this.#tail - this.#head > this.#mask) this.#grow()
     this.#consecutive = this.#head === this.#tail || (this.#consecutive && packetId === nextPacketId(this.#lastPacketId))
-    const slot = this.#tail & this.#mask
-    this.#packetIds[slot] = packetId
-    this.#states[slot] = state
-    this.#logs[slot] = log
-    this.#positions[slot] = position
-    this.#groups[slot] = group
+    const at = this.#tail
+    this.#set(at, FIELD.packetId, packetId)
+    this.#set(at, FIELD.state, state)
+    this.#set(at, FIELD.log, log)
+    this.#set(at, FIELD.position, position)
+    this.#set(at, FIELD.group, group)
     this.#tail++
     this.#size++
     this.#lastPacketId = packetId
@@ -168,11 +169,11 @@ export class OutboundWindow {
   #find(packetId: number): number {
     const head = this.#head
     if (head === this.#tail) return -1
-    const distance = (packetId - (this.#packetIds[head & this.#mask] as number) + PACKET_ID_MAX) % PACKET_ID_MAX
+    const distance = (packetId - this.#get(head, FIELD.packetId) + PACKET_ID_MAX) % PACKET_ID_MAX
     const guess = head + distance
-    if (guess < this.#tail && this.#packetIds[guess & this.#mask] === packetId) return guess
+    if (guess < this.#tail && this.#get(guess, FIELD.packetId) === packetId) return guess
     if (this.#consecutive) return -1
-    for (let at = head; at < this.#tail; at++) if (this.#packetIds[at & this.#mask] === packetId) return at
+    for (let at = head; at < this.#tail; at++) if (this.#get(at, FIELD.packetId) === packetId) return at
     return -1
   }
 
@@ -180,38 +181,24 @@ export class OutboundWindow {
   #grow(): void {
     const span = this.#tail - this.#head
     const size = this.#size * 2 <= span ? this.#mask + 1 : (this.#mask + 1) * 2
-    const old = {
-      packetIds: this.#packetIds,
-      states: this.#states,
-      logs: this.#logs,
-      positions: this.#positions,
-      groups: this.#groups,
-      mask: this.#mask,
-    }
-    this.#packetIds = new Uint16Array(Math.max(size, RING_MIN))
-    this.#states = new Uint8Array(Math.max(size, RING_MIN))
-    this.#logs = new Uint32Array(Math.max(size, RING_MIN))
-    this.#positions = new Float64Array(Math.max(size, RING_MIN))
-    this.#groups = new Uint32Array(Math.max(size, RING_MIN))
-    this.#mask = this.#packetIds.length - 1
-    const closing = size <= old.mask + 1
+    const capacity = Math.max(size, RING_MIN)
+    const slots = new Array<number>(capacity * SLOT_LENGTH).fill(0)
+    const closing = size <= this.#mask + 1
     let to = 0
     for (let at = this.#head; at < this.#tail; at++) {
-      const from = at & old.mask
-      if (closing && old.packetIds[from] === FREE) continue
-      this.#packetIds[to] = old.packetIds[from] as number
-      this.#states[to] = old.states[from] as number
-      this.#logs[to] = old.logs[from] as number
-      this.#positions[to] = old.positions[from] as number
-      this.#groups[to++] = old.groups[from] as number
+      if (closing && this.#get(at, FIELD.packetId) === FREE) continue
+      for (let field = 0; field < SLOT_LENGTH; field++) slots[to * SLOT_LENGTH + field] = this.#get(at, field)
+      to++
     }
+    this.#slots = slots
+    this.#mask = capacity - 1
     this.#consecutive &&= !closing
     this.#head = 0
     this.#tail = to
   }
 }
 
-const RING_MIN = 16
+const RING_MIN = 2
 /** State of a QoS 2 message after PUBREC; before it, and for QoS 1, the state is the QoS. */
 const RELEASED = 3
 /** RELEASED by an earlier connection. */

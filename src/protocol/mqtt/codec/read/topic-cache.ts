@@ -1,23 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 // Caches the topic of a connection's last PUBLISH, so a repeated topic is neither validated nor decoded again.
-import { CachedView } from '#base/binary/byte-copier'
 import { type TopicLimits, topicViolation } from '../text.ts'
 import { type ProtocolViolation, VIOLATION } from '../violation.ts'
 
 /** Longer topics are checked and decoded each time. Bounds what an idle connection keeps. */
 const CACHED_SIZE_MAX = 256
 
-const EMPTY = Buffer.alloc(0)
-
 export class TopicCache {
   readonly #limits: TopicLimits
-  #bytes: Buffer = EMPTY
+  /** The topic's bytes, four per element. A Buffer would be three more objects to fetch for each message (D-1401). */
+  #words: number[] = []
   /** Bytes of the cached topic; 0 for none. */
   #size = 0
   /** Decoded lazily. */
   #text: string | undefined
-  readonly #cached = new CachedView()
-  readonly #chunk = new CachedView()
 
   constructor(limits: TopicLimits) {
     this.#limits = limits
@@ -32,8 +28,8 @@ export class TopicCache {
     if (violation !== undefined) return violation
     this.#text = undefined
     this.#size = size > CACHED_SIZE_MAX ? 0 : size
-    if (this.#size > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(Math.min(CACHED_SIZE_MAX, Math.max(64, size * 2)))
-    bytes.copy(this.#bytes, 0, start, start + this.#size)
+    if (this.#size > 4 * this.#words.length) this.#words = new Array<number>(Math.ceil(size / 4))
+    for (let at = 0; at < this.#size; at += 4) this.#words[at >> 2] = wordAt(bytes, start + at, end)
     return undefined
   }
 
@@ -45,14 +41,18 @@ export class TopicCache {
   }
 
   #matches(bytes: Buffer, start: number): boolean {
-    const cached = this.#bytes
-    const chunkView = this.#chunk.of(bytes)
-    const cachedView = chunkView && this.#cached.of(cached)
+    const words = this.#words
+    const size = this.#size
     // Compare from the end, where one client's topics usually differ.
-    let left = this.#size
-    if (chunkView !== undefined && cachedView !== undefined)
-      for (; left >= 4; left -= 4) if (cachedView.getInt32(left - 4, true) !== chunkView.getInt32(start + left - 4, true)) return false
-    for (; left > 0; left--) if (cached[left - 1] !== bytes[start + left - 1]) return false
-    return this.#size > 0
+    for (let at = (size - 1) >> 2; at >= 0; at--) if (words[at] !== wordAt(bytes, start + 4 * at, start + size)) return false
+    return size > 0
   }
+}
+
+/** Up to four bytes before `end`, as one integer. */
+function wordAt(bytes: Buffer, at: number, end: number): number {
+  if (at + 4 <= end) return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
+  let word = 0
+  for (let next = at; next < end; next++) word = (word << 8) | bytes[next]!
+  return word
 }
