@@ -62,6 +62,14 @@ export const logComponent = ({ logger }: EarlyPorts): Component => ({
   reload: ({ log }) => logger.setLevel(log.level),
 })
 
+/** Applies `broker.coalesce` at startup and on reload. */
+export function coalescingComponent({ clock }: EarlyPorts, config: Config): Component {
+  const apply = ({ broker }: Config): void => {
+    clock.coalescer.isEnabled = broker.coalesce
+  }
+  return { name: 'coalescing', start: async () => apply(config), stop: async () => {}, reload: apply }
+}
+
 /** Earlier versions did not expand "~/data" and created a directory named `~`. Refuses to start empty while data remains there. */
 function refuseLegacyTildePath(dataPath: string, home: string): void {
   if (home === '' || !dataPath.startsWith(`${home}/`)) return

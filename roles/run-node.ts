@@ -30,7 +30,16 @@ import { readRuntimeValues } from './configuration/runtime-values.ts'
 import { type CrashPath, formatFatal } from './crash-path.ts'
 import { EXIT } from './exit.ts'
 import { Node } from './node.ts'
-import { type EarlyPorts, logComponent, openEarlyPorts, openPorts, type RealPorts, type SharedProcess, storeComponent } from './ports.ts'
+import {
+  coalescingComponent,
+  type EarlyPorts,
+  logComponent,
+  openEarlyPorts,
+  openPorts,
+  type RealPorts,
+  type SharedProcess,
+  storeComponent,
+} from './ports.ts'
 import type { NodeView } from './wiring/admin.ts'
 import { NodeWorkers } from './wiring/node-workers.ts'
 
@@ -127,7 +136,7 @@ export async function runNode(
     const cluster = link && { ...link, ...(workers && { workers }), ...(worker && { worker }) }
     const { sizeBytes } = await ports.disk.space()
     const parts = composeNode(ports, fitToDisk(config, sizeBytes), view, cluster)
-    const outcome = await node.start([logComponent(early), storeComponent(ports), ...parts])
+    const outcome = await node.start([logComponent(early), coalescingComponent(early, config), storeComponent(ports), ...parts])
     if (outcome === 'stopped') return
     reloader.open()
     // Skipped in a cluster, where JIT compilation would delay acknowledgements whenever a node joins.

@@ -4,12 +4,18 @@ import { performance } from 'node:perf_hooks'
 import { IdleFastPath } from '#base/async/idle-fast-path'
 import { soon } from '#base/async/soon'
 import type { Clock, Timer } from '#base/port/clock'
+import { LoopCoalescer } from './loop-coalescer.ts'
 
 /** The longest delay that setTimeout takes; anything above it fires at once. */
 const TIMEOUT_MS_MAX = 0x7fff_ffff
 
 export class NodeClock implements Clock {
   readonly fastPath = new IdleFastPath(() => performance.nodeTiming.idleTime)
+  readonly coalescer: LoopCoalescer
+
+  constructor(coalescer = new LoopCoalescer()) {
+    this.coalescer = coalescer
+  }
 
   monotonic(): number {
     return performance.now()
@@ -31,6 +37,7 @@ export class NodeClock implements Clock {
   /** The check phase of the loop: it comes after the poll phase, in which all sockets that are ready have been read. */
   endOfTurn(fire: () => void): void {
     setImmediate(fire)
+    this.coalescer.postpone()
   }
 }
 

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The node's HTTP listener: timeouts, connection limits, TLS and shutdown around a fetch handler.
+
 import { createAdaptorServer } from '@hono/node-server'
 import { joinAddress, listenError } from '#base/address'
 import { assert } from '#base/assert'
+import { InputCadence } from '#base/async/coalescing'
 import { LoopShare } from '#base/async/loop-share'
 import { sleep } from '#base/async/sleep'
 import type { Component } from '#base/component'
@@ -56,6 +58,7 @@ export interface HttpServerOptions {
 
 export class HttpServer implements Component {
   readonly name = 'http'
+  readonly #cadence = new InputCadence()
   readonly #clock: Clock
   readonly #options: HttpServerOptions
   readonly #server: HttpListener
@@ -72,6 +75,7 @@ export class HttpServer implements Component {
     // Node drops headers beyond a count, and a proxy's X-Forwarded-For comes last. Their total size stays limited.
     server.maxHeadersCount = 0
     paceRequests(server, new LoopShare(clock, TIME_SLICE_MS))
+    server.on('request', () => clock.coalescer?.noteInput(this.#cadence))
     limitConnections(server, options.connectionsMax ?? DEFAULT_CONNECTIONS_MAX)
     this.#endTunnels = options.openTunnel?.(server) ?? (() => undefined)
     this.#server = server

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The only source of time, so that all higher layers run unchanged in the simulator's virtual time.
+import type { Coalescer } from '../async/coalescing.ts'
 import type { IdleFastPath } from '../async/idle-fast-path.ts'
 
 export interface Timer {
@@ -20,4 +21,6 @@ export interface Clock {
   endOfTurn(fire: () => void): void
   /** Lets input on an idle loop bypass `endOfJob` and `endOfTurn`. */
   readonly fastPath?: IdleFastPath | undefined
+  /** Makes fewer, larger turns out of steady input from many clients. */
+  readonly coalescer?: Coalescer | undefined
 }

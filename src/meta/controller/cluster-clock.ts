@@ -14,12 +14,14 @@ interface Agreement {
 
 export class ClusterClock implements Clock {
   readonly fastPath: Clock['fastPath']
+  readonly coalescer: Clock['coalescer']
   readonly #machine: Clock
   #agreement: Agreement | undefined
 
   constructor(machine: Clock) {
     this.#machine = machine
     this.fastPath = machine.fastPath
+    this.coalescer = machine.coalescer
   }
 
   /** The machine's uncorrected wall time. */

@@ -107,6 +107,11 @@ export const BROKER = section('How a node serves its clients.', {
     max: WORKERS_MAX,
     text: 'Number of processes that serve clients. With 1, the node process serves them. With more, it starts that many workers, which use grpc_port + 1, + 2 and so on at node_ip. The machine should have more cores than workers.',
   }),
+  coalesce: boolean({
+    default: true,
+    reload: true,
+    text: 'Under steady traffic from many MQTT clients, waits up to 1 ms between event-loop turns, so that messages share batches, fsyncs and socket writes. Turn it off for the lowest latency, at a higher CPU cost.',
+  }),
 })
 
 export const LIMITS = section(

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // An AMQP connection: runs the handshake on channel 0, passes other frames to their channels, and closes in an orderly way.
+
 import { must } from '#base/assert'
+import { InputCadence } from '#base/async/coalescing'
 import { waitAtMost } from '#base/async/deadline'
 import { getUint32 } from '#base/binary/bytes'
 import { errorOf, isPlatformError } from '#base/error'
@@ -63,6 +65,7 @@ export class AmqpConnection
   vhost = ''
   client = readClientProperties(EMPTY_TABLE)
   consumerCount = 0
+  readonly #cadence = new InputCadence()
   readonly #socket: Channel
   readonly #login: Login
   readonly #decoder = new FrameDecoder(this)
@@ -127,6 +130,7 @@ export class AmqpConnection
 
   onData(chunk: Buffer): void {
     this.deps.metrics.bytesReceived.add(chunk.length)
+    this.deps.ports.clock.coalescer?.noteInput(this.#cadence)
     this.#heartbeats?.onInput()
     try {
       const frames = this.#state === 'header' ? this.#readProtocolHeader(chunk) : chunk

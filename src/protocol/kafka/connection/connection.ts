@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // A Kafka client connection: starts requests in arrival order and sends responses in the same order.
+
 import { hostOf, unmapped } from '#base/address'
+import { InputCadence } from '#base/async/coalescing'
 import type { LoopShare } from '#base/async/loop-share'
 import { errorOf, isPlatformError } from '#base/error'
 import type { Channel, ChannelHandler, ClientCertificate } from '#base/port/network'
@@ -64,6 +66,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   readonly certificate: ClientCertificate | undefined
   readonly login: SaslLogin
   usesRawSasl = false
+  readonly #cadence = new InputCadence()
   readonly #deps: KafkaConnectionDeps
   readonly #channel: Channel
   readonly #released: () => void
@@ -212,6 +215,7 @@ export class KafkaConnection implements ChannelHandler, ClientConnection, SaslCa
   onData(chunk: Buffer): void {
     if (this.#isEnding) return
     this.#deps.metrics.bytesReceived.add(chunk.length)
+    this.#deps.clock.coalescer?.noteInput(this.#cadence)
     const wasWaiting = this.#receiver.frames.nextKey !== undefined
     this.#receiver.frames.add(chunk)
     this.#work(!wasWaiting)

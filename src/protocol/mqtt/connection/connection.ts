@@ -2,6 +2,7 @@
 // One MQTT connection: dispatches incoming packets to their handlers, and implements every way in which the connection can end.
 
 import { hostOf } from '#base/address'
+import { InputCadence } from '#base/async/coalescing'
 import type { ListenerAdmission } from '#base/config/listener'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,6 +15,7 @@ import {
   type AuthPacket,
   type ConnectPacket,
   type DisconnectPacket,
+  PACKET,
   type PacketHandler,
   PacketReader,
   type ProtocolViolation,
@@ -73,6 +75,9 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   /** Set during authentication, and kept if the client may re-authenticate. */
   #authentication: Authentication | undefined
   readonly #keepAlive: KeepAlive
+  readonly #cadence = new InputCadence()
+  /** Packets of the current chunk that acknowledge a delivery and that no further delivery is waiting for. */
+  #passiveAcks = 0
   #expiry: LoginExpiry | undefined
   #hold: PublishHold | undefined
   #pacer: ValidationPacer | undefined
@@ -115,13 +120,17 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   onData(chunk: Buffer): void {
     if (this.#ended) return
     const { metrics, clock } = this.#context
-    const isLone = clock.fastPath?.begin(chunk.length)
+    const nowMs = clock.monotonic()
+    const isLone = clock.coalescer?.isActive !== true && clock.fastPath?.begin(chunk.length)
     metrics.bytesReceived.add(chunk.length)
     const packetsBefore = this.#reader.packetCount
+    this.#passiveAcks = 0
     this.#hold?.expect(chunk.length)
     if (packetsBefore === 0 && this.#reader.keptBytes === 0 && resemblesProxyHeader(chunk)) this.#refuse(UNEXPECTED_PROXY_HEADER)
     else this.#reader.push(chunk)
-    this.#keepAlive.onReceived(chunk.length, this.#reader.packetCount > packetsBefore)
+    const packets = this.#reader.packetCount - packetsBefore
+    this.#keepAlive.onReceived(chunk.length, packets > 0, nowMs)
+    if (packets === 0 || packets > this.#passiveAcks) clock.coalescer?.noteInput(this.#cadence, nowMs)
     if (this.#session !== undefined && !this.#ended) this.#inbound.review(chunk.length)
     else if (this.#reader.keptBytes > AHEAD_BYTES_MAX) this.#channel.pause()
     if (isLone) clock.fastPath?.end()
@@ -232,6 +241,7 @@ export class Connection implements ClientConnection, ChannelHandler, PacketHandl
   }
 
   onAck(type: AckType, packetId: number, reasonCode: number): void {
+    if (type !== PACKET.pubrel && this.#session?.awaitsAcks === false) this.#passiveAcks++
     if (this.#session === undefined) this.#refuseBeforeConnack()
     else if (handleAcknowledgement(this.#session, type, packetId, reasonCode) !== REASON.success)
       this.disconnect(REASON.protocolError, 'a client acknowledged a message by the wrong packet')

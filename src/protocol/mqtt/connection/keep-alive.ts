@@ -24,7 +24,8 @@ export class KeepAlive implements Expiring {
   readonly #clock: Clock
   readonly #deadlines: DeadlineWheel
   readonly #client: KeepAliveClient
-  #periodMs = Number.POSITIVE_INFINITY
+  /** 0 before CONNECT and without a keep alive. */
+  #periodMs = 0
   /** Bytes received since the deadline was last extended. */
   #receivedBytes = 0
   /** `takenBytes` at the last deadline; -1 if the client has been active since. */
@@ -48,21 +49,21 @@ export class KeepAlive implements Expiring {
     this.#deadlines.add(this)
   }
 
-  onReceived(bytes: number, isPacket: boolean): void {
-    if (this.#periodMs === Number.POSITIVE_INFINITY) return
+  onReceived(bytes: number, isPacket: boolean, nowMs?: number): void {
+    if (this.#periodMs === 0) return
     this.#receivedBytes += bytes
     if (!isPacket && this.#receivedBytes < ACTIVITY_BYTES_MIN) return
     this.#takenBytes = -1
-    this.extend()
+    this.extend(nowMs)
   }
 
-  extend(): void {
+  extend(nowMs = this.#clock.monotonic()): void {
     this.#receivedBytes = 0
-    this.deadlineMs = this.#clock.monotonic() + this.#periodMs
+    this.deadlineMs = this.#periodMs === 0 ? Number.POSITIVE_INFINITY : nowMs + this.#periodMs
   }
 
   onDeadline(): void {
-    if (this.#periodMs === Number.POSITIVE_INFINITY || !(this.#client.isHeld || this.#isDownloading())) {
+    if (this.#periodMs === 0 || !(this.#client.isHeld || this.#isDownloading())) {
       this.#client.onTimeout()
       return
     }

@@ -287,6 +287,11 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     this.replays.resume()
   }
 
+  /** Whether the rate of delivery depends on how soon the client's acknowledgements are read. */
+  get awaitsAcks(): boolean {
+    return this.outbound.counted > this.outbound.limit >> 1 || this.consumer.isBehind
+  }
+
   /** Resolves when all of the client's packets are acknowledged. */
   async acknowledged(): Promise<void> {
     await this.changes.settled()

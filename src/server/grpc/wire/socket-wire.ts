@@ -3,6 +3,7 @@
 // that keepalives still arrive and a dead peer is detected.
 
 import type { Socket } from 'node:net'
+import { InputCadence } from '#base/async/coalescing'
 import { byteCountOf, type Gathered, isOnePiece, withoutPrefix } from '#base/binary/gathered'
 import type { PlatformError } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
@@ -37,6 +38,7 @@ export interface SocketWireOptions {
 }
 
 export class SocketWire implements ClientWire, ServerWire {
+  readonly #cadence = new InputCadence()
   readonly #socket: Socket
   readonly #direct: DirectSocket
   readonly #clock: Clock
@@ -173,6 +175,7 @@ export class SocketWire implements ClientWire, ServerWire {
   readonly #read = (chunk: Buffer): void => {
     if (this.#hasFailed) return
     this.#silentTicks = 0
+    this.#clock.coalescer?.noteInput(this.#cadence)
     const refusal = this.#reader.add(chunk)
     if (refusal !== undefined) this.#refuse(refusal)
   }

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides when the event loop sleeps briefly between two turns, so that the next turn finds more input (D-1400). A turn has a fixed
+// cost: a wake-up, a batch per log, an fsync and a write per subscriber. Thousands of devices that send independently would otherwise
+// pay it for nearly every message.
+
+/**
+ * - `sporadic`: from a client that sends rarely, so a short delay does not lower its rate.
+ * - `interactive`: the sender may be waiting for the response before it continues.
+ */
+export type InputKind = 'sporadic' | 'interactive'
+
+/** The event loop, as protocols and peer connections see it. */
+export interface Coalescer {
+  /** Whether the loop currently sleeps between turns. */
+  readonly isActive: boolean
+  /** Call for each chunk of a connection. A caller that has just read the monotonic clock passes it as `nowMs`. */
+  noteInput(cadence: InputCadence, nowMs?: number): void
+}
+
+/** Each period's traffic decides about the next period. */
+const PERIOD_MS = 50
+/** With fewer sporadic chunks, a sleep would gather too little. */
+const CHUNKS_PER_MS_MIN = 3
+/** With fewer turns, the input already arrives in batches. */
+const TURNS_PER_MS_MIN = 1.5
+/** Stays within 1 ms with the kernel's timer slack. */
+const SLEEP_MS_MAX = 0.94
+/** A turn and the sleep after it take at most this long, so a saturated loop never sleeps. */
+const CYCLE_MS_MAX = 1.5
+/** Exchanges that are further apart lose little by a sleep. */
+const INTERACTIVE_GAP_MS = 10
+/** Chunks in quick succession that do not yet make a client interactive: a handshake, or a device's few readings. */
+const BURST_CHUNKS = 8
+
+export class CoalescingPolicy {
+  /** `counting`: there is enough input, and turns are counted to see whether they are small. */
+  #state: 'off' | 'counting' | 'active' = 'off'
+  #periodStartMs = Number.NEGATIVE_INFINITY
+  #sporadic = 0
+  #interactive = 0
+  #turns = 0
+
+  get isActive(): boolean {
+    return this.#state === 'active'
+  }
+
+  /** Returns whether `endTurn` must be called for the current turn. */
+  noteInput(kind: InputKind, nowMs: number): boolean {
+    if (nowMs - this.#periodStartMs >= PERIOD_MS) this.#startPeriod(nowMs)
+    if (kind === 'sporadic') this.#sporadic++
+    else this.#interactive++
+    if (this.#hasInteractiveTraffic()) this.#state = 'off'
+    return this.#state !== 'off'
+  }
+
+  /** Returns how long to sleep after a turn that took `busyMs`. */
+  endTurn(busyMs: number): number {
+    this.#turns++
+    return this.isActive ? Math.max(0, Math.min(SLEEP_MS_MAX, CYCLE_MS_MAX - busyMs)) : 0
+  }
+
+  #hasInteractiveTraffic(): boolean {
+    return this.#interactive >= PERIOD_MS / INTERACTIVE_GAP_MS
+  }
+
+  #startPeriod(nowMs: number): void {
+    const elapsedMs = nowMs - this.#periodStartMs
+    if (this.#hasInteractiveTraffic() || this.#sporadic < CHUNKS_PER_MS_MIN * elapsedMs) this.#state = 'off'
+    else if (!this.isActive) this.#state = this.#turns >= TURNS_PER_MS_MIN * elapsedMs ? 'active' : 'counting'
+    this.#periodStartMs = nowMs
+    this.#sporadic = this.#interactive = this.#turns = 0
+  }
+}
+
+/** Classifies the input of one connection by the gaps between its chunks. */
+export class InputCadence {
+  /** Wraps at 32 bits, because V8 would allocate a separate object for a fraction. */
+  #lastMs = 0
+  #burstChunks = 0
+
+  classify(nowMs: number): InputKind {
+    const gapMs = ((nowMs | 0) - this.#lastMs) >>> 0
+    this.#lastMs = nowMs | 0
+    if (gapMs > INTERACTIVE_GAP_MS) this.#burstChunks = 0
+    if (this.#burstChunks === BURST_CHUNKS) return 'interactive'
+    this.#burstChunks++
+    return 'sporadic'
+  }
+}

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// Applies the coalescing policy to Node's event loop. The sleep blocks the thread: a timer has no sub-millisecond resolution, and
+// would let every packet wake the loop (D-1400).
+import { performance } from 'node:perf_hooks'
+import { type Coalescer, CoalescingPolicy, type InputCadence } from '#base/async/coalescing'
+
+type Policy = Pick<CoalescingPolicy, 'isActive' | 'noteInput' | 'endTurn'>
+
+const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
+
+const blockThread = (durationMs: number): void => void Atomics.wait(NEVER_NOTIFIED, 0, 0, durationMs)
+
+export class LoopCoalescer implements Coalescer {
+  isEnabled = false
+  readonly #policy: Policy
+  readonly #sleep: (durationMs: number) => void
+  #turnStartMs = 0
+  #turnEnd: NodeJS.Immediate | undefined
+
+  constructor(policy: Policy = new CoalescingPolicy(), sleep = blockThread) {
+    this.#policy = policy
+    this.#sleep = sleep
+  }
+
+  get isActive(): boolean {
+    return this.isEnabled && this.#policy.isActive
+  }
+
+  noteInput(cadence: InputCadence, nowMs = performance.now()): void {
+    if (!this.isEnabled || !this.#policy.noteInput(cadence.classify(nowMs), nowMs) || this.#turnEnd !== undefined) return
+    this.#turnStartMs = nowMs
+    this.#turnEnd = setImmediate(this.#endTurn)
+  }
+
+  /** Call after scheduling an immediate. The sleep moves behind it, so the loop never sleeps while it has work. */
+  postpone(): void {
+    if (this.#turnEnd === undefined) return
+    clearImmediate(this.#turnEnd)
+    this.#turnEnd = setImmediate(this.#endTurn)
+  }
+
+  readonly #endTurn = (): void => {
+    this.#turnEnd = undefined
+    const sleepMs = this.#policy.endTurn(performance.now() - this.#turnStartMs)
+    if (sleepMs > 0) this.#sleep(sleepMs)
+  }
+}
