@@ -46,7 +46,7 @@ type Create = (input: StepInput) => TransactionState
 
 const TICK_MS = 1_000
 const EXPIRY_PAUSE_MS = 60_000
-/** How long a request waits for markers. */
+/** How long a request waits for the logs. */
 const WAIT_MS = 4_000
 const RETRY_MS = 100
 
@@ -96,9 +96,16 @@ export class TransactionCoordinator implements Component {
 
   /** Adds participants, and opens the transaction in the logs of the partitions. */
   async enlist(id: string, sender: ProducerEpoch, added: Participants): Promise<Outcome> {
+    const { clock } = this.#context.ports
+    const deadlineMs = clock.monotonic() + WAIT_MS
     const state = await this.#run(id, (before, input) => enlist(before, sender, added, input))
     if (typeof state === 'number') return state
-    const outcomes = await this.#writer.begin(state, added.partitions)
+    let outcomes = await this.#writer.begin(state, added.partitions)
+    // A new log is still electing its leader. A client would back off for seconds.
+    while (outcomes.has(undefined) && this.slots.isAvailable && clock.monotonic() < deadlineMs) {
+      await sleep(clock, RETRY_MS)
+      outcomes = await this.#writer.begin(state, added.partitions)
+    }
     if (outcomes.has('producer-epoch') || outcomes.has('coordinator-epoch')) return await this.#onLogAhead(id, state)
     if (outcomes.has('limit')) return KAFKA_ERROR.policyViolation
     return outcomes.has(undefined) ? KAFKA_ERROR.concurrentTransactions : state

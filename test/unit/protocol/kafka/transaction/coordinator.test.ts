@@ -35,7 +35,7 @@ const WEEK_MS = 7 * 24 * 3_600_000
 async function start(world: GroupWorld, id: number, settings: readonly string[] = [], tap?: Tap) {
   const node = await world.node(id, settings, tap)
   const producerIds = new ProducerIds(world.meta.service.kv)
-  const logs = { isUp: true, begin: 'done' as TransactionOutcome, markers: [] as string[] }
+  const logs = { isUp: true, begin: 'done' as TransactionOutcome | undefined, markers: [] as string[] }
   const coordinator = new TransactionCoordinator(node.context, new Slots(node.context, node.side.brokers, producerIds), producerIds, {
     begin: async () => new Set([logs.begin]),
     end: async ({ status, inLogs }) => logs.isUp && logs.markers.push(`${status} ${inLogs.producer}/${inLogs.epoch}`) > 0,
@@ -201,4 +201,16 @@ test('the sweep aborts an open transaction after a restore that skipped producer
     for (let sweep = 0; sweep < 3; sweep++) await world.pass(3000)
     assert.deepEqual(markers, isRestored ? [{ ...owner, coordinatorEpoch: 3, isCommit: false }] : [])
   }
+})
+
+test('adding a partition waits for its log to elect a leader, but not indefinitely', async () => {
+  const world = await GroupWorld.create()
+  const { coordinator, logs, stateOf, init } = await start(world, 1)
+  const { current } = await init()
+  logs.begin = undefined
+  assert.equal(await world.settle(coordinator.enlist('app', current, PARTITION)), concurrentTransactions)
+  const adding = coordinator.enlist('app', current, PARTITION)
+  await world.pass(1000)
+  logs.begin = 'done'
+  assert.equal((await stateOf(adding)).status, 'Ongoing')
 })
