@@ -70,12 +70,12 @@ function launch(setup: Setup, authorizer: CallbackEndpoint | undefined, cleanUp:
   })
   const problems: string[] = []
   child.on('error', ({ message }) => problems.push(message))
-  const ended = new Promise<void>((resolve, reject) => {
-    child.once('close', (code, signal) => {
-      if (code === 0) resolve()
-      else reject(new Error(`robustmq: ${problems.join('\n') || `the node ended with ${signal ?? `exit code ${code}`}`}`))
-    })
-  }).finally(cleanUp)
+  const ended = new Promise((resolve) => child.once('close', resolve)).then(async () => {
+    await cleanUp()
+    if (child.exitCode === 0) return
+    const cause = child.signalCode ?? `exit code ${child.exitCode}`
+    throw new Error(`robustmq: ${problems.join('\n') || `the node ended with ${cause}`}`)
+  })
   const stop = (): Promise<void> => {
     if (child.killed) return ended
     child.kill('SIGTERM')
