@@ -213,6 +213,7 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
       ['amqp/admin/'],
       ['amqp/compose.ts'],
     ),
+    ...tiered(['rocketmq/'], ['rocketmq/connection/'], ['rocketmq/produce/'], ['rocketmq/server.ts'], ['rocketmq/compose.ts']),
   ],
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Derives listener settings from [mqtt], [[listener]], [kafka] and [amqp].
+// Derives listener settings from [mqtt], [[listener]], [kafka], [amqp] and [rocketmq].
 import type { ProxyOptions, Transport, VerifyClient } from '../port/network.ts'
 import { type Config, rowPath } from './schema.ts'
 
@@ -72,11 +72,11 @@ export const listenersOf = (config: Config): readonly ListenerSettings[] => [...
 export const isKafkaOn = ({ kafka }: Config): boolean => kafka.port !== 0 || kafka.tlsPort !== 0
 
 /** The protocols whose section configures one plain and one TLS listener, with the same keys. */
-export const LISTENER_SECTIONS = ['kafka', 'amqp'] as const
+export const LISTENER_SECTIONS = ['kafka', 'amqp', 'rocketmq'] as const
 
 type ListenerSection = (typeof LISTENER_SECTIONS)[number]
 
-const TLS_SCHEMES: Readonly<Record<ListenerSection, string>> = { kafka: 'kafka+tls', amqp: 'amqps' }
+const TLS_SCHEMES: Readonly<Record<ListenerSection, string>> = { kafka: 'kafka+tls', amqp: 'amqps', rocketmq: 'rocketmq+tls' }
 
 export function sectionListenersOf(config: Config, name: ListenerSection): readonly ListenerSettings[] {
   const { [name]: section, mqtt, tls, security } = config

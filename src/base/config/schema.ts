@@ -30,6 +30,7 @@ import { AUTO_SUBSCRIBE, REWRITE } from './section/message-schema.ts'
 import { ALARM, TRACING } from './section/monitoring-schema.ts'
 import { BROKER, LIMITS, MQTT_OPERATION } from './section/operation-schema.ts'
 import { PAYLOAD_SCHEMA } from './section/payload-schema.ts'
+import { ROCKETMQ } from './section/rocketmq-schema.ts'
 import { SECURITY } from './section/security-schema.ts'
 import { SHARED } from './section/shared-schema.ts'
 import { DIRECTORY, HOST } from './text/path-and-host.ts'
@@ -447,6 +448,7 @@ export const SCHEMA = section('', {
   archive: ARCHIVES,
   kafka: KAFKA,
   amqp: AMQP,
+  rocketmq: ROCKETMQ,
   connector: CONNECTORS,
   security: SECURITY,
   authentication: AUTHENTICATION,

@@ -20,7 +20,7 @@ export const PROXY_HEADER_BYTES_MAX = 16 * 1024
 
 /** Log message of every listener that receives a header while the protocol is off. */
 export const UNEXPECTED_PROXY_HEADER =
-  'a connection was closed: it sent a PROXY protocol header that its listener does not expect (mqtt.proxy_protocol, kafka.proxy_protocol, amqp.proxy_protocol, or proxy_protocol of the [[listener]])'
+  'a connection was closed: it sent a PROXY protocol header that its listener does not expect (mqtt.proxy_protocol, kafka.proxy_protocol, amqp.proxy_protocol, rocketmq.proxy_protocol, or proxy_protocol of the [[listener]])'
 
 const V1_SIGNATURE = Buffer.from('PROXY ')
 const V1_BYTES_MAX = 107

@@ -103,6 +103,11 @@ export class Publisher {
     return this.#pendingBytes
   }
 
+  /** The number of records in a log's open batch, which is the next record's distance from the batch's base position. */
+  openRecords(log: LogId): number {
+    return this.#laneOf(log)?.builder.recordCount ?? 0
+  }
+
   /**
    * Copies a message with the payload `source[start, end)` into a batch, and later reports the outcome to `owner` under `tag`. The
    * record `attributes` select which optional fields are read. Topic settings may shorten the expiry. A non-zero `willEpoch` prevents

@@ -60,11 +60,13 @@ function checkSizes({ mqtt, engine }: Config, isSet: (path: string) => boolean):
   return buffers.filter(([, bytes]) => bytes < mqtt.maxPacketSize).map(([path]) => ({ path, expected }))
 }
 
-const checkViews = ({ kafka }: Config): readonly Conflict[] =>
-  findDuplicates(kafka.topic.map(({ name }) => name)).map(({ index, first }) => ({
-    path: `${rowPath('kafka.topic', index)}.name`,
-    expected: `a name that ${rowPath('kafka.topic', first)} does not have already`,
-  }))
+const checkViews = (config: Config): readonly Conflict[] =>
+  (['kafka', 'rocketmq'] as const).flatMap((section) =>
+    findDuplicates(config[section].topic.map(({ name }) => name)).map(({ index, first }) => ({
+      path: `${rowPath(`${section}.topic`, index)}.name`,
+      expected: `a name that ${rowPath(`${section}.topic`, first)} does not have already`,
+    })),
+  )
 
 const checkTopics = ({ topic }: Config): readonly Conflict[] =>
   findDuplicates(topic.map(({ filter }) => filter)).map(({ index, first }) => ({

@@ -30,9 +30,9 @@ export function nearest(path: string, known: readonly string[]): string | undefi
   return equivalent !== undefined && known.includes(equivalent) ? equivalent : best
 }
 
-/** Some Kafka and AMQP keys share names with MQTT keys. They are suggested only if the input mentions their section. */
+/** Some Kafka, AMQP and RocketMQ keys share names with MQTT keys. They are suggested only if the input mentions their section. */
 function isShadowed(candidate: string, written: string): boolean {
-  const section = /^(kafka\.|amqp\.)(port|tls_port|bind|connections_max|topic)$/.exec(candidate)?.[1]
+  const section = /^(kafka\.|amqp\.|rocketmq\.)(port|tls_port|bind|connections_max|topic)$/.exec(candidate)?.[1]
   return section !== undefined && editDistance(written.slice(0, section.length), section) > 2
 }
 

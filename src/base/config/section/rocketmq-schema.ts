@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// The keys of the listener for RocketMQ 5 clients, and of its topics, transactions and consumer groups.
+import { isValidFilter } from '../../topic-filter.ts'
+import { boolean, duration, integer, section, size, tables, text } from '../key.ts'
+import { HOST } from '../text/path-and-host.ts'
+
+/** Long enough for '%DLQ%' and a group name. */
+export const ROCKETMQ_TOPIC_NAME = Object.freeze({
+  pattern: /^[\w%|.-]{1,260}$/,
+  expected: '1 to 260 letters, digits, "%", "|", ".", "_" or "-"',
+})
+
+export const ROCKETMQ = section('Access for RocketMQ 5 clients (gRPC). Off until a port is set.', {
+  // Listeners.
+  port: integer({ default: 0, min: 0, max: 65535, text: 'Port for RocketMQ clients, usually 8081; 0 turns it off.' }),
+  tlsPort: integer({ default: 0, min: 0, max: 65535, text: 'Port for RocketMQ clients with TLS; 0 turns it off. Needs [tls].' }),
+  bind: text({ default: '127.0.0.1', ...HOST, text: 'Bind address of the RocketMQ listeners. If unset, mqtt.bind applies.' }),
+  proxyProtocol: boolean({
+    default: false,
+    text: 'Whether both ports take client addresses from a PROXY protocol header (v1 or v2). Every connection must then come from security.trusted_proxies and send one.',
+  }),
+  connectionsMax: integer({ default: 10_000, min: 1, max: 1_000_000, text: 'Maximum connections per RocketMQ listener.' }),
+  plainWithoutTls: boolean({
+    default: false,
+    reload: true,
+    text: 'Allow remote clients to send a password as their session token without TLS. Signatures are always accepted.',
+  }),
+
+  // Producers.
+  messageBytesMax: size({ default: '4MiB', min: '1KiB', max: '16MiB', text: 'Maximum size of a message body.' }),
+  transactionCheckInterval: duration({
+    default: '30s',
+    min: '100ms',
+    max: '1h',
+    reload: true,
+    text: 'How often a producer is asked about a transaction that it has not ended.',
+  }),
+  transactionTimeout: duration({
+    default: '4h',
+    min: '1s',
+    max: '72h',
+    reload: true,
+    text: 'An open transaction is rolled back after this time.',
+  }),
+  transactionsMax: integer({ default: 10_000, min: 1, max: 100_000, reload: true, text: 'Maximum open transactions in the cluster.' }),
+
+  topic: tables(
+    'RocketMQ names for MQTT topics. Nothing is copied.',
+    {
+      name: text({ example: 'telemetry', ...ROCKETMQ_TOPIC_NAME, text: 'Name of the RocketMQ topic.' }),
+      filter: text({
+        example: 'sensors/+/temp',
+        pattern: { test: isValidFilter },
+        expected: 'a topic filter: "+" and "#" alone in their level, "#" in the last',
+        text: 'MQTT topics behind the name, which are stored regardless of QoS. With wildcards, the RocketMQ topic is read-only.',
+      }),
+    },
+    { reload: true },
+  ),
+})

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Appends messages to stored topics, and turns the outcomes into RocketMQ statuses.
+import { IMPLIED_QOS } from '#broker'
+import type { AppendOutcome } from '#contract/client/engine-client'
+import type { OutgoingMessage, Shard } from '#messaging'
+import type { RocketmqContext } from './context.ts'
+import { StatusError } from './status.ts'
+
+/** The publisher uid of all RocketMQ messages. No session has it, and AMQP uses the two above it. */
+export const ROCKETMQ_PUBLISHER = Number.MAX_SAFE_INTEGER - 2
+
+const FORCED_TOPICS_MAX = 1000
+
+export type NewMessage = Pick<OutgoingMessage, 'topic' | 'headers' | 'payload' | 'author'>
+
+export class TopicWriter {
+  readonly #shared: RocketmqContext['shared']
+  /** Recently written topics whose settings would keep them in memory. */
+  #forced: readonly string[] = []
+
+  constructor({ shared }: RocketmqContext) {
+    this.#shared = shared
+  }
+
+  /** Resolves with the message's position once a quorum has it on disk. Messages of one topic are stored in call order. */
+  append({ topic, headers, payload, author }: NewMessage): Promise<number> {
+    const { publisher } = this.#shared
+    const shard = this.#durableShard(topic)
+    const message = {
+      topic,
+      qos: IMPLIED_QOS,
+      retain: false,
+      publisher: ROCKETMQ_PUBLISHER,
+      expiryMs: 0,
+      sequence: -1,
+      headers,
+      payload,
+      author,
+    }
+    return new Promise((resolve, reject) => {
+      const published = (index: number, outcome: AppendOutcome): void => {
+        if (outcome.kind === 'appended') resolve(outcome.basePosition + index)
+        else if (outcome.kind === 'rejected' && outcome.reason === 'invalid' && shard.guard?.onInvalid === 'drop') resolve(0)
+        else reject(failureOf(outcome))
+      }
+      publisher.publishMessage(shard, message, { published }, publisher.openRecords(shard.logFor(IMPLIED_QOS)))
+    })
+  }
+
+  #durableShard(topic: string): Shard {
+    const { router } = this.#shared
+    const shard = router.shard(topic)
+    if (shard.logFor(IMPLIED_QOS) === shard.transient) {
+      this.#forced = [topic, ...this.#forced].slice(0, FORCED_TOPICS_MAX)
+      router.forceDurable('rocketmq producers', this.#forced)
+    }
+    return shard
+  }
+}
+
+function failureOf(outcome: Exclude<AppendOutcome, { kind: 'appended' }>): StatusError {
+  if (outcome.kind !== 'rejected') return new StatusError('MASTER_PERSISTENCE_TIMEOUT', 'the message may or may not have been stored')
+  if (outcome.reason === 'invalid') return new StatusError('BAD_REQUEST', `invalid message: ${outcome.problem}`)
+  if (outcome.reason === 'too-large')
+    return new StatusError('MESSAGE_BODY_TOO_LARGE', "the message exceeds the size limit of its topic's log")
+  return new StatusError('HA_NOT_AVAILABLE', `the message was not stored: ${outcome.reason}`)
+}

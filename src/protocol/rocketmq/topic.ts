@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// Resolves and authorizes topic names, and builds their routes. A RocketMQ topic is the stored topic of the same name, unless
+// [[rocketmq.topic]] maps the name to a filter.
+import type { Config } from '#base/config/schema'
+import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
+import { hasWildcard } from '#base/topic-filter'
+import { type Access, IMPLIED_QOS } from '#broker'
+import type { MessageQueue, Resource } from '#contract/proto/generated/rocketmq'
+import { StatusError } from './status.ts'
+import { MESSAGE_TYPE, PERMISSION_READ_WRITE } from './wire.ts'
+
+export interface Topic {
+  /** The name that RocketMQ clients use. */
+  readonly name: string
+  /** The stored topics behind the name. */
+  readonly filter: string
+}
+
+export function resolveTopic({ rocketmq }: Config, name: string): Topic {
+  if (!ROCKETMQ_TOPIC_NAME.pattern.test(name))
+    throw new StatusError('ILLEGAL_TOPIC', `a topic name has ${ROCKETMQ_TOPIC_NAME.expected}; name other topics in [[rocketmq.topic]]`)
+  return rocketmq.topic.find((view) => view.name === name) ?? { name, filter: name }
+}
+
+export function readableTopic(config: Config, access: Access, { name }: Resource): Topic {
+  const topic = resolveTopic(config, name)
+  if (!access.maySubscribe(topic.filter, IMPLIED_QOS)) throw new StatusError('FORBIDDEN', `the ACL denies subscribing to '${topic.filter}'`)
+  return topic
+}
+
+/** The result's filter is a single topic. */
+export function writableTopic(config: Config, access: Access, { name }: Resource): Topic {
+  const topic = resolveTopic(config, name)
+  const { filter } = topic
+  if (hasWildcard(filter)) throw new StatusError('FORBIDDEN', `'${name}' is read-only, because its filter has wildcards`)
+  if (!access.mayPublish(filter, IMPLIED_QOS, false)) throw new StatusError('FORBIDDEN', `the ACL denies publishing to '${filter}'`)
+  return topic
+}
+
+/** A topic's only message queue. Every broker serves every topic, so the route is the access point that the client used (D-1501). */
+export function messageQueueOf(topic: Resource, endpoints: Buffer): MessageQueue {
+  if (endpoints.length === 0) throw new StatusError('ILLEGAL_ACCESS_POINT', 'the request names no endpoints')
+  const { normal, fifo, delay, transaction } = MESSAGE_TYPE
+  const broker = { name: 'robustmq', id: 0, endpoints }
+  return { topic, id: 0, permission: PERMISSION_READ_WRITE, broker, acceptMessageTypes: [normal, fifo, delay, transaction] }
+}
