@@ -31,6 +31,7 @@ import {
   PrometheusMetrics,
   RocksdbKv,
 } from '#runtime'
+import { loadGrpc } from '#server'
 import { IDENTITY_FILE, type Identity, openIdentity } from './cluster/identity.ts'
 import { recordRoles } from './cluster/role-change.ts'
 import { WAL_DIRECTORY } from './compose/node.ts'
@@ -137,6 +138,7 @@ export async function openPorts(
     kv,
     network: shared.openNetwork(logger, sockets),
     http: new NodeHttp(),
+    loadGrpc: async () => (await loadGrpc()).serveGrpc,
     sources: new NodeSources(),
     threads: nodeThreads,
     backends: new NodeBackends(),

@@ -14,15 +14,15 @@ import { decodeMessageProperties, encodeMessageProperties } from '#contract/reco
 import { clusterTopicDirectory, type EngineService, engineRoutes, type ReplicaCounts, topicLimits } from '#engine'
 import { TopicSettings } from '#messaging'
 import type { MetaService } from '#meta'
-import { amqpProtocol, decompress, kafkaProtocol, mqttProtocol } from '#protocol'
+import { amqpProtocol, decompress, kafkaProtocol, mqttProtocol, rocketmqProtocol } from '#protocol'
 import type { RaftHost } from '#raft'
 import { Searches } from '#search'
 import type { AdminView, NodeView, OtherApis } from '../wiring/admin.ts'
 import { raftGroupReport } from '../wiring/group-ids.ts'
 import type { NodeArchives } from './archives.ts'
 
-/** In start order. AMQP's bindings decide which MQTT messages are stored, so they are loaded first. */
-export const PROTOCOLS: readonly ProtocolFactory[] = [amqpProtocol, mqttProtocol, kafkaProtocol]
+/** In start order. AMQP's bindings and RocketMQ's topics decide which MQTT messages are stored, so they are loaded first. */
+export const PROTOCOLS: readonly ProtocolFactory[] = [amqpProtocol, rocketmqProtocol, mqttProtocol, kafkaProtocol]
 
 export interface MessagingComponents extends OtherApis {
   readonly components: readonly Component[]

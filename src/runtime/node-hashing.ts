@@ -39,7 +39,7 @@ export class NodeHashing implements Hashing {
     })
   }
 
-  hmac(digest: HashDigest, key: Buffer, content: Buffer | string): Buffer {
+  hmac(digest: HashDigest | LegacyDigest, key: Buffer, content: Buffer | string): Buffer {
     return createHmac(digest, key).update(content).digest()
   }
 

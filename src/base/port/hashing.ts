@@ -2,7 +2,7 @@
 // Cryptographic hashing. Password hashes run off the event loop with bounded concurrency.
 
 export type HashDigest = 'sha256' | 'sha512'
-/** Only for verifying imported passwords. */
+/** Only for verifying imported passwords, and where a protocol prescribes one. */
 export type LegacyDigest = 'md5' | 'sha1'
 
 /** Cost of scrypt (RFC 7914): `rounds` is N, a power of two; `blockSize` is r; `parallel` is p. Memory is 128 * N * r bytes. */
@@ -22,7 +22,7 @@ export interface Hashing {
   pbkdf2(password: Buffer, salt: Buffer, iterations: number, digest: HashDigest): Promise<Buffer>
   /** Verifies a password against a self-describing hash. */
   matches(kind: ForeignHash, password: Buffer, hash: string): Promise<boolean>
-  hmac(digest: HashDigest, key: Buffer, content: Buffer | string): Buffer
+  hmac(digest: HashDigest | LegacyDigest, key: Buffer, content: Buffer | string): Buffer
   hash(digest: HashDigest | LegacyDigest, content: Buffer): Buffer
   /** Constant-time comparison. */
   isEqual(a: Buffer, b: Buffer): boolean

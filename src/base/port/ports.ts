@@ -6,6 +6,7 @@ import type { Clock } from './clock.ts'
 import type { Compression } from './compression.ts'
 import type { Disk } from './disk.ts'
 import type { FileReader } from './file-reader.ts'
+import type { ServeGrpc } from './grpc.ts'
 import type { Hashing } from './hashing.ts'
 import type { HttpClient } from './http.ts'
 import type { Kv } from './kv.ts'
@@ -30,6 +31,8 @@ export interface Ports {
   readonly network: Network
   /** Absent in the simulator. */
   readonly http?: HttpClient
+  /** Absent in the simulator. */
+  readonly loadGrpc?: () => Promise<ServeGrpc>
   readonly sources: SourceClients
   /** Absent in the simulator. */
   readonly threads?: Threads

@@ -201,7 +201,7 @@ export class Security {
   async login(given: Credentials, admission: ListenerAdmission): Promise<LoginVerdict> {
     const credentials = { ...given, userName: userNameOf(given.userName) }
     const { userName, address } = credentials
-    const order = this.#orderOf(admission)
+    const order = this.#orderOf(admission).filter((name) => given.proves === undefined || name === BUILT_IN_USERS)
     const isToken = looksLikeToken(given.password) && this.takesTokens(admission)
     const lane = `${isToken ? 'token:' : ''}${order.join(' ')}`
     const waitingMax = Math.max(this.#settings.passwordQueueMax, isToken ? TOKEN_QUEUE_MAX : 0)

@@ -13,7 +13,7 @@ export const PROPERTY_HEADER = Object.freeze({
 /** MQTT strings and binary data have a 16-bit length. */
 export const PROPERTY_BYTES_MAX = 0xffff
 /** MQTT forbids U+0000, and lets receivers close the connection for the other control characters and for non-characters; Mosquitto's and Paho's clients do [MQTT-1.5.4]. */
-const UNFIT_CHARACTER = /[\p{Control}\p{Noncharacter_Code_Point}]/u
+export const UNFIT_CHARACTER = /[\p{Control}\p{Noncharacter_Code_Point}]/u
 
 /** Decodes a property string; undefined if some MQTT clients would reject it. */
 export function propertyText(bytes: Buffer, start = 0, end = bytes.length): string | undefined {

@@ -42,6 +42,8 @@ export interface DelayedPublish extends DelayedMessage {
   readonly epoch: number
 }
 
+type ScheduleOutcome = { readonly kind: 'scheduled'; readonly key: DelayedKey } | Exclude<AppendOutcome, { kind: 'appended' }>
+
 /** Whether the author is still authorized to publish the message. */
 export type DelayedPermission = (message: DelayedMessage) => boolean
 
@@ -53,8 +55,8 @@ const SEQUENCE_FIRST = 0x8000_0000
 const BATCH_BYTES = 1 << 20
 
 const APPENDED: AppendOutcome = Object.freeze({ kind: 'appended', basePosition: 0 })
-const UNKNOWN: AppendOutcome = Object.freeze({ kind: 'unknown' })
-const rejected = (reason: 'busy' | 'stopping' | 'limit'): AppendOutcome => ({ kind: 'rejected', reason })
+const UNKNOWN: ScheduleOutcome = Object.freeze({ kind: 'unknown' })
+const rejected = (reason: 'busy' | 'stopping' | 'limit'): ScheduleOutcome => ({ kind: 'rejected', reason })
 
 export class DelayedMessages {
   readonly #meta: DelayedClient
@@ -139,7 +141,7 @@ export class DelayedMessages {
 
   /** Stores a message and reports the outcome to `owner` under `tag`, always asynchronously. */
   accept(message: DelayedPublish, owner: PublishOwner | undefined, tag: number): void {
-    void this.#accept(message).then((outcome) => owner?.published(tag, outcome))
+    void this.schedule(message).then((outcome) => owner?.published(tag, outcome.kind === 'scheduled' ? APPENDED : outcome))
   }
 
   /** Releases a QoS 2 packet id for reuse. */
@@ -178,7 +180,8 @@ export class DelayedMessages {
     }
   }
 
-  async #accept(message: DelayedPublish): Promise<AppendOutcome> {
+  /** Stores a message. Its key allows it to be cancelled. */
+  async schedule(message: DelayedPublish): Promise<ScheduleOutcome> {
     const { delaySeconds, packetId, epoch, publisher, headers, payload } = message
     const sizeBytes = headers.length + payload.length
     if (this.#stopped) return rejected('stopping')
@@ -186,9 +189,9 @@ export class DelayedMessages {
     this.#arriving++
     this.#pendingBytes += sizeBytes
     try {
-      await this.#meta.put(message, this.#duties.clock.now() + Math.round(delaySeconds * 1000), packetId, epoch)
+      const key = await this.#meta.put(message, this.#duties.clock.now() + Math.round(delaySeconds * 1000), packetId, epoch)
       if (packetId !== undefined) this.#receipts.add(publisher)
-      return APPENDED
+      return { kind: 'scheduled', key }
     } catch (error) {
       if (isPlatformError(error, ERROR_CODES.outcomeUnknown)) return UNKNOWN
       if (isPlatformError(error)) return rejected(isPlatformError(error, ERROR_CODES.stopping) ? 'stopping' : 'busy')

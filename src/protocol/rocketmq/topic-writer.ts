@@ -58,7 +58,7 @@ export class TopicWriter {
   }
 }
 
-function failureOf(outcome: Exclude<AppendOutcome, { kind: 'appended' }>): StatusError {
+export function failureOf(outcome: Exclude<AppendOutcome, { kind: 'appended' }>): StatusError {
   if (outcome.kind !== 'rejected') return new StatusError('MASTER_PERSISTENCE_TIMEOUT', 'the message may or may not have been stored')
   if (outcome.reason === 'invalid') return new StatusError('BAD_REQUEST', `invalid message: ${outcome.problem}`)
   if (outcome.reason === 'too-large')

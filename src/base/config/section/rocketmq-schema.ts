@@ -30,7 +30,7 @@ export const ROCKETMQ = section('Access for RocketMQ 5 clients (gRPC). Off until
   messageBytesMax: size({ default: '4MiB', min: '1KiB', max: '16MiB', text: 'Maximum size of a message body.' }),
   transactionCheckInterval: duration({
     default: '30s',
-    min: '100ms',
+    min: '1s',
     max: '1h',
     reload: true,
     text: 'How often a producer is asked about a transaction that it has not ended.',

@@ -16,9 +16,13 @@ export class PasswordAuthenticator implements Authenticator {
     this.#users = users
   }
 
-  async check({ userName, password }: Credentials): Promise<Verdict> {
+  async check({ userName, password, proves }: Credentials): Promise<Verdict> {
     const users = this.#users()
     const account = users.find(userName)
+    if (proves !== undefined) {
+      const isProven = proves(account?.revision ?? '')
+      return isProven && account !== undefined && account.stored === undefined ? { kind: 'accepted', account } : { kind: 'refused' }
+    }
     if (account === undefined) {
       // Response time must not reveal whether a user exists.
       await this.#checkDecoy(users, password)

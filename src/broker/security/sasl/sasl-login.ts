@@ -6,7 +6,7 @@ import { DEFAULT_ADMISSION } from '#base/config/listener'
 import type { ClientCertificate } from '#base/port/network'
 import { userNameOf } from '#base/text/saslprep'
 import type { Access } from '../access.ts'
-import type { Exchange } from '../authenticator.ts'
+import type { Credentials, Exchange } from '../authenticator.ts'
 import type { AccountStatus, LoginStep, LoginVerdict, Security } from '../security.ts'
 import type { Account } from '../user-table.ts'
 import { readBearer, readPlain, type Secret } from './sasl-message.ts'
@@ -117,7 +117,7 @@ export class SaslLogin {
     const { mechanism, exchange, clientId } = choice
     const outcome =
       exchange === undefined
-        ? await this.#check(mechanism === 'PLAIN' ? readPlain(message) : readBearer(message), clientId)
+        ? await this.check(mechanism === 'PLAIN' ? readPlain(message) : readBearer(message), clientId)
         : await this.#step(exchange, message, clientId)
     if (outcome.kind === 'accepted') this.#choice = undefined
     return outcome
@@ -141,15 +141,16 @@ export class SaslLogin {
     return this.#peer.isTls || isLoopback(this.#peer.address) || this.#deps.allowsPlaintextSecrets()
   }
 
-  async #check(secret: Secret | undefined, clientId: string): Promise<SaslOutcome> {
+  /** Authenticates in one step. A protocol without SASL framing calls this directly. */
+  async check(secret: (Secret & Pick<Credentials, 'proves'>) | undefined, clientId: string): Promise<SaslOutcome> {
     if (secret === undefined) return refusalOf({ kind: 'invalid', why: '' })
     const { security } = this.#deps
-    const { userName, password, onBehalfOf } = secret
+    const { userName, password, proves, onBehalfOf } = secret
     this.#claimedName = userName === '' ? undefined : userName
     // Without any users a name cannot be verified, so the client is treated as anonymous.
     const isAnonymous = !security.hasUsers(DEFAULT_ADMISSION) && security.allowsAnonymous(DEFAULT_ADMISSION)
     if (isAnonymous) return this.#grant(this.#certified, clientId) ?? { kind: 'accepted', data: NOTHING }
-    const verdict = await security.login({ userName, password, clientId, address: this.#peer.address }, DEFAULT_ADMISSION)
+    const verdict = await security.login({ userName, password, proves, clientId, address: this.#peer.address }, DEFAULT_ADMISSION)
     if (verdict.kind !== 'accepted') return refusalOf(verdict)
     if (onBehalfOf !== '' && userNameOf(onBehalfOf) !== verdict.account.userName) return refused('its client wants to act for another user')
     return this.#grant(verdict.account, clientId) ?? { kind: 'accepted', data: NOTHING }

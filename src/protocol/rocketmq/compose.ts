@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// Builds the RocketMQ protocol on the broker's shared services. The server and grpc-js are loaded only if a port is set.
+import { must } from '#base/assert'
+import type { Component } from '#base/component'
+import { sectionListenersOf } from '#base/config/listener'
+import type { BrokerServices, Endpoint, Protocol } from '#broker'
+import { PROTOCOL_NAME, type RocketmqContext } from './context.ts'
+import type { RocketmqServer } from './server.ts'
+
+export function rocketmqProtocol(services: BrokerServices): Protocol {
+  const { ports } = services
+  const context: RocketmqContext = { ...services, ports: { ...ports, logger: ports.logger.scope(PROTOCOL_NAME) } }
+  const { components, frontend } = composeFrontend(context)
+  return { name: PROTOCOL_NAME, components: [namedFilters(context), ...components], routes: [], frontend }
+}
+
+/** Stores the messages behind [[rocketmq.topic]] at every QoS. */
+function namedFilters({ shared, config }: RocketmqContext): Component {
+  const name = 'rocketmq topics'
+  const apply = async (): Promise<void> =>
+    shared.router.forceDurable(
+      name,
+      config().rocketmq.topic.map(({ filter }) => filter),
+    )
+  return { name, start: apply, reload: apply, stop: async () => {} }
+}
+
+function composeFrontend(context: RocketmqContext): Pick<Protocol, 'components' | 'frontend'> {
+  const { network, loadGrpc } = context.ports
+  const config = context.config()
+  const listeners = sectionListenersOf(config, PROTOCOL_NAME)
+  if (listeners.length === 0 || !config.roles.includes('broker') || network.acceptsElsewhere === true || loadGrpc === undefined)
+    return { components: [], frontend: undefined }
+  let server: RocketmqServer | undefined
+  const loader: Component = {
+    name: 'rocketmq server',
+    async start() {
+      const { createServer } = await import('./server.ts')
+      server = createServer(context, await loadGrpc())
+      for (const component of server.components) await component.start()
+    },
+    async stop() {
+      for (const component of server?.components.toReversed() ?? []) await component.stop()
+    },
+  }
+  const accept: Endpoint['accept'] = (channel) => must(server, 'the server starts before its listeners').accept(channel)
+  const endpoints = listeners.map((settings) => ({ ...settings, alpn: ['h2'], accept }))
+  return { components: [loader], frontend: { endpoints, inWorkers: false, packetBytesMax: config.rocketmq.messageBytesMax } }
+}

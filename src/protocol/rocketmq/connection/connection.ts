@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+// One HTTP/2 connection: authenticates its calls, dispatches them, and accounts for their memory.
+import { hostOf } from '#base/address'
+import { must } from '#base/assert'
+import { waitAtMost } from '#base/async/deadline'
+import { errorOf } from '#base/error'
+import type { Timer } from '#base/port/clock'
+import type { GrpcCall, GrpcHandler, GrpcSession } from '#base/port/grpc'
+import type { Counter } from '#base/port/metrics'
+import type { Channel, ChannelHandler } from '#base/port/network'
+import type { ClientConnection, MemoryPool, PoolUser } from '#broker'
+import { StatusResponse } from '#contract/proto/generated/rocketmq'
+import type { RocketmqContext } from '../context.ts'
+import type { Caller, Method } from '../method.ts'
+import { CODE, StatusError, statusOf } from '../status.ts'
+import { type Credentials, credentialsOf, Login } from './login.ts'
+import { OpenCall } from './open-call.ts'
+import type { Telemetry } from './telemetry.ts'
+
+export interface ConnectionDeps extends RocketmqContext {
+  readonly serve: (channel: Channel, handler: GrpcHandler) => GrpcSession
+  readonly methods: ReadonlyMap<string, Method>
+  readonly telemetry: Telemetry
+  /** Holds the requests and responses of all connections. */
+  readonly pool: MemoryPool
+  readonly failedCalls: Counter
+}
+
+const LOGIN_TIMEOUT_MS = 30_000
+const SHUTDOWN_GRACE_MS = 5_000
+const CACHED_LOGINS_MAX = 256
+/** A connection may hold this much even while the pool is full. */
+const RESERVED_BYTES = 64 * 1024
+
+export class RocketmqConnection implements ClientConnection, ChannelHandler, GrpcHandler, PoolUser {
+  /** Of the latest authenticated call, like `userName`. */
+  clientId: string | undefined
+  userName: string | undefined
+  stalledSinceMs = Number.POSITIVE_INFINITY
+  readonly #deps: ConnectionDeps
+  readonly #channel: Channel
+  readonly #session: GrpcSession
+  /** By client id. */
+  readonly #logins = new Map<string, Login>()
+  readonly #calls = new Set<OpenCall>()
+  readonly #loginTimer: Timer
+  /** Incomplete requests and unsent responses. */
+  #bufferedBytes = 0
+  /** Requests that are being handled. */
+  #requestBytes = 0
+  #isClosed = false
+  #onClosed: (() => void) | undefined
+
+  constructor(deps: ConnectionDeps, channel: Channel) {
+    this.#deps = deps
+    this.#channel = channel
+    this.#session = deps.serve(channel, this)
+    this.#loginTimer = deps.ports.clock.after(LOGIN_TIMEOUT_MS, () => channel.destroy())
+    deps.pool.register(this)
+  }
+
+  onData(chunk: Buffer): void {
+    this.#session.onData(chunk)
+  }
+
+  onDrain(): void {
+    this.#session.onDrain()
+  }
+
+  onEnd(): void {
+    this.#session.onEnd()
+  }
+
+  onClose(error: Error | undefined): void {
+    this.#isClosed = true
+    this.#loginTimer.cancel()
+    this.#session.onClose(error)
+    for (const call of this.#calls) call.close()
+    this.#deps.pool.unregister(this)
+    this.#deps.shared.connections.remove(this)
+    this.#onClosed?.()
+  }
+
+  onCall(method: string, call: GrpcCall, request: Buffer): void {
+    const { methods } = this.#deps
+    this.#dispatch(method, call, request.length, async (caller) => {
+      for (const response of await must(methods.get(method), 'only these methods are served').handle(request, caller)) call.write(response)
+    })
+  }
+
+  onStream(method: string, call: GrpcCall, requests: AsyncIterable<Buffer>): void {
+    this.#dispatch(method, call, 0, (caller) => this.#deps.telemetry.serve(call, requests, caller))
+  }
+
+  onBuffered(change: number): void {
+    // Completing a request or taking a response counts as progress.
+    if (change < 0 || this.#bufferedBytes === 0) this.stalledSinceMs = this.#deps.ports.clock.monotonic()
+    this.#bufferedBytes += change
+    if (this.#bufferedBytes === 0) this.stalledSinceMs = Number.POSITIVE_INFINITY
+    this.#deps.pool.change(change)
+  }
+
+  get isOverBudget(): boolean {
+    return this.#deps.pool.isFull && this.#bufferedBytes + this.#requestBytes > RESERVED_BYTES
+  }
+
+  /** Calls are refused instead of queued, so none waits for memory. */
+  onMemoryAvailable(): void {}
+
+  reauthorize(): void {
+    for (const login of new Set([...this.#logins.values(), ...Array.from(this.#calls, ({ login }) => login)])) {
+      const refusal = login.sasl.reauthorize()
+      if (refusal === undefined) continue
+      this.#logRefusal(`a connection was closed: ${refusal.why}`, { user: login.sasl.name })
+      this.evict()
+    }
+  }
+
+  evict(): void {
+    for (const call of this.#calls) call.close()
+    this.#channel.destroy()
+  }
+
+  async shutDown(): Promise<void> {
+    if (this.#isClosed) return
+    const closed = new Promise<void>((resolve) => {
+      this.#onClosed = resolve
+    })
+    this.#session.drain()
+    for (const call of this.#calls) call.close()
+    await waitAtMost(this.#deps.ports.clock, SHUTDOWN_GRACE_MS, closed)
+    this.evict()
+  }
+
+  /** A bug must stop the process, where grpc-js would only fail the call. */
+  #dispatch(method: string, call: GrpcCall, bytes: number, handle: (caller: Caller) => Promise<void>): void {
+    this.#run(method, call, bytes, handle).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
+  }
+
+  async #run(method: string, call: GrpcCall, bytes: number, handle: (caller: Caller) => Promise<void>): Promise<void> {
+    let caller: OpenCall | undefined
+    this.#addRequestBytes(bytes)
+    try {
+      if (this.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of requests and responses are in flight')
+      const credentials = credentialsOf(call)
+      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials))
+      this.#calls.add(caller)
+      await caller.login.verified
+      if (this.clientId === undefined) this.#loginTimer.cancel()
+      this.clientId = caller.clientId
+      this.userName = caller.access.principal.userName
+      await handle(caller)
+    } catch (error) {
+      const status = statusOf(error)
+      call.write(StatusResponse.encode({ status }))
+      if (status.code === CODE.MESSAGE_NOT_FOUND) return
+      this.#deps.failedCalls.add(1)
+      this.#logRefusal(`a RocketMQ ${method} call failed`, { code: status.code, reason: status.message, user: caller?.login.sasl.name })
+    } finally {
+      if (caller !== undefined) this.#calls.delete(caller)
+      this.#addRequestBytes(-bytes)
+      call.end()
+    }
+  }
+
+  #loginFor(credentials: Credentials): Login {
+    const { clientId } = credentials
+    const cached = this.#logins.get(clientId)
+    if (cached?.covers(credentials)) return cached
+    if (this.#logins.size >= CACHED_LOGINS_MAX) this.#logins.clear()
+    const login = new Login(this.#deps, this.#channel, credentials)
+    this.#logins.set(clientId, login)
+    login.verified.catch(() => this.#logins.delete(clientId))
+    return login
+  }
+
+  #addRequestBytes(change: number): void {
+    this.#requestBytes += change
+    this.#deps.pool.change(change)
+  }
+
+  #logRefusal(what: string, fields: Readonly<Record<string, string | number | undefined>>): void {
+    this.#deps.shared.refusals.refused({ clientId: this.clientId, address: hostOf(this.#channel.remote) }, what, fields)
+  }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// Authenticates calls. Every call carries credentials, and one connection may serve several clients with different users (D-1502).
+import { hostOf, unmapped } from '#base/address'
+import type { GrpcCall } from '#base/port/grpc'
+import type { Channel, ClientCertificate } from '#base/port/network'
+import { parseRfc3339 } from '#base/text/rfc3339'
+import { type Access, SaslLogin, type SaslPeer } from '#broker'
+import type { RocketmqContext } from '../context.ts'
+import { StatusError } from '../status.ts'
+
+const CLIENT_ID_LENGTH_MAX = 512
+/** Covers every time zone, because the Java client labels its local time as UTC. */
+const CLOCK_WINDOW_HOURS = 15
+/** Some clients append '/region/service' to the access key. */
+const AUTHORIZATION =
+  /^MQv2-HMAC-SHA1 Credential=(.{0,1024}?)(?:\/[^/]*\/RocketMQ)?, ?SignedHeaders=x-mq-date-time, ?Signature=([\da-f]{40})$/i
+const HASHED_PASSWORD_HINT = 'if the password is stored as a hash or externally, also pass it as the security token'
+
+export interface Credentials {
+  readonly clientId: string
+  /** The access key; undefined if the call is not signed. */
+  readonly userName: string | undefined
+  /** The HMAC-SHA1 of `dateTime` under the password, in hex. */
+  readonly signature: string
+  readonly dateTime: string
+  /** A password or JWT, which is checked instead of the signature. */
+  readonly token: string | undefined
+}
+
+export function credentialsOf(call: GrpcCall): Credentials {
+  const clientId = call.header('x-mq-client-id') ?? ''
+  if (clientId === '' || clientId.length > CLIENT_ID_LENGTH_MAX)
+    throw new StatusError('CLIENT_ID_REQUIRED', `x-mq-client-id must have 1 to ${CLIENT_ID_LENGTH_MAX} characters`)
+  if (call.header('x-mq-namespace'))
+    throw new StatusError('UNSUPPORTED', "namespaces are not supported; leave the client's namespace empty")
+  const authorization = call.header('authorization')
+  const fields = authorization ? AUTHORIZATION.exec(authorization) : []
+  if (fields === null) throw new StatusError('UNAUTHORIZED', 'the authorization header is not a MQv2-HMAC-SHA1 signature')
+  const [, userName, signature = ''] = fields
+  return {
+    clientId,
+    userName,
+    signature,
+    dateTime: call.header('x-mq-date-time') ?? '',
+    token: call.header('x-mq-session-token') || undefined,
+  }
+}
+
+/** One client's authentication on one connection. */
+export class Login implements SaslPeer {
+  readonly address: string
+  readonly isTls: boolean
+  readonly certificate: ClientCertificate | undefined
+  readonly sasl: SaslLogin
+  /** Rejects with a StatusError if the client is refused. */
+  readonly verified: Promise<void>
+  /** Undefined before authentication and after revocation. */
+  access: Access | undefined
+  readonly #context: RocketmqContext
+  #credentials: Credentials
+
+  constructor(context: RocketmqContext, channel: Channel, credentials: Credentials) {
+    this.address = unmapped(hostOf(channel.remote))
+    this.isTls = channel.transport === 'tls'
+    this.certificate = channel.certificate
+    this.#context = context
+    this.#credentials = credentials
+    const allowsPlaintextSecrets = (): boolean => context.config().rocketmq.plainWithoutTls
+    this.sasl = new SaslLogin({ security: context.shared.security, allowsPlaintextSecrets }, this)
+    this.verified = this.#verify(credentials)
+  }
+
+  onAccessChanged(access: Access | undefined): void {
+    this.access = access
+  }
+
+  /** Whether this login also holds for a later call. A client's signature changes once a second, and is then verified again. */
+  covers(next: Credentials): boolean {
+    const { userName, token, signature, dateTime } = this.#credentials
+    if (next.userName !== userName || next.token !== token || this.#context.ports.clock.realtime() >= this.sasl.expiresAtMs) return false
+    if (token !== undefined || (next.signature === signature && next.dateTime === dateTime)) return true
+    const { account } = this.sasl
+    if (account?.source !== 'users') return this.access !== undefined
+    if (!this.#isRecent(next) || !this.#isSignedWith(account.revision, next)) return false
+    this.#credentials = next
+    return true
+  }
+
+  async #verify(credentials: Credentials): Promise<void> {
+    const { clientId, userName = '', token } = credentials
+    const isSigned = token === undefined && userName !== ''
+    if (token === undefined && !isSigned && !this.sasl.isAdmissible)
+      throw refusal('set an access key and secret (security.allow_anonymous)')
+    if (token !== undefined && !this.sasl.mechanisms.includes('PLAIN'))
+      throw refusal('security tokens need TLS (rocketmq.plain_without_tls)')
+    if (isSigned && !this.#isRecent(credentials))
+      throw refusal(`x-mq-date-time is not within ${CLOCK_WINDOW_HOURS} hours of the broker's clock`)
+    const proves = isSigned ? (password: string): boolean => this.#isSignedWith(password, credentials) : undefined
+    const outcome =
+      isSigned || token !== undefined
+        ? await this.sasl.check({ userName, password: Buffer.from(token ?? ''), onBehalfOf: '', proves }, clientId)
+        : this.sasl.admit(clientId)
+    if (outcome?.kind !== 'refused') return
+    if (outcome.isRetriable === true) throw new StatusError('TOO_MANY_REQUESTS', outcome.why)
+    throw refusal(isSigned ? `${outcome.why} (${HASHED_PASSWORD_HINT})` : outcome.why)
+  }
+
+  #isRecent({ dateTime }: Credentials): boolean {
+    const signedMs = parseRfc3339(dateTime.replace(/^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)/, '$1-$2-$3:$4:'))
+    return signedMs !== undefined && Math.abs(signedMs - this.#context.ports.clock.realtime()) <= CLOCK_WINDOW_HOURS * 3_600_000
+  }
+
+  #isSignedWith(password: string, { dateTime, signature }: Credentials): boolean {
+    const { hashing } = this.#context.ports
+    return hashing.isEqual(hashing.hmac('sha1', Buffer.from(password), dateTime), Buffer.from(signature, 'hex'))
+  }
+}
+
+const refusal = (why: string): StatusError => new StatusError('UNAUTHORIZED', `login refused: ${why}`)

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// A call from its arrival until its handler has finished.
+import type { GrpcCall } from '#base/port/grpc'
+import type { Access } from '#broker'
+import type { Caller } from '../method.ts'
+import { StatusError } from '../status.ts'
+import type { Login } from './login.ts'
+
+export class OpenCall implements Caller {
+  readonly clientId: string
+  readonly deadlineMs: number
+  readonly login: Login
+  isClosed = false
+  #listeners: Set<() => void> | undefined
+
+  constructor(call: GrpcCall, clientId: string, login: Login) {
+    this.clientId = clientId
+    this.deadlineMs = call.deadlineMs
+    this.login = login
+    call.onClose(() => this.close())
+  }
+
+  get access(): Access {
+    const { access } = this.login
+    if (access === undefined) throw new StatusError('UNAUTHORIZED', 'the login was revoked')
+    return access
+  }
+
+  whenClosed(listener: () => void): () => void {
+    this.#listeners ??= new Set()
+    this.#listeners.add(listener)
+    if (this.isClosed) queueMicrotask(() => this.close())
+    return () => void this.#listeners?.delete(listener)
+  }
+
+  close(): void {
+    const listeners = this.#listeners
+    this.isClosed = true
+    this.#listeners = undefined
+    for (const listener of listeners ?? []) listener()
+  }
+}

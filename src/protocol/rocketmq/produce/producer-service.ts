@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+// The methods that producers call: SendMessage, EndTransaction and RecallMessage.
+import type { Counter } from '#base/port/metrics'
+import {
+  EndTransactionRequest,
+  RecallMessageRequest,
+  RecallMessageResponse,
+  SendMessageRequest,
+  SendMessageResponse,
+  type SendResultEntry,
+  StatusResponse,
+  type SystemProperties,
+} from '#contract/proto/generated/rocketmq'
+import type { MessageInit } from '#contract/proto/message-codec'
+import type { RocketmqContext } from '../context.ts'
+import { type Caller, type Method, unary } from '../method.ts'
+import { combinedStatus, OK, StatusError, statusOf } from '../status.ts'
+import { type Topic, writableTopic } from '../topic.ts'
+import type { NewMessage, TopicWriter } from '../topic-writer.ts'
+import { MESSAGE_TYPE, msOf, RESOLUTION } from '../wire.ts'
+import { recall, schedule } from './delays.ts'
+import type { Transactions } from './transactions.ts'
+import { headersOf, payloadOf, validateType } from './validation.ts'
+
+const BATCH_MESSAGES_MAX = 1024
+
+interface ValidMessage {
+  readonly topic: Topic
+  readonly system: SystemProperties
+  readonly stored: NewMessage
+}
+
+export class ProducerService {
+  readonly methods: readonly Method[]
+  readonly #context: RocketmqContext
+  readonly #writer: TopicWriter
+  readonly #transactions: Transactions
+  readonly #received: Counter
+
+  constructor(context: RocketmqContext, writer: TopicWriter, transactions: Transactions) {
+    const { config, ports } = context
+    this.#context = context
+    this.#writer = writer
+    this.#transactions = transactions
+    this.#received = ports.metrics.counter('robustmq_rocketmq_messages_received_total', 'Messages accepted from RocketMQ producers.')
+    this.methods = [
+      unary('SendMessage', SendMessageRequest, SendMessageResponse, (request, caller) => this.#send(request, caller)),
+      unary('EndTransaction', EndTransactionRequest, StatusResponse, async ({ topic, transactionId, resolution }, { access }) => {
+        if (resolution !== RESOLUTION.commit && resolution !== RESOLUTION.rollback)
+          throw new StatusError('BAD_REQUEST', 'the resolution must be COMMIT or ROLLBACK')
+        await transactions.end(
+          writableTopic(config(), access, topic),
+          transactionId,
+          resolution === RESOLUTION.commit ? 'committed' : 'aborted',
+        )
+        return { status: OK }
+      }),
+      unary('RecallMessage', RecallMessageRequest, RecallMessageResponse, async ({ topic, recallHandle }, { access }) => ({
+        status: OK,
+        messageId: await recall(context, writableTopic(config(), access, topic).filter, recallHandle),
+      })),
+    ]
+  }
+
+  async #send(request: SendMessageRequest, caller: Caller): Promise<MessageInit<SendMessageResponse>> {
+    const { diskAlarm, memoryAlarm, metrics } = this.#context.shared
+    if (diskAlarm.raised || memoryAlarm.raised) {
+      metrics.limits[diskAlarm.raised ? 'disk_free' : 'memory_high'].add(1)
+      throw new StatusError('TOO_MANY_REQUESTS', `the broker is low on ${diskAlarm.raised ? 'disk space' : 'memory'}`)
+    }
+    const entries = await Promise.all(
+      this.#validate(request, caller).map(async (message) => {
+        const { messageId } = message.system
+        try {
+          const receipt = await this.#store(message, caller)
+          this.#received.add(1)
+          return { status: OK, messageId, ...receipt }
+        } catch (error) {
+          if (request.messages.length === 1) throw error
+          return { status: statusOf(error), messageId }
+        }
+      }),
+    )
+    return { status: combinedStatus(entries), entries }
+  }
+
+  /** One malformed or forbidden message fails the request before anything is stored. */
+  #validate({ messages }: SendMessageRequest, { access }: Caller): readonly ValidMessage[] {
+    if (messages.length === 0) throw new StatusError('BAD_REQUEST', 'the request has no messages')
+    if (messages.length > BATCH_MESSAGES_MAX)
+      throw new StatusError('PAYLOAD_TOO_LARGE', `a request has up to ${BATCH_MESSAGES_MAX} messages`)
+    const config = this.#context.config()
+    let bytesLeft = config.rocketmq.messageBytesMax
+    return messages.map((message) => {
+      const topic = writableTopic(config, access, message.topic)
+      validateType(message.systemProperties)
+      const payload = payloadOf(this.#context.ports.compression, message, bytesLeft)
+      bytesLeft -= payload.length
+      return {
+        topic,
+        system: message.systemProperties,
+        stored: { topic: topic.filter, headers: headersOf(message), payload, author: access.principal },
+      }
+    })
+  }
+
+  async #store({ topic, system, stored }: ValidMessage, caller: Caller): Promise<Partial<Omit<SendResultEntry, 'status' | 'messageId'>>> {
+    const { messageId, messageType, deliveryTimestamp, orphanedTransactionRecoveryDuration: firstCheck } = system
+    const delayMs = deliveryTimestamp === undefined ? 0 : msOf(deliveryTimestamp) - this.#context.ports.clock.realtime()
+    if (messageType !== MESSAGE_TYPE.transaction && delayMs <= 0) return { offset: await this.#writer.append(stored) }
+    this.#checkSchema(stored, caller)
+    if (delayMs > 0) return { recallHandle: await schedule(this.#context, stored, messageId, delayMs, caller) }
+    return { transactionId: await this.#transactions.begin(topic, stored, firstCheck && msOf(firstCheck), caller) }
+  }
+
+  /** A message that is appended later must be refused now, while its producer is waiting. */
+  #checkSchema({ topic, payload }: NewMessage, { access }: Caller): void {
+    const { guard } = this.#context.shared.router.shard(topic)
+    if (guard === undefined || guard.onInvalid === 'drop' || guard.onInvalid === 'dead-letter') return
+    const problem = guard.validate(topic, false, payload, 0, payload.length, access.principal)
+    if (problem !== undefined) throw new StatusError('BAD_REQUEST', `invalid message: ${problem}`)
+  }
+}

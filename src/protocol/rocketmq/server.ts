@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Assembles RocketMQ's MessagingService. Only a node that opens a RocketMQ port loads this module and its imports.
+import type { Component } from '#base/component'
+import type { ServeGrpc } from '#base/port/grpc'
+import type { Endpoint } from '#broker'
+import { ClientRequest, QueryRouteRequest, QueryRouteResponse, StatusResponse } from '#contract/proto/generated/rocketmq'
+import { type ConnectionDeps, RocketmqConnection } from './connection/connection.ts'
+import { Telemetry } from './connection/telemetry.ts'
+import type { RocketmqContext } from './context.ts'
+import { type Method, unary } from './method.ts'
+import { ProducerService } from './produce/producer-service.ts'
+import { Transactions } from './produce/transactions.ts'
+import { OK, StatusError } from './status.ts'
+import { messageQueueOf, resolveTopic } from './topic.ts'
+import { TopicWriter } from './topic-writer.ts'
+
+export interface RocketmqServer {
+  readonly components: readonly Component[]
+  readonly accept: Endpoint['accept']
+}
+
+const UNSUPPORTED_METHODS = ['PullMessage', 'UpdateOffset', 'GetOffset', 'QueryOffset', 'SyncLiteSubscription']
+/** A client's presence follows from its telemetry stream, so these are only acknowledged. */
+const PRESENCE_METHODS = ['Heartbeat', 'NotifyClientTermination']
+const CALLS_MAX = 1024
+/** Requests up to this far beyond the body limit are read, so that they get RocketMQ's status and not gRPC's. */
+const REQUEST_MARGIN_BYTES = 16 * 1024 * 1024
+
+export function createServer(context: RocketmqContext, serveGrpc: ServeGrpc): RocketmqServer {
+  const { config, shared, ports } = context
+  const writer = new TopicWriter(context)
+  const telemetry = new Telemetry(context, () => Promise.reject(new StatusError('NOT_IMPLEMENTED', 'consumers are not supported')))
+  const transactions = new Transactions(context, writer, telemetry)
+  const methods: readonly Method[] = [
+    unary('QueryRoute', QueryRouteRequest, QueryRouteResponse, async ({ topic, endpoints }) => {
+      const { name } = resolveTopic(config(), topic.name)
+      return { status: OK, messageQueues: [messageQueueOf({ ...topic, name }, endpoints)] }
+    }),
+    ...new ProducerService(context, writer, transactions).methods,
+    ...PRESENCE_METHODS.map((name) => unary(name, ClientRequest, StatusResponse, async () => ({ status: OK }))),
+    ...UNSUPPORTED_METHODS.map((name) => ({
+      name,
+      handle: () => Promise.reject(new StatusError('NOT_IMPLEMENTED', `${name} is not supported; use a simple or push consumer`)),
+    })),
+  ]
+  const service = {
+    name: 'apache.rocketmq.v2.MessagingService',
+    methods: methods.map(({ name }) => name),
+    bidirectionalMethods: ['Telemetry'],
+    requestBytesMax: config().rocketmq.messageBytesMax + REQUEST_MARGIN_BYTES,
+    callsMax: CALLS_MAX,
+  }
+  const pool = shared.memoryBudget.createPool(2 * service.requestBytesMax)
+  ports.metrics.gauge('robustmq_rocketmq_buffered_bytes', 'Memory held by RocketMQ requests and responses.', () => pool.bytes)
+  const deps: ConnectionDeps = {
+    ...context,
+    serve: (channel, handler) => serveGrpc(channel, service, handler),
+    methods: new Map(methods.map((method) => [method.name, method])),
+    telemetry,
+    pool,
+    failedCalls: ports.metrics.counter('robustmq_rocketmq_calls_failed_total', 'RocketMQ calls answered with a failure status.'),
+  }
+  return { components: [transactions], accept: (channel) => new RocketmqConnection(deps, channel) }
+}

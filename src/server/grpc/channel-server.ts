@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+// Implements the gRPC port with grpc-js. Each channel has a server of its own, because grpc-js does not tell a handler which injected
+// connection a call came from.
+import { constants, type ServerHttp2Stream } from 'node:http2'
+import { Duplex } from 'node:stream'
+import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream } from '@grpc/grpc-js'
+import type { GrpcCall, GrpcHandler, ServeGrpc } from '#base/port/grpc'
+import type { Channel } from '#base/port/network'
+import { http2ServersOf, widenWindows } from './http2-servers.ts'
+
+const WINDOW_BYTES = 1 << 20
+const QUEUED_BYTES_MAX = 1 << 20
+const KEEPALIVE_MS = 60_000
+const CLOSE_GRACE_MS = 1_000
+
+type SingleRequestCall = ServerWritableStream<Buffer, Buffer>
+type BidirectionalCall = ServerDuplexStream<Buffer, Buffer>
+
+const unchanged = (bytes: Buffer): Buffer => bytes
+
+export const serveGrpc: ServeGrpc = (channel, service, handler) => {
+  const server = new Server({
+    'grpc.enable_channelz': 0,
+    'grpc.max_receive_message_length': service.requestBytesMax,
+    'grpc.max_concurrent_streams': service.callsMax,
+    'grpc.keepalive_time_ms': KEEPALIVE_MS,
+    'grpc.keepalive_timeout_ms': KEEPALIVE_MS,
+  })
+  // On the wire, a unary response is a stream of one message.
+  for (const method of service.methods) {
+    const onCall = (call: SingleRequestCall): void => handler.onCall(method, new Call(call, handler), call.request)
+    server.register(`/${service.name}/${method}`, onCall, unchanged, unchanged, 'serverStream')
+  }
+  for (const method of service.bidirectionalMethods) {
+    const onStream = (call: BidirectionalCall): void => handler.onStream(method, new Call(call, handler), requestsOf(call))
+    server.register(`/${service.name}/${method}`, onStream, unchanged, unchanged, 'bidi')
+  }
+  const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
+  const socket = new ChannelStream(channel)
+  for (const http2 of http2ServersOf(server)) {
+    widenWindows(http2, WINDOW_BYTES)
+    http2.on('stream', (stream: ServerHttp2Stream) => meterRequests(stream, handler))
+  }
+  injector.injectConnection(socket)
+  return {
+    onData(chunk) {
+      if (!socket.push(chunk)) channel.pause()
+    },
+    onDrain: () => socket.onDrain(),
+    onEnd: () => void socket.destroy(),
+    onClose() {
+      socket.destroy()
+      server.forceShutdown()
+    },
+    drain: () => injector.destroy(),
+  }
+}
+
+/** Accounts for what grpc-js buffers until a request is complete. Its listener runs first, and pauses the stream at each complete request. */
+function meterRequests(stream: ServerHttp2Stream, handler: GrpcHandler): void {
+  let buffered = 0
+  const release = (): void => {
+    if (buffered > 0) handler.onBuffered(-buffered)
+    buffered = 0
+  }
+  stream.on('close', release).on('data', ({ length }: Buffer) => {
+    if (stream.isPaused() || stream.closed) return release()
+    buffered += length
+    handler.onBuffered(length)
+    if (handler.isOverBudget) stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+  })
+}
+
+async function* requestsOf(call: BidirectionalCall): AsyncIterable<Buffer> {
+  try {
+    yield* call.iterator({ destroyOnReturn: false })
+  } catch (error) {
+    if (!call.cancelled) throw error
+  }
+}
+
+class Call implements GrpcCall {
+  readonly #call: SingleRequestCall | BidirectionalCall
+  readonly #handler: GrpcHandler
+  #unsentBytes = 0
+
+  constructor(call: SingleRequestCall | BidirectionalCall, handler: GrpcHandler) {
+    this.#call = call
+    this.#handler = handler
+    this.onClose(() => this.#addUnsent(-this.#unsentBytes))
+  }
+
+  get deadlineMs(): number {
+    return Number(this.#call.getDeadline())
+  }
+
+  get isCongested(): boolean {
+    return this.#unsentBytes > QUEUED_BYTES_MAX
+  }
+
+  header(name: string): string | undefined {
+    return this.#call.metadata.get(name)[0]?.toString()
+  }
+
+  /** grpc-js also emits 'cancelled' after a normal end. */
+  onClose(listener: () => void): void {
+    this.#call.on('cancelled', listener)
+  }
+
+  write(response: Buffer): void {
+    const call = this.#call
+    if (call.cancelled || call.writableEnded) return
+    this.#addUnsent(response.length)
+    call.write(response, () => this.#addUnsent(call.cancelled ? 0 : -response.length))
+  }
+
+  end(): void {
+    if (!this.#call.cancelled && !this.#call.writableEnded) this.#call.end()
+  }
+
+  #addUnsent(bytes: number): void {
+    this.#unsentBytes += bytes
+    if (bytes !== 0) this.#handler.onBuffered(bytes)
+  }
+}
+
+/** A channel as the stream that Node's HTTP/2 server needs. */
+class ChannelStream extends Duplex {
+  readonly #channel: Channel
+  #resumeWriting: (() => void) | undefined
+
+  constructor(channel: Channel) {
+    super({ readableHighWaterMark: WINDOW_BYTES })
+    this.#channel = channel
+  }
+
+  onDrain(): void {
+    const resume = this.#resumeWriting
+    this.#resumeWriting = undefined
+    resume?.()
+  }
+
+  override _read(): void {
+    this.#channel.resume()
+  }
+
+  override _writev(chunks: readonly { readonly chunk: Buffer }[], done: () => void): void {
+    this.#channel.write(Buffer.concat(chunks.map(({ chunk }) => chunk)))
+    if (this.#channel.queuedBytes() > QUEUED_BYTES_MAX) this.#resumeWriting = done
+    else done()
+  }
+
+  override _final(done: () => void): void {
+    this.#channel.end(CLOSE_GRACE_MS)
+    done()
+  }
+
+  override _destroy(_error: Error | null, done: (error: null) => void): void {
+    this.#channel.end(CLOSE_GRACE_MS)
+    done(null)
+  }
+}
