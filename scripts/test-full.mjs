@@ -6,7 +6,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { run } from './set-up/command.mjs'
 import { CORE_AREA, FULL_AREAS } from './test-full/areas.mjs'
-import { installConda, installDebian, installNode } from './test-full/programs.mjs'
+import { installConda, installDebian, installNode, installNpm } from './test-full/programs.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const KNOWN_AREAS = { ...FULL_AREAS, core: CORE_AREA }
@@ -28,14 +28,16 @@ async function runStep({ command, env = {}, node }, programDirectories) {
 }
 
 async function runArea(name) {
-  const { debian = [], conda = {}, steps } = KNOWN_AREAS[name]
+  const { debian = [], conda = {}, npm = {}, steps } = KNOWN_AREAS[name]
   const startMs = performance.now()
   const results = []
   console.log(`== ${name}`)
   try {
     installDebian(debian)
     const programDirectories = installConda(conda)
-    for (const step of steps) results.push(await runStep(step, programDirectories))
+    const NODE_PATH = installNpm(npm).join(path.delimiter)
+    for (const step of steps)
+      results.push(await runStep({ ...step, env: { ...step.env, ...(NODE_PATH && { NODE_PATH }) } }, programDirectories))
   } catch (error) {
     console.log(`== ${name} could not run: ${error.message}`)
     results.push({ passed: 0, failed: 1 })

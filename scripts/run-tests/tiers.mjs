@@ -18,6 +18,7 @@ export const AREAS = {
   nodes: ['cluster/nodes/'],
   kafka: ['cluster/kafka/'],
   amqp: ['cluster/amqp/'],
+  rocketmq: ['cluster/rocketmq/'],
   connectors: ['cluster/sinks/', 'cluster/sources/'],
   archives: ['cluster/archives/'],
   packaging: ['cluster/install/'],

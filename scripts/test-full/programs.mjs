@@ -56,6 +56,17 @@ export function installConda(programs) {
   })
 }
 
+/** `packages` maps an npm package that is not a dependency to its version. Returns the directories for NODE_PATH. */
+export function installNpm(packages) {
+  return Object.entries(packages).map(([name, version]) => {
+    const prefix = path.join(CACHE, `${name}-${version}`)
+    const directory = path.join(prefix, 'node_modules')
+    if (!existsSync(path.join(directory, name)))
+      execFileSync('npm', ['install', '--silent', '--ignore-scripts', '--prefix', prefix, `${name}@${version}`], { stdio: 'inherit' })
+    return directory
+  })
+}
+
 /** Installs another version of Node.js from its npm package, and returns the directory of the executable. */
 export function installNode(version) {
   const name = `node-${process.platform}-${process.arch}`

@@ -8,6 +8,7 @@ import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { metric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
+import { RocketmqWireClient, withToken } from '../rocketmq/wire-client.ts'
 import { freePort, type TestLife } from '../server-process.ts'
 import { type KafkaNode, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
@@ -18,7 +19,12 @@ interface Client {
 }
 
 /** Connects and authenticates. Rejects if the broker refuses. */
-type Driver = (context: TestLife, node: KafkaNode & { readonly amqpPort: number }, username: string, password: string) => Promise<Client>
+type Driver = (
+  context: TestLife,
+  node: KafkaNode & Record<'amqpPort' | 'rocketmqPort', number>,
+  username: string,
+  password: string,
+) => Promise<Client>
 
 const DRIVERS: Readonly<Record<string, Driver>> = {
   mqtt: async (_context, node, username, password) => {
@@ -43,6 +49,14 @@ const DRIVERS: Readonly<Record<string, Driver>> = {
       isClosed = true
     })
     return { isClosed: () => isClosed, close: () => void connection.close().catch(() => {}) }
+  },
+  rocketmq: async (context, node, username, password) => {
+    const client = new RocketmqWireClient(context, `127.0.0.1:${node.rocketmqPort}`)
+    const close = (): void => client.session.destroy()
+    const { message } = await client.status('Heartbeat', Buffer.alloc(0), withToken(username, password))
+    if (message !== 'OK') close()
+    assert.equal(message, 'OK', message)
+    return { isClosed: () => client.session.destroyed, close }
   },
 }
 
@@ -116,8 +130,9 @@ const untilOnlyBystanders = (api: ConnectorApi): Promise<void> =>
   })
 
 test('every protocol', async (context) => {
-  const amqpPort = await freePort()
-  const node = Object.assign(await startKafkaNode(context, { settings: [...SETTINGS, `amqp.port=${amqpPort}`] }), { amqpPort })
+  const ports = { amqpPort: await freePort(), rocketmqPort: await freePort() }
+  const settings = [...SETTINGS, `amqp.port=${ports.amqpPort}`, `rocketmq.port=${ports.rocketmqPort}`]
+  const node = Object.assign(await startKafkaNode(context, { settings }), ports)
   const api = await ConnectorApi.login(node.process.httpPort)
   await api.ask('POST', '/users', { username: 'bystander', password: PASSWORD, allowAnonymous: false })
   const bystanders = await Promise.all(Object.values(DRIVERS).map((driver) => driver(context, node, 'bystander', PASSWORD)))
