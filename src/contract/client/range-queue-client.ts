@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Range queues: queues over the records that a topic's log already has, as Kafka's share groups need. Consumers lease ranges of
-// positions for a limited time, and read the records from the log. Settling removes no record, so a log can have many such queues.
+// Range queues: queues over the records that a topic's log already has, for Kafka's share groups and RocketMQ. Consumers lease ranges
+// of positions for a limited time, and read the records from the log. Settling removes no record, so a log can have many such queues.
 //
 // They run on the sessions and leaders of queue-client.ts, with the same guarantees: calls take effect in order and at most once, a
 // lease is committed before it is returned, and a call rejects with notReady or outcomeUnknown if the log stays without a leader.
@@ -20,6 +20,14 @@ export interface Range {
   readonly to: Position
 }
 
+/** Names of user properties. */
+export interface DispatchProperties {
+  /** The property that `Pull.tags` selects by. */
+  readonly tag: string
+  /** A message is leased only after all earlier ones with the same value of this property are settled. */
+  readonly orderingKey: string
+}
+
 /** Passed with each call instead of being stored, so that changing it takes no write to every log. */
 export interface LeasePolicy {
   readonly leaseMs: number
@@ -29,6 +37,8 @@ export interface LeasePolicy {
   readonly unsettledMax: number
   /** Skips aborted transactions and waits for open ones. Transaction markers are always skipped. */
   readonly isReadCommitted: boolean
+  /** Makes the queue lease single messages according to their properties. Needs `isReadCommitted`, and is the same in all calls. */
+  readonly properties?: DispatchProperties | undefined
 }
 
 export interface Pull {
@@ -36,8 +46,12 @@ export interface Pull {
   readonly count: number
   /** Allows exceeding `count` to reach the end of a packed record. */
   readonly isBatchAligned: boolean
-  /** A soft limit on the records that are leased for the first time. */
+  /** A soft limit. Requeued records count only in a queue of single messages. */
   readonly bytesMax: number
+  /** The pull settles the messages that it passes in the backlog without one of these tags. Requeued messages are not filtered. */
+  readonly tags?: readonly string[] | undefined
+  /** Detached leases belong to no process: they last until their deadline, even if the answer to this pull is lost. */
+  readonly isDetached?: boolean | undefined
 }
 
 /** Retention or compaction may have removed some of its records. */
@@ -54,6 +68,15 @@ export interface RangeSettlement extends Range {
   readonly action: 'accept' | 'release' | 'reject' | 'renew' | 'skip' | 'revoke'
 }
 
+/** Identifies one delivery of one message. */
+export interface Receipt {
+  readonly owner: string
+  readonly position: Position
+  readonly attempt: number
+}
+
+export type SettleOutcome = 'done' | 'notLeased' | 'deleted'
+
 export interface RangeProgress {
   /** Everything before this position is settled or removed. */
   readonly start: Position
@@ -67,11 +90,13 @@ export interface RangeProgress {
 export interface RangeQueueClient {
   /** False during a rolling upgrade from a version without range queues. */
   readonly isSupported: boolean
+  /** The durable logs that may hold matching records, as far as this node knows. */
+  logsOf(filter: string): readonly LogId[]
   /** The queue has the records from `start` on that match `filter`. An existing queue is kept unless `replaces` is set. */
   create(queue: RangeQueueId, options: { filter: string; start: Position; replaces: boolean }): Promise<'done' | 'full' | 'deleted'>
   /** Idempotent. */
   delete(queue: RangeQueueId): Promise<void>
-  /** Leases the lowest ready positions, without waiting for new ones. The leases end early if this process dies or is fenced. */
+  /** Leases the lowest ready positions, without waiting for new ones. Attached leases end early if this process dies or is fenced. */
   acquire(queue: RangeQueueId, policy: LeasePolicy, pull: Pull): Promise<readonly LeasedRange[] | 'deleted'>
   /** Whether `acquire` is worth calling: false from the time that one has emptied the queue until the leader reports more. */
   mayBeReady(queue: RangeQueueId, policy: LeasePolicy): boolean
@@ -86,7 +111,11 @@ export interface RangeQueueClient {
     policy: LeasePolicy,
     owner: string,
     settlements: readonly RangeSettlement[],
-  ): Promise<'done' | 'notLeased' | 'deleted'>
+  ): Promise<SettleOutcome>
+  /** Settles a message from any process. Idempotent. */
+  accept(queue: RangeQueueId, receipt: Receipt): Promise<SettleOutcome>
+  /** Detaches a message's lease, and makes it end after `leaseMs`. Works from any process. */
+  defer(queue: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome>
   /** Releases what the owner has acquired through this process. */
   releaseAll(queue: RangeQueueId, owner: string): Promise<void>
   /** Read from any replica, so possibly stale. Undefined if the queue does not exist. */

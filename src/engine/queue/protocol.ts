@@ -3,6 +3,7 @@
 // connections. The response tells how many operations the log has applied, so the client resends exactly the others (D-1102).
 import { bool, bytes, type Codec, int, list, oneOf, optional, struct, text, uint, union, type ValueOf } from '#base/binary/codec'
 import type { QueueMessage } from '#contract/client/queue-client'
+import type { LeasePolicy, Pull } from '#contract/client/range-queue-client'
 import { LIMIT, RESULTS, SETTINGS } from '../log/state/queue-changes.ts'
 
 /** A session's limit on unanswered operations, and on deliveries that it has not confirmed. One message may exceed it. */
@@ -13,8 +14,9 @@ export const OVERHEAD_BYTES = 256
 export const costOf = ({ headers, payload }: Pick<QueueMessage, 'headers' | 'payload'>): number =>
   OVERHEAD_BYTES + headers.length + payload.length
 
-const POLICY = struct({ leaseMs: uint, attemptsMax: uint, unsettledMax: uint, isReadCommitted: bool })
-const PULL = struct({ owner: text, count: uint, isBatchAligned: bool, bytesMax: uint })
+const POLICY: Codec<LeasePolicy> = struct({ leaseMs: uint, attemptsMax: uint, unsettledMax: uint, isReadCommitted: bool, properties: optional(struct({ tag: text, orderingKey: text })) })
+const PULL: Codec<Pull> = struct({ owner: text, count: uint, isBatchAligned: bool, bytesMax: uint, tags: optional(list(text)), isDetached: optional(bool) })
+const RECEIPT = struct({ owner: text, position: uint, attempt: uint })
 const RANGE_SETTLEMENT = struct({ from: uint, to: uint, action: oneOf(['accept', 'release', 'reject', 'renew', 'skip', 'revoke']) })
 
 /** Operations are numbered implicitly, by their order. Those with a `query` are answered by an event, and can be repeated. */
@@ -48,6 +50,8 @@ const OPERATION = union({
   rangeWatch: { name: text, query: uint, policy: POLICY },
   rangeSettle: { name: text, owner: text, leaseMs: uint, settlements: list(RANGE_SETTLEMENT) },
   rangeRelease: { name: text, owner: text },
+  rangeAccept: { name: text, receipt: RECEIPT },
+  rangeDefer: { name: text, receipt: RECEIPT, leaseMs: uint },
 })
 
 export const REQUEST = union({

@@ -3,15 +3,17 @@
 import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { LeasePolicy, Pull, RangeProgress, RangeQueueClient, RangeQueueId, RangeSettlement } from '#contract/client/range-queue-client'
+import type { LeasePolicy, Pull, RangeProgress, RangeQueueClient, RangeQueueId, RangeSettlement, Receipt, SettleOutcome } from '#contract/client/range-queue-client'
 import type { QueueTable } from '../log/state/queue-table.ts'
 import { LogSession, type SessionDeps } from './client/log-session.ts'
+import type { Operation } from './protocol.ts'
 
 /** Longer than a call waits for a leader. */
 const IDLE_MS = 30_000
 
 export interface RangeServiceDeps extends SessionDeps {
   readonly isSupported: () => boolean
+  logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
 }
 
@@ -26,6 +28,9 @@ interface UsedLog {
 
 /** Includes the parts of the policy on which readiness depends. */
 const watchKeyOf = (name: string, { unsettledMax, isReadCommitted }: LeasePolicy): string => `${unsettledMax} ${isReadCommitted} ${name}`
+
+const settleIn = async ({ session }: UsedLog, operation: Operation): Promise<SettleOutcome> =>
+  (await session.call<0 | 'notLeased' | 'deleted'>(operation)) || 'done'
 
 export class RangeQueueService implements RangeQueueClient {
   readonly #deps: RangeServiceDeps
@@ -47,6 +52,10 @@ export class RangeQueueService implements RangeQueueClient {
     return this.#deps.isSupported()
   }
 
+  logsOf(filter: string): readonly LogId[] {
+    return this.#deps.logsOf(filter)
+  }
+
   async create({ log, name }: RangeQueueId, options: Parameters<RangeQueueClient['create']>[1]): ReturnType<RangeQueueClient['create']> {
     return (await this.#use(log).session.call<0 | 'full' | 'deleted'>({ kind: 'rangeCreate', name, ...options })) || 'done'
   }
@@ -56,7 +65,7 @@ export class RangeQueueService implements RangeQueueClient {
   }
 
   async acquire({ log, name }: RangeQueueId, policy: LeasePolicy, pull: Pull): ReturnType<RangeQueueClient['acquire']> {
-    const used = this.#use(log, policy.leaseMs)
+    const used = this.#use(log, pull.isDetached ? 0 : policy.leaseMs)
     const answer = await used.session.query({ kind: 'rangeAcquire', name, query: used.session.nextId(), policy, pull })
     if (answer === 'deleted') return answer
     if (!answer.hasMore) this.#awaitReady(used, name, policy).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
@@ -73,14 +82,16 @@ export class RangeQueueService implements RangeQueueClient {
     return () => void watchers.delete(wake)
   }
 
-  async settle(
-    { log, name }: RangeQueueId,
-    { leaseMs }: LeasePolicy,
-    owner: string,
-    settlements: readonly RangeSettlement[],
-  ): ReturnType<RangeQueueClient['settle']> {
-    const { session } = this.#use(log, leaseMs)
-    return (await session.call<0 | 'notLeased' | 'deleted'>({ kind: 'rangeSettle', name, owner, leaseMs, settlements })) || 'done'
+  settle({ log, name }: RangeQueueId, { leaseMs }: LeasePolicy, owner: string, settlements: readonly RangeSettlement[]): Promise<SettleOutcome> {
+    return settleIn(this.#use(log, leaseMs), { kind: 'rangeSettle', name, owner, leaseMs, settlements })
+  }
+
+  accept({ log, name }: RangeQueueId, receipt: Receipt): Promise<SettleOutcome> {
+    return settleIn(this.#use(log), { kind: 'rangeAccept', name, receipt })
+  }
+
+  defer({ log, name }: RangeQueueId, receipt: Receipt, leaseMs: number): Promise<SettleOutcome> {
+    return settleIn(this.#use(log), { kind: 'rangeDefer', name, receipt, leaseMs })
   }
 
   async releaseAll({ log, name }: RangeQueueId, owner: string): Promise<void> {

@@ -4,7 +4,7 @@ import { must } from '#base/assert'
 import { isString } from '#base/text/json-shape'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
-import { spansOf } from '../queue/core/range/record-source.ts'
+import { messageSpansOf, spansOf } from '../queue/core/range/record-source.ts'
 import type { RecordScanner } from '../queue/leader/queue-log.ts'
 import type { QueueServer } from '../queue/leader/queue-server.ts'
 import { progressIn, RangeQueueService } from '../queue/range-queue-service.ts'
@@ -37,6 +37,7 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
   return new RangeQueueService({
     ports,
     isSupported: () => peers?.supportsRangeQueues() ?? true,
+    logsOf: (filter) => table.matchingIds(filter).filter((log) => table.describe(log)?.storage !== 'memory'),
     boot: peers?.boot,
     incarnation: () => peers?.incarnations.own() ?? 0,
     ...locatorOf(node, cluster, isTopicLog),
@@ -50,8 +51,10 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
 
 const sourceOf = (engine: RangeQueueWiring['engine'], log: LogId): RecordScanner => ({
   endOf: (isReadCommitted) => engine.partitions.offsetsOf(log)[isReadCommitted ? 'stableEnd' : 'end'],
-  async scan({ filter, from, isReadCommitted }) {
-    const result = await engine.read({ log, from, filters: [filter], ...SCAN, asStored: isReadCommitted ? 'stable' : true })
-    return { spans: spansOf(result, Math.max(from, engine.partitions.offsetsOf(log).first)), next: result.next }
+  async scan({ filter, from, isReadCommitted, properties }) {
+    const asStored = properties === undefined && (isReadCommitted ? 'stable' : true)
+    const result = await engine.read({ log, from, filters: [filter], ...SCAN, asStored })
+    const first = Math.max(from, engine.partitions.offsetsOf(log).first)
+    return { spans: properties === undefined ? spansOf(result, first) : messageSpansOf(result, first, properties), next: result.next }
   },
 })

@@ -101,6 +101,18 @@ const RESULT: Codec<Result> = {
 export const RESULTS = list(struct({ number: uint, result: RESULT }))
 export type NumberedResult = ValueOf<typeof RESULTS>[number]
 
+/** The session of a detached lease. */
+export const NO_SESSION = 0
+
+/** Unsettled positions, requeued unless they have a lease. `session` and `version` identify the grant. */
+const RANGE = {
+  uid: uint,
+  from: uint,
+  to: uint,
+  attempt: uint,
+  lease: optional(struct({ owner: text, untilMs: uint, attemptsMax: uint, session: uint, version: uint })),
+}
+
 export const CHANGE = union({
   /** Starts every entry. The version counts entries. */
   header: { version: uint, lastSession: uint },
@@ -130,15 +142,10 @@ export const CHANGE = union({
   /** A range queue that was created at `start`. The leader chooses its uid, which only names its rows. */
   rangeQueue: { uid: uint, name: text, filter: text, start: uint, next: uint },
   rangeQueueDeleted: { uid: uint },
-  /** Unsettled positions, requeued unless they have a lease. `session` and `version` identify the grant. */
-  range: {
-    uid: uint,
-    from: uint,
-    to: uint,
-    attempt: uint,
-    lease: optional(struct({ owner: text, untilMs: uint, attemptsMax: uint, session: uint, version: uint })),
-  },
+  range: RANGE,
   rangeSettled: { uid: uint, from: uint },
+  /** A range of one message, with its size and the hash of its ordering key. */
+  rangeMessage: { ...RANGE, bytes: uint, key: optional(uint) },
 })
 
 export const CHANGES = list(CHANGE)

@@ -37,7 +37,7 @@ export interface StoredQueue {
 export interface StoredRangeQueue {
   readonly row: ChangeOf<'rangeQueue'>
   /** By first position, in no particular order. */
-  readonly ranges: Map<Position, ChangeOf<'range'>>
+  readonly ranges: Map<Position, ChangeOf<'range' | 'rangeMessage'>>
 }
 
 type RangeChange = ChangeOf<`range${string}` & Change['kind']>
@@ -196,7 +196,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
       this.rangeQueues.delete(uid)
       this.#save(uid, ROW.rangeQueue, 0, undefined)
       for (const from of ranges.keys()) this.#save(uid, ROW.range, from, undefined)
-    } else this.#set(ranges, uid, ROW.range, change.from, change.kind === 'range' ? change : undefined)
+    } else this.#set(ranges, uid, ROW.range, change.from, change.kind === 'rangeSettled' ? undefined : change)
   }
 
   #delete({ uid, pages, consumers, origins }: StoredQueue): void {

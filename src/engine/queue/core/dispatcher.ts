@@ -253,6 +253,8 @@ export class Dispatcher {
       case 'rangeWatch':
       case 'rangeSettle':
       case 'rangeRelease':
+      case 'rangeAccept':
+      case 'rangeDefer':
         return this.#ranges?.execute(session, attachment, operation) ?? 'deleted'
     }
   }

@@ -150,7 +150,7 @@ export class QueueCluster {
     const connect = multiplexedConnector({ duplex })
     this.#rangeServices.set(
       node,
-      new RangeQueueService({ ...deps, connect, isSupported: () => true, progress: async (_log, name) => progressIn(this.table, name, 0) }),
+      new RangeQueueService({ ...deps, connect, isSupported: () => true, logsOf: () => [LOG], progress: async (_log, name) => progressIn(this.table, name, 0) }),
     )
     service.server.openOnDemand = () => (this.#source !== undefined && node === this.leader ? this.#logOf(node, this.#term) : undefined)
     serveQueues({ register: (_name, rpc) => this.#handlers.set(node, rpc.duplex) }, (client, from) => service.server.accept(client, from))

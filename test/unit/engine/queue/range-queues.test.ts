@@ -2,7 +2,7 @@
 // Range queues against a model with one entry per position, and what the model leaves out: waiting, idle logs and lost processes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type LeasePolicy, RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
+import { type LeasePolicy, type Pull, RANGE_QUEUES_MAX, type Receipt } from '#contract/client/range-queue-client'
 import type { Span } from '../../../../src/engine/queue/core/range/record-source.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { LOG, QueueCluster } from './queue-cluster.ts'
@@ -11,6 +11,7 @@ const SEEDS = Number(process.env['QUEUE_MODEL_SEEDS'] ?? 4)
 const QUEUE = { log: LOG, name: 'workers' }
 const OPTIONS = { filter: 'jobs', start: 0, replaces: false }
 const POLICY: LeasePolicy = { leaseMs: 60_000, attemptsMax: 3, unsettledMax: 12, isReadCommitted: false }
+const MESSAGE_POLICY: LeasePolicy = { ...POLICY, attemptsMax: 1000, isReadCommitted: true, properties: { tag: 'tag', orderingKey: 'key' } }
 
 const positionsIn = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
 
@@ -41,6 +42,17 @@ class World {
     this.spans.push({ from: this.end + gap, to: this.end + gap + count, bytes: count })
     this.cluster.node(this.cluster.leader ?? 1).server.wake(LOG)
     return positionsIn(this.end - count, this.end)
+  }
+
+  appendMessage(fields: Partial<Span> = {}): void {
+    this.spans.push({ from: this.end, to: this.end + 1, bytes: 1, ...fields })
+  }
+
+  async receive(pull: Partial<Pull> = {}, node = 2): Promise<Receipt[]> {
+    const defaults = { owner: 'a', count: 100, isBatchAligned: false, bytesMax: 1000 }
+    const ranges = await this.cluster.run(this.cluster.ranges(node).acquire(QUEUE, MESSAGE_POLICY, { ...defaults, ...pull }))
+    assert.ok(ranges !== 'deleted')
+    return ranges.map(({ from, attempt }) => ({ owner: 'a', position: from, attempt }))
   }
 
   /** 'position/attempt' */
@@ -158,4 +170,60 @@ test('a log has a limited number of queues, and deleting them removes their rows
   await cluster.run(Promise.all([QUEUE, ...queues].map((queue) => cluster.ranges(2).delete(queue))))
   cluster.save()
   assert.deepEqual([...cluster.rows.values()].map((pair) => cluster.table.decodeRow(pair).kind).sort(), ['header', 'session'])
+})
+
+for (let seed = 1; seed <= SEEDS; seed++)
+  test(`exactly the first unsettled message of each key is leased, whatever fails (seed ${seed})`, async () => {
+    const random = new SimRandom(seed)
+    const world = await World.create()
+    const { cluster } = world
+    for (let count = 0; count < 40; count++) world.appendMessage({ key: random.range(0, 3) || undefined, tag: random.pick(['x', 'x', 'y']) })
+    let unsettled = world.spans.filter(({ tag }) => tag === 'x')
+    const leased = new Set<Receipt>()
+    cluster.fails = () => random.chance(0.05)
+    while (unsettled.length > 0) {
+      for (const receipt of await world.receive({ tags: ['x'] }, random.range(1, 3))) leased.add(receipt)
+      const heads = unsettled
+        .slice(0, POLICY.unsettledMax)
+        .filter((span) => span.key === undefined || span === unsettled.find(({ key }) => key === span.key))
+      assert.deepEqual([...leased].map(({ position }) => position).sort((a, b) => a - b), heads.map(({ from }) => from))
+      const receipt = random.pick([...leased])
+      const { position } = receipt
+      const client = cluster.ranges(random.range(1, 3))
+      leased.delete(receipt)
+      if (random.chance(0.3)) await cluster.run(client.settle(QUEUE, MESSAGE_POLICY, 'a', [{ from: position, to: position + 1, action: 'release' }]))
+      else {
+        assert.equal(await cluster.run(client.accept(QUEUE, receipt)), 'done')
+        unsettled = unsettled.filter(({ from }) => from !== position)
+      }
+      cluster.save()
+    }
+  })
+
+test('detached and deferred leases outlive their process, and a receipt is valid for one attempt', async () => {
+  const world = await World.create()
+  const { cluster } = world
+  const receipt = (position: number, attempt: number): Receipt => ({ owner: 'a', position, attempt })
+  for (let count = 0; count < 3; count++) world.appendMessage()
+  await world.receive({ count: 1, isDetached: true }, 3)
+  await world.receive({}, 3)
+  assert.equal(await cluster.run(cluster.ranges(2).defer(QUEUE, receipt(1, 1), 5000)), 'done')
+  cluster.fenced.set(3, 1)
+  await cluster.clock.pass(500)
+  assert.deepEqual(await world.receive(), [receipt(2, 2)])
+  cluster.clock.wallMs += 5000
+  await cluster.clock.pass(500)
+  assert.deepEqual(await world.receive(), [receipt(1, 2)])
+  const receipts = [receipt(1, 1), receipt(1, 2), receipt(1, 2), receipt(0, 1), receipt(3, 1)]
+  const outcomes = await cluster.run(Promise.all(receipts.map((one) => cluster.ranges(1).accept(QUEUE, one))))
+  assert.deepEqual(outcomes, ['notLeased', 'done', 'done', 'done', 'notLeased'])
+})
+
+test('the size limit of a pull also bounds requeued messages', async () => {
+  const world = await World.create()
+  for (const bytes of [1500, 400, 400, 400]) world.appendMessage({ bytes })
+  for (let round = 0; round < 2; round++) {
+    for (const count of [1, 2, 1]) assert.equal((await world.receive()).length, count)
+    await world.cluster.run(world.cluster.ranges(2).releaseAll(QUEUE, 'a'))
+  }
 })

@@ -3,10 +3,11 @@
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
 import type { LeasePolicy, Pull, Range } from '#contract/client/range-queue-client'
+import { NO_SESSION } from '../../../log/state/queue-changes.ts'
 import type { ClientEndpoint, QueueEvent } from '../../protocol.ts'
 import type { LogState } from '../queue.ts'
 import type { Attachment, Session } from '../session.ts'
-import type { Grant, RangeQueue } from './range-queue.ts'
+import { type Grant, hasCapacity, type RangeQueue } from './range-queue.ts'
 import type { RecordSource, ScanRequest, ScanResult, Span } from './record-source.ts'
 
 /** A pull, or without one a watch. It ends with its connection. */
@@ -96,18 +97,19 @@ export class RangeDispatcher {
     }
     if (this.#waiters.length === 0 || !isBehind || this.#scan !== undefined) return
     if (this.#ahead.size > 0 && this.#waiters.every(({ pull }) => pull === undefined)) return
-    this.#scan = { target: this, filter: this.queue.row.filter, from: this.#scanned, isReadCommitted: policy.isReadCommitted }
+    const { isReadCommitted, properties } = policy
+    this.#scan = { target: this, filter: this.queue.row.filter, from: this.#scanned, isReadCommitted, properties }
     scans.push(this.#scan)
   }
 
   #isReady({ unsettledMax }: LeasePolicy): boolean {
-    return this.queue.requeued > 0 || (this.#ahead.size > 0 && this.queue.unsettled < unsettledMax)
+    return this.queue.ready > 0 || (this.#ahead.size > 0 && this.queue.unsettled < unsettledMax)
   }
 
   /** Whether scanning further would add nothing to the pull. */
   #canFill({ count, bytesMax }: Pull, { unsettledMax }: LeasePolicy): boolean {
-    const { next, requeued, unsettled } = this.queue
-    let missing = Math.min(count - requeued, unsettledMax - unsettled)
+    const { next, ready, unsettled } = this.queue
+    let missing = Math.min(count - ready, unsettledMax - unsettled)
     for (let at = 0, bytes = 0; missing > 0 && bytes <= bytesMax; at++) {
       const span = this.#ahead.at(at)
       if (span === undefined) return false
@@ -117,15 +119,27 @@ export class RangeDispatcher {
     return true
   }
 
-  #grant(session: Session, pull: Pull, { leaseMs, attemptsMax, unsettledMax }: LeasePolicy): Grant {
+  #grant(session: Session, pull: Pull, { leaseMs, attemptsMax, unsettledMax, properties }: LeasePolicy): Grant {
     const { queue } = this
     const { entry, nowMs } = this.#log
-    const lease = { owner: pull.owner, untilMs: Math.ceil(nowMs + leaseMs), attemptsMax, session: session.id, version: entry.version }
-    const grant: Grant = { lease, ranges: [] }
-    const count = pull.count - queue.leaseRequeued(pull.count, grant)
-    for (const range of this.#takeAhead({ ...pull, count }, unsettledMax - queue.unsettled)) queue.leaseNew(range, grant)
+    const lease = { owner: pull.owner, untilMs: Math.ceil(nowMs + leaseMs), attemptsMax, session: pull.isDetached ? NO_SESSION : session.id, version: entry.version }
+    const grant: Grant = { lease, ranges: [], count: pull.count, bytes: pull.bytesMax }
+    queue.leaseRequeued(grant)
+    if (properties !== undefined) this.#admitMessages(grant, pull.tags && new Set(pull.tags), unsettledMax)
+    else for (const range of this.#takeAhead({ ...pull, count: grant.count }, unsettledMax - queue.unsettled)) queue.leaseNew(range, grant)
     this.#skipGap()
     return grant
+  }
+
+  /** Pulls apply the tag filter, not scans: a watch outlives its consumer, whose successor may want other tags. */
+  #admitMessages(grant: Grant, tags: ReadonlySet<string | undefined> | undefined, unsettledMax: number): void {
+    for (let span = this.#ahead.at(0); span !== undefined; span = this.#ahead.at(0)) {
+      if (tags === undefined || tags.has(span.tag)) {
+        if (!hasCapacity(grant, span.bytes) || this.queue.unsettled >= unsettledMax) return
+        this.queue.admitMessage(span, grant)
+      }
+      this.#ahead.shift()
+    }
   }
 
   /** Adjacent records are joined into one range. */

@@ -3,14 +3,14 @@
 import { RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
 import type { Result } from '../../../log/state/queue-changes.ts'
 import type { QueueTable, StoredRangeQueue } from '../../../log/state/queue-table.ts'
-import type { OperationOf } from '../../protocol.ts'
+import type { Operation, OperationOf } from '../../protocol.ts'
 import type { LogState } from '../queue.ts'
 import type { Attachment, Session } from '../session.ts'
 import { RangeDispatcher, type RangeOutput } from './range-dispatcher.ts'
 import { type Lease, RangeQueue } from './range-queue.ts'
 import type { RecordSource } from './record-source.ts'
 
-type RangeOperation = OperationOf<'rangeCreate' | 'rangeDelete' | 'rangeAcquire' | 'rangeWatch' | 'rangeSettle' | 'rangeRelease'>
+type RangeOperation = OperationOf<`range${string}` & Operation['kind']>
 
 export class RangeQueues {
   readonly #log: LogState
@@ -44,6 +44,10 @@ export class RangeQueues {
         return 0
       case 'rangeSettle':
         return target.queue.settle(operation.owner, operation.settlements, Math.ceil(this.#log.nowMs + operation.leaseMs)) ? 0 : 'notLeased'
+      case 'rangeAccept':
+        return target.queue.accept(operation.receipt) ? 0 : 'notLeased'
+      case 'rangeDefer':
+        return target.queue.defer(operation.receipt, Math.ceil(this.#log.nowMs + operation.leaseMs)) ? 0 : 'notLeased'
       case 'rangeRelease':
         target.queue.endLeases('release', (lease) => lease.owner === operation.owner && lease.session === session.id)
         return 0

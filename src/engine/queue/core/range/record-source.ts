@@ -1,19 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-// What range queues know about the records of their log: positions and sizes, but no content.
+// What range queues know about the records of their log: positions, sizes and the properties to dispatch by, but no payloads.
+import { crc32c } from '#base/binary/crc32c'
 import type { Position, ReadResult } from '#contract/client/engine-client'
-import type { Range } from '#contract/client/range-queue-client'
+import type { DispatchProperties, Range } from '#contract/client/range-queue-client'
+import { decodeMessageProperties } from '#contract/record/message-properties'
 import { isMarker } from '#contract/record/packed-record'
 import { RecordCursor } from '#contract/record/record-batch'
 
 /** A record to deliver. A packed record takes several positions. */
 export interface Span extends Range {
   readonly bytes: number
+  readonly tag?: string | undefined
+  /** The hash of the ordering key. Keys that collide are merely ordered together. */
+  readonly key?: number | undefined
 }
 
 export interface ScanRequest {
   readonly filter: string
   readonly from: Position
   readonly isReadCommitted: boolean
+  readonly properties: DispatchProperties | undefined
 }
 
 /** All records to deliver from the requested position up to `next`. */
@@ -39,6 +45,23 @@ export function spansOf({ batches, aborted = [] }: ReadResult, first: Position):
         aborted.some((one) => one.producer === packed.producer && one.first <= position && position < one.last)
       if (isAborted || isMarker(packed) || position + count <= first) continue
       spans.push({ from: Math.max(position, first), to: position + count, bytes: cursor.end - cursor.payloadStart })
+    }
+  return spans
+}
+
+/** Converts a read of unpacked messages, leaving out the positions before `first`. */
+export function messageSpansOf({ batches }: ReadResult, first: Position, properties: DispatchProperties): Span[] {
+  const spans: Span[] = []
+  const cursor = new RecordCursor()
+  for (const batch of batches)
+    for (cursor.reset(batch); cursor.next(); ) {
+      const { position, headersStart, headersEnd, payloadStart, end } = cursor
+      if (position < first) continue
+      const { userProperties } = decodeMessageProperties(batch.bytes.subarray(headersStart, headersEnd))
+      const tag = userProperties?.find(([name]) => name === properties.tag)?.[1]
+      const key = userProperties?.find(([name]) => name === properties.orderingKey)?.[1]
+      const bytes = headersEnd - headersStart + end - payloadStart
+      spans.push({ from: position, to: position + 1, bytes, tag, key: key ? crc32c(Buffer.from(key)) : undefined })
     }
   return spans
 }
