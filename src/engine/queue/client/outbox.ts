@@ -28,7 +28,7 @@ function windowBytesOf(operation: Operation): number {
 
 /** Operations that end leases or consumers are sent even after their caller has given up. Credit is restated after attaching. */
 const isResent = ({ operation: { kind }, isEnded }: Call): boolean =>
-  kind === 'settle' || kind === 'cancel' || kind === 'close' || (kind !== 'flow' && !isEnded)
+  kind === 'settle' || kind === 'cancel' || kind === 'close' || kind === 'rangeRelease' || (kind !== 'flow' && !isEnded)
 
 export class Outbox {
   /** The number of the session's operations that have a result. */

@@ -5,6 +5,7 @@ import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import { errorOf, isPlatformError, messageOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
+import type { Counter } from '#base/port/metrics'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
@@ -27,6 +28,8 @@ export interface LeaderDeps {
   /** Increases with every start of this node. Undefined on a standalone node, where no session outlives the leader. */
   readonly boot: number | undefined
   readonly limits: QueueLimits
+  /** Counts the records that range queues drop at their limit of attempts. */
+  readonly discarded: Counter
   /** A node's latest fenced incarnation, or 0. */
   lastFenced(node: NodeId): number
   /** Whether the disk has space for more messages. If so, they are counted as stored. */
@@ -155,9 +158,10 @@ export class QueueLeader {
     for (const client of this.#clients) client.send([{ kind: 'disk', isFull: false }])
   }
 
-  #perform({ responses, closed, tasks, peeks, scans, hints }: StepOutput): void {
+  #perform({ responses, closed, tasks, peeks, scans, hints, discarded }: StepOutput): void {
     const crash = (error: unknown): void => this.#deps.ports.crash(errorOf(error))
     this.#state = 'idle'
+    if (discarded > 0) this.#deps.discarded.add(discarded)
     for (const { client, events } of responses) this.#send(client, events)
     for (const { client, event } of hints) this.#send(client, [event])
     for (const client of closed) this.#close(client)

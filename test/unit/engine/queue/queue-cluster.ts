@@ -93,6 +93,7 @@ export class QueueCluster {
   table = new QueueTable(LOG, { isStored: true })
   leader: number | undefined
   reads = 0
+  discarded = 0
   isDiskFull = false
   isCorrupt = false
   isForwardingDown = false
@@ -141,6 +142,7 @@ export class QueueCluster {
       logs: { isSupported: true, place: async () => LOG },
       incarnation: () => 1,
       lastFenced: (other) => this.fenced.get(other) ?? 0,
+      discarded: { add: (count: number) => { this.discarded += count } },
       tryReserve: () => !this.isDiskFull,
       leaderOf: (log) => (log === LOG ? this.leader : undefined),
       locate: async (log) => log === LOG,

@@ -227,3 +227,25 @@ test('the size limit of a pull also bounds requeued messages', async () => {
     await world.cluster.run(world.cluster.ranges(2).releaseAll(QUEUE, 'a'))
   }
 })
+
+test('records that use up their attempts are counted', async () => {
+  const world = await World.create()
+  const { cluster } = world
+  world.append(4)
+  for (const discarded of [0, 0, 4]) {
+    await world.acquire('a', 4)
+    await cluster.run(cluster.ranges(2).releaseAll(QUEUE, 'a'))
+    assert.equal(cluster.discarded, discarded)
+  }
+})
+
+test('a release that fails for lack of a leader takes effect after the election', async () => {
+  const world = await World.create()
+  const { cluster } = world
+  world.append(1)
+  await world.acquire('a', 1)
+  cluster.elect(undefined)
+  await Promise.all([assert.rejects(cluster.ranges(2).releaseAll(QUEUE, 'a'), /no reachable leader/), cluster.clock.pass(11_000)])
+  cluster.elect(1)
+  assert.deepEqual(await world.acquire('b', 1), ['0/2'])
+})

@@ -27,6 +27,8 @@ export interface RangeOutput {
   readonly scans: Scan[]
   /** Answers to watches. They promise nothing, so they need no entry. */
   readonly hints: { readonly client: ClientEndpoint; readonly event: QueueEvent }[]
+  /** The records that have used up their attempts. */
+  discarded: number
 }
 
 export class RangeDispatcher {

@@ -31,6 +31,7 @@ export class RangeQueue {
   /** Numbers of positions. */
   unsettled = 0
   #requeued = 0
+  #discarded = 0
   /** The requeued messages that follow another of their key. */
   #blocked = 0
   /** As last saved. */
@@ -99,14 +100,14 @@ export class RangeQueue {
         const { action } = settlement
         if (range.lease?.owner !== owner) return range
         if (action === 'renew') return { ...range, lease: { ...range.lease, untilMs: renewedUntilMs } }
-        return action === 'release' || action === 'revoke' ? requeue(range, action) : undefined
+        return action === 'release' || action === 'revoke' ? this.#requeue(range, action) : undefined
       })
     return true
   }
 
   endLeases(action: 'release' | 'revoke', matches: (lease: Lease) => boolean): void {
     for (const range of this.#ranges.filter(({ lease }) => lease !== undefined && matches(lease)))
-      this.#update(range, () => requeue(range, action))
+      this.#update(range, () => this.#requeue(range, action))
   }
 
   save(changes: Change[]): void {
@@ -116,6 +117,21 @@ export class RangeQueue {
     }
     for (const [from, range] of this.#dirty) changes.push(range ?? { kind: 'rangeSettled', uid: this.row.uid, from })
     this.#dirty.clear()
+  }
+
+  /** The number of positions that have used up their attempts since the last call. */
+  takeDiscarded(): number {
+    const count = this.#discarded
+    this.#discarded = 0
+    return count
+  }
+
+  /** Undefined if the range has used up its attempts. */
+  #requeue(range: Row, action: 'release' | 'revoke'): Row | undefined {
+    if (action === 'revoke') return { ...range, attempt: range.attempt - 1, lease: undefined }
+    if (range.attempt < (range.lease?.attemptsMax ?? 0)) return { ...range, lease: undefined }
+    this.#discarded += range.to - range.from
+    return undefined
   }
 
   #append(range: Row): void {
@@ -214,10 +230,4 @@ function leaseTo(grant: Grant, range: Row): Row {
   grant.count -= to - from
   grant.bytes -= bytesOf(range)
   return { ...range, attempt, lease: grant.lease }
-}
-
-/** Undefined if the range has used up its attempts. */
-function requeue(range: Row, action: 'release' | 'revoke'): Row | undefined {
-  if (action === 'revoke') return { ...range, attempt: range.attempt - 1, lease: undefined }
-  return range.attempt < (range.lease?.attemptsMax ?? 0) ? { ...range, lease: undefined } : undefined
 }

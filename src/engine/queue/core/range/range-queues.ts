@@ -65,7 +65,10 @@ export class RangeQueues {
   }
 
   advance(output: RangeOutput): void {
-    for (const target of this.#byName.values()) target.advance(this.#source, output)
+    for (const target of this.#byName.values()) {
+      target.advance(this.#source, output)
+      output.discarded += target.queue.takeDiscarded()
+    }
   }
 
   #create({ name, filter, start, replaces }: OperationOf<'rangeCreate'>): Result {
