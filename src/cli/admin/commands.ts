@@ -16,6 +16,7 @@ import {
 import { CONNECTOR_COMMANDS } from './noun/connector-commands.ts'
 import { KAFKA_COMMANDS } from './noun/kafka-commands.ts'
 import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './noun/node-commands.ts'
+import { ROCKETMQ_COMMANDS } from './noun/rocketmq-commands.ts'
 import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 
 export const SHELLS = ['bash', 'zsh'] as const
@@ -43,6 +44,7 @@ export const COMMANDS: readonly Command[] = [
   ...TRAFFIC_COMMANDS,
   ...KAFKA_COMMANDS,
   ...AMQP_COMMANDS,
+  ...ROCKETMQ_COMMANDS,
   ...SCHEMA_COMMANDS,
   ...CONNECTOR_COMMANDS,
   ...NODE_COMMANDS,

@@ -85,6 +85,10 @@ export type KafkaGroup = AdminApiSchemas['KafkaGroup']
 export type KafkaGroupOffset = AdminApiSchemas['KafkaGroupOffset']
 export type KafkaMember = KafkaGroup['members'][number]
 
+// RocketMQ
+export type RocketmqGroupSummary = AdminApiSchemas['RocketmqGroupSummary']
+export type RocketmqGroup = AdminApiSchemas['RocketmqGroup']
+
 // AMQP
 export type AmqpVhost = AdminApiSchemas['AmqpVhost']
 export type AmqpQueue = AdminApiSchemas['AmqpQueue']

@@ -20,6 +20,8 @@ import { ClusterPage } from './cluster/cluster.tsx'
 import { ConfigurationPage } from './cluster/configuration.tsx'
 import { ConnectorsPage } from './connector/connectors.tsx'
 import { DeadLettersPage } from './connector/dead-letters.tsx'
+import { RocketmqGroupPage } from './rocketmq/rocketmq-group.tsx'
+import { RocketmqGroupsPage } from './rocketmq/rocketmq-groups.tsx'
 import { KafkaGroupPage } from './kafka/kafka-group.tsx'
 import { KafkaGroupsPage } from './kafka/kafka-groups.tsx'
 import { KafkaTopicPage } from './kafka/kafka-topic.tsx'
@@ -58,6 +60,7 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['kafka-topics', ['Kafka topics', KafkaTopicsPage]],
   ['kafka-groups', ['Consumer groups', KafkaGroupsPage]],
   ['kafka-transactions', ['Transactions', KafkaTransactionsPage]],
+  ['rocketmq-groups', ['RocketMQ groups', RocketmqGroupsPage]],
   ['queues', ['Queues', QueuesPage]],
   ['exchanges', ['Exchanges', ExchangesPage]],
   ['events', ['Events', EventsPage]],
@@ -74,6 +77,7 @@ const DETAILS: ReadonlyMap<string, FunctionComponent<PageProps & { readonly name
   ['topics', TopicPage],
   ['kafka-topics', KafkaTopicPage],
   ['kafka-groups', KafkaGroupPage],
+  ['rocketmq-groups', RocketmqGroupPage],
   ['queues', QueuePage],
   ['exchanges', ExchangePage],
   ['schemas', SchemaPage],

@@ -49,6 +49,7 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['exchanges', 'Exchanges'],
     ],
   ],
+  ['RocketMQ', [['rocketmq-groups', 'RocketMQ groups']]],
   [
     'Live',
     [

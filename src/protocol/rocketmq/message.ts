@@ -25,7 +25,7 @@ export const PROPERTY = Object.freeze({
 export const SYSTEM_PROPERTIES: ReadonlySet<string> = new Set(Object.values(PROPERTY))
 
 /** Added when the stored topic differs from the RocketMQ topic. */
-const STORED_TOPIC = 'mqtt.topic'
+export const STORED_TOPIC = 'mqtt.topic'
 
 export function storedPropertiesOf({ userProperties, systemProperties: system }: Message): readonly (readonly [string, string])[] {
   const stored = userProperties.map(({ key, value }) => [key, value] as const)

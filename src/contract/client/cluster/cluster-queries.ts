@@ -39,6 +39,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaPartitions',
   'kafkaStagedOffsets',
   'kafkaTransactions',
+  'rocketmqConsumers',
   'archives',
   'archiveSeries',
 ] as const)

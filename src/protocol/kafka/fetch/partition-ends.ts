@@ -4,7 +4,7 @@
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient, PartitionOffsets } from '#contract/client/partition-client'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
-import type { ViewScanner } from './view-scanner.ts'
+import type { ViewScanner } from '#messaging'
 
 export interface Ends {
   readonly first: Position

@@ -18,7 +18,7 @@ import { FetchService } from '../../../../../src/protocol/kafka/fetch/fetch-serv
 import { PartitionEnds } from '../../../../../src/protocol/kafka/fetch/partition-ends.ts'
 import { PartitionLookup } from '../../../../../src/protocol/kafka/fetch/partition-lookup.ts'
 import { PartitionReader } from '../../../../../src/protocol/kafka/fetch/partition-reader.ts'
-import { ViewScanner } from '../../../../../src/protocol/kafka/fetch/view-scanner.ts'
+import { ViewScanner } from '#messaging'
 import { ViewBatches } from '../../../../../src/protocol/kafka/record/view-batches.ts'
 import { SimMetrics } from '../../../../sim/port/metrics.ts'
 import { HandClock } from '../../../hand-clock.ts'

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers questions about a view that offsets alone cannot: its stripe also holds other topics' messages and expired ones, which consumers never get.
+// Measures a view, the records of a log that match a filter. Offsets alone cannot: the log also holds other topics' messages and expired
+// ones, which consumers never get.
 import { LoopShare } from '#base/async/loop-share'
 import type { Clock } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+// Detail page of a RocketMQ consumer group: lag by topic, consumers and settings.
+import { segmentOf } from '../../api/admin-api.ts'
+import type { RocketmqGroup } from '../../api/types.ts'
+import { usePolled } from '../../api/use-polled.ts'
+import { ConfirmedButton } from '../../component/confirmed-button.tsx'
+import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
+import { Failure } from '../../component/failure.tsx'
+import { formatCount } from '../../component/format.ts'
+import { type Column, Table } from '../../component/table.tsx'
+import { Outcome, Title } from '../../component/title.tsx'
+import { useActionRunner } from '../../component/use-action-runner.ts'
+import { hasRole, type PageProps } from '../page.ts'
+import { linkTo } from '../route.ts'
+import { LAG_COLUMNS } from './rocketmq-groups.tsx'
+
+const POLL_INTERVAL_MS = 3_000
+
+const TOPIC_COLUMNS: readonly Column<RocketmqGroup['subscriptions'][number]>[] = [
+  { title: 'Topic', kind: 'name', render: ({ topic, filter }) => (topic === filter ? topic : `${topic} (${filter})`) },
+  ...LAG_COLUMNS,
+]
+
+const CONSUMER_COLUMNS: readonly Column<RocketmqGroup['consumers'][number]>[] = [
+  { title: 'Consumer', kind: 'name', render: ({ clientId }) => clientId },
+  { title: 'Type', render: ({ type }) => type },
+  { title: 'Node', kind: 'number', render: ({ node }) => node },
+]
+
+const TARGETS = [
+  ['earliest', 'Earliest'],
+  ['latest', 'Latest'],
+] as const
+
+export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly name: string }) {
+  const path = `/rocketmq/groups/${segmentOf(name)}`
+  const polled = usePolled(`rocketmq group ${name}`, POLL_INTERVAL_MS, async () => (await api.find<RocketmqGroup>(path)) ?? null)
+  const actions = useActionRunner(() => polled.refresh())
+  const group = polled.value
+  const save = (fields: FormData): Promise<void> =>
+    actions.send(api.send('PATCH', path, { ...Object.fromEntries(fields), attemptsMax: Number(textIn(fields, 'attemptsMax')) }), 'The settings were saved.')
+  const reset = (fields: FormData): Promise<void> =>
+    actions.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: textIn(fields, 'to') }), 'The group was reset.')
+  return (
+    <>
+      <p class="way">
+        <a href={linkTo(['rocketmq-groups'])}>RocketMQ groups</a>
+      </p>
+      <Title text={name} note={group && `lag ${formatCount(group.lag)}, dead letter after attempt ${group.settings.attemptsMax}`}>
+        {group && hasRole(role, 'operator') && (
+          <>
+            <DialogForm text="Settings" submitLabel="Save" onSend={save}>
+              <SettingsFields {...group.settings} />
+            </DialogForm>
+            <DialogForm text="Reset position" submitLabel="Reset" onSend={reset}>
+              <SelectField name="topic" label="Topic" options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]} />
+              <SelectField name="to" label="Reset to" options={TARGETS} />
+            </DialogForm>
+            <ConfirmedButton
+              text="Delete"
+              question={`Delete the group ${name}?`}
+              explanation="Its settings and progress will be deleted. Returning consumers start at the oldest stored message."
+              onConfirmed={() => void actions.run(() => api.remove(path), 'The group was deleted.')}
+            />
+          </>
+        )}
+      </Title>
+      <Outcome of={actions} />
+      <Failure of={polled.failure} />
+      {group === null && <p class="empty">There is no RocketMQ group with this name.</p>}
+      {group && group.subscriptions.length > 0 && (
+        <Table label="Topics" entries={group.subscriptions} keyOf={({ topic, filter }) => `${topic} ${filter}`} columns={TOPIC_COLUMNS} />
+      )}
+      {group?.consumers.length === 0 && <p class="empty">No consumer is connected.</p>}
+      {group && group.consumers.length > 0 && (
+        <>
+          <div class="line">
+            <h2>Consumers</h2>
+          </div>
+          <Table label="Consumers" entries={group.consumers} keyOf={({ node, clientId }) => `${node} ${clientId}`} columns={CONSUMER_COLUMNS} />
+        </>
+      )}
+    </>
+  )
+}
+
+const SettingsFields = ({ attemptsMax, retryDelay, retryDelayMax, consumeTimeout }: RocketmqGroup['settings']) => (
+  <>
+    <Field name="attemptsMax" label="Maximum attempts" type="number" value={String(attemptsMax)} isRequired />
+    <Field name="retryDelay" label="First retry delay" note="For push consumers; doubles with each attempt" value={retryDelay} isRequired />
+    <Field name="retryDelayMax" label="Longest retry delay" value={retryDelayMax} isRequired />
+    <Field name="consumeTimeout" label="Consume timeout" note="How long a push consumer may hold a message" value={consumeTimeout} isRequired />
+  </>
+)

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+// Admin API routes for RocketMQ consumer groups. They work on every node, whether or not it serves RocketMQ clients.
+import { z } from 'zod'
+import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
+import { formatDuration, parseDuration } from '#base/config/text/duration'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route, TIME_PARAM } from '#contract/http/route'
+import type { RocketmqContext } from '../context.ts'
+import { GROUP_NAME, type Group, type GroupSettings, INVISIBLE_MS_MAX } from '../group/group.ts'
+import type { Members } from '../group/members.ts'
+import type { Groups } from '../group/compose-groups.ts'
+import { resolveTopic } from '../topic.ts'
+
+const COUNT = z.number().int()
+const LAG = {
+  lag: COUNT.describe('Unacknowledged messages, before tag filtering. A long backlog is estimated.'),
+  inFlight: COUNT.describe('The part of the lag that is with consumers, awaits a retry, or waits for its message group.'),
+}
+
+const SUMMARY = z.object({ name: z.string(), consumerCount: COUNT, topics: z.array(z.string()), ...LAG }).meta({ id: 'RocketmqGroupSummary' })
+
+const GROUP = SUMMARY.extend({
+  settings: z.object({ attemptsMax: COUNT, retryDelay: z.string(), retryDelayMax: z.string(), consumeTimeout: z.string() }),
+  subscriptions: z.array(z.object({ topic: z.string(), filter: z.string().describe('The stored topics behind the name.'), ...LAG })),
+  consumers: z.array(z.object({ clientId: z.string(), type: z.enum(['push', 'simple']), node: COUNT })),
+}).meta({ id: 'RocketmqGroup' })
+
+const DURATION = z
+  .string()
+  .max(64)
+  .transform((text, check) => {
+    const ms = parseDuration(text) ?? 0
+    if (ms < 1 || ms > INVISIBLE_MS_MAX) check.addIssue(`expected a duration from 1ms to ${formatDuration(INVISIBLE_MS_MAX)}, such as "30s"`)
+    return ms
+  })
+  .optional()
+
+const SETTINGS = z
+  .strictObject({
+    attemptsMax: COUNT.min(1).max(1000).optional().describe('Deliveries of a message before it becomes a dead letter.'),
+    retryDelay: DURATION.describe("The delay after a push consumer's first failure. It doubles with each attempt."),
+    retryDelayMax: DURATION.describe('The longest retry delay.'),
+    consumeTimeout: DURATION.describe('How long a connected push consumer may hold a message.'),
+  })
+  .meta({ examples: [{ attemptsMax: 5, retryDelay: '10s' }] })
+
+const RESET = z
+  .strictObject({
+    to: z.union([z.enum(['earliest', 'latest']), TIME_PARAM]).describe('"earliest", "latest", or a time (RFC 3339).'),
+    topic: z
+      .string()
+      .regex(ROCKETMQ_TOPIC_NAME.pattern, `expected ${ROCKETMQ_TOPIC_NAME.expected}`)
+      .optional()
+      .describe('Defaults to all topics of the group. If given, a missing group is created.'),
+  })
+  .meta({ examples: [{ to: 'latest', topic: 'orders' }] })
+
+const ALL = { path: '/rocketmq/groups', tag: 'RocketMQ' }
+const ONE = {
+  ...ALL,
+  path: '/rocketmq/groups/{name}',
+  params: z.object({ name: z.string().regex(GROUP_NAME.pattern, `expected ${GROUP_NAME.expected}`) }),
+  failures: [ERROR_CODES.notFound],
+}
+const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded] } as const
+
+export const rocketmqGroupRoutes = ({ config }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
+  route(
+    { ...ALL, method: 'get', summary: 'List RocketMQ groups, with their lag', role: 'viewer', query: z.object(PAGE_QUERY), reply: pageOf(SUMMARY) },
+    async ({ query: { after = '', limit } }) => {
+      const all = await groups.store.current()
+      const rest = [...all.keys()].filter((name) => name > after).sort()
+      const names = rest.slice(0, limit)
+      const members = await groups.members.inCluster(names)
+      const data = (await Promise.all(names.map((name) => describe(groups, name, members)))).map((group) => SUMMARY.parse(group))
+      return { data, meta: { next: rest.length > limit ? names.at(-1) : undefined, total: all.size, ...missingIn(members.missing) } }
+    },
+  ),
+  route({ ...ONE, method: 'get', summary: 'Show a RocketMQ group', role: 'viewer', reply: GROUP }, async ({ params: { name } }) => {
+    await requireGroup(groups, name)
+    return await describe(groups, name, await groups.members.inCluster([name]))
+  }),
+  route({ ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS }, async ({ params, body }) =>
+    groups.store.configure(params.name, (settings) => applySettings(settings, body)),
+  ),
+  route(
+    { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/reset', summary: 'Set the position of a RocketMQ group', body: RESET },
+    async ({ params: { name }, body }) => {
+      const group = body.topic === undefined ? await requireGroup(groups, name) : (await groups.store.current()).get(name)
+      const topics = group?.topics.filter((topic) => topic.name === (body.topic ?? topic.name)) ?? []
+      if (body.topic !== undefined && topics.length === 0) topics.push(resolveTopic(config(), body.topic))
+      for (const topic of topics) await groups.store.reset({ group: name, topic }, body.to)
+    },
+  ),
+  route({ ...CHANGE, method: 'delete', summary: 'Delete a RocketMQ group without consumers' }, async ({ params: { name } }) => {
+    await requireGroup(groups, name)
+    if ((await groups.members.inCluster([name])).answers.some(({ value }) => value.length > 0))
+      throw new PlatformError(ERROR_CODES.conflict, `the group '${name}' has consumers; stop them first`)
+    await groups.store.delete(name)
+  }),
+]
+
+async function requireGroup({ store }: Groups, name: string): Promise<Group> {
+  const group = (await store.current()).get(name)
+  if (group === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no RocketMQ group '${name}'`)
+  return group
+}
+
+function applySettings(settings: GroupSettings, changes: z.output<typeof SETTINGS>): GroupSettings {
+  const {
+    attemptsMax = settings.attemptsMax,
+    retryDelay: retryDelayMs = settings.retryDelayMs,
+    retryDelayMax: retryDelayMsMax = settings.retryDelayMsMax,
+    consumeTimeout: consumeTimeoutMs = settings.consumeTimeoutMs,
+  } = changes
+  if (retryDelayMs <= retryDelayMsMax) return { attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs }
+  const message = `retryDelay (${formatDuration(retryDelayMs)}) exceeds retryDelayMax (${formatDuration(retryDelayMsMax)})`
+  throw new RequestProblem([{ field: 'body', message }])
+}
+
+async function describe({ store, progress }: Groups, name: string, members: Awaited<ReturnType<Members['inCluster']>>): Promise<z.input<typeof GROUP>> {
+  const { topics, attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs } = store.get(name)
+  const subscriptions: z.input<typeof GROUP>['subscriptions'] = []
+  for (const topic of topics) subscriptions.push({ topic: topic.name, filter: topic.filter, ...(await progress.lagOf({ group: name, topic })) })
+  const consumers = members.answers.flatMap(({ node, value }) => value.flatMap(({ group, ...member }) => (group === name ? { ...member, node } : [])))
+  return {
+    name,
+    consumerCount: consumers.length,
+    topics: [...new Set(topics.map((topic) => topic.name))],
+    lag: subscriptions.reduce((sum, { lag }) => sum + lag, 0),
+    inFlight: subscriptions.reduce((sum, { inFlight }) => sum + inFlight, 0),
+    settings: {
+      attemptsMax,
+      retryDelay: formatDuration(retryDelayMs),
+      retryDelayMax: formatDuration(retryDelayMsMax),
+      consumeTimeout: formatDuration(consumeTimeoutMs),
+    },
+    subscriptions,
+    consumers,
+  }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Builds the methods of consumers, and answers their settings.
+import type { Component } from '#base/component'
+import { ignoreFailure, isPlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import { QueryAssignmentRequest, QueryAssignmentResponse, ReceiveMessageRequest, ReceiveMessageResponse, type Settings } from '#contract/proto/generated/rocketmq'
+import type { RocketmqContext } from '../context.ts'
+import { RETRY_MULTIPLIER } from '../group/group.ts'
+import type { Groups } from '../group/compose-groups.ts'
+import { type Caller, type ConsumerSettings, type Method, streaming, unary } from '../method.ts'
+import { CODE, OK, StatusError } from '../status.ts'
+import { messageQueueOf, readableTopic } from '../topic.ts'
+import type { TopicWriter } from '../topic-writer.ts'
+import { CLIENT_TYPE, timeOf } from '../wire.ts'
+import type { ConsumerDeps } from './consumer-deps.ts'
+import { ConsumerMetrics } from './consumer-metrics.ts'
+import { DeadLetters } from './dead-letters.ts'
+import { LongPoll } from './long-poll.ts'
+import { groupOf, subscriptionOf, tagsOf } from './request.ts'
+import { settleMethods } from './settle.ts'
+
+export interface Consumption {
+  readonly components: readonly Component[]
+  readonly methods: readonly Method[]
+  readonly settings: ConsumerSettings
+}
+
+const PUSH_BATCH_SIZE = 32
+/** Short, because a push consumer waits for its polls when it shuts down. */
+const PUSH_POLL_MS = 5000
+
+export function composeConsumption(context: RocketmqContext, writer: TopicWriter, groups: Groups): Consumption {
+  const metrics = new ConsumerMetrics(context, groups)
+  const deps: ConsumerDeps = { ...context, ...groups, metrics, deadLetters: new DeadLetters(context, writer, metrics.deadLetters) }
+  const methods = [
+    // All consumers share the topic's only queue, so there is no rebalancing.
+    unary('QueryAssignment', QueryAssignmentRequest, QueryAssignmentResponse, async (request, caller) => {
+      subscriptionOf(context.config(), caller, request)
+      return { status: OK, assignments: [{ messageQueue: messageQueueOf(request.topic, request.endpoints) }] }
+    }),
+    streaming('ReceiveMessage', ReceiveMessageRequest, ReceiveMessageResponse, async (request, caller) => {
+      const messages = await new LongPoll(deps, request, caller).run().catch(refuseAtLimit)
+      if (messages.length === 0) return [{ status: { code: CODE.MESSAGE_NOT_FOUND, message: 'no new message' } }]
+      metrics.delivered.add(messages.length)
+      return [{ status: OK }, ...messages.map((message) => ({ message })), { deliveryTimestamp: timeOf(context.ports.clock.realtime()) }]
+    }),
+    ...settleMethods(deps),
+  ]
+  return { components: [metrics], methods, settings: (settings, caller) => answerSettings(deps, settings, caller) }
+}
+
+async function answerSettings({ config, store, members }: ConsumerDeps, { clientType, subscription }: Settings, caller: Caller): ReturnType<ConsumerSettings> {
+  if (subscription === undefined) throw new StatusError('BAD_REQUEST', "a consumer's settings need a subscription")
+  const group = groupOf(caller, subscription.group)
+  const topics = subscription.subscriptions.map(({ topic }) => readableTopic(config(), caller.access, topic))
+  for (const { expression } of subscription.subscriptions) tagsOf(expression)
+  members.join(group, clientType === CLIENT_TYPE.pushConsumer ? 'push' : 'simple', caller)
+  // If the metadata is unavailable, the first poll subscribes.
+  for (const topic of topics) await store.subscribe({ group, topic }).catch(refuseAtLimit).catch(ignoreFailure)
+  const { attemptsMax, retryDelayMs, retryDelayMsMax } = store.get(group)
+  const exponentialBackoff = { initial: timeOf(retryDelayMs), max: timeOf(retryDelayMsMax), multiplier: RETRY_MULTIPLIER }
+  return {
+    clientType,
+    backoffPolicy: { maxAttempts: attemptsMax, exponentialBackoff },
+    // The queue orders each message group, so clients may process a response concurrently (D-1521).
+    subscription: { ...subscription, fifo: false, receiveBatchSize: PUSH_BATCH_SIZE, longPollingTimeout: timeOf(PUSH_POLL_MS) },
+  }
+}
+
+/** Not TOO_MANY_REQUESTS, which clients retry within milliseconds. */
+function refuseAtLimit(error: unknown): never {
+  throw isPlatformError(error, ERROR_CODES.quotaExceeded) ? new StatusError('FORBIDDEN', error.message) : error
+}

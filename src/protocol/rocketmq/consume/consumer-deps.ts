@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the methods of consumers share.
+import type { RocketmqContext } from '../context.ts'
+import type { Groups } from '../group/compose-groups.ts'
+import type { ConsumerMetrics } from './consumer-metrics.ts'
+import type { DeadLetters } from './dead-letters.ts'
+
+export interface ConsumerDeps extends RocketmqContext, Groups {
+  readonly metrics: ConsumerMetrics
+  readonly deadLetters: DeadLetters
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// Metrics of consumer groups. Lag is measured in rounds, so a scrape only copies numbers.
+import { LoopShare } from '#base/async/loop-share'
+import { PeriodicTask } from '#base/async/periodic-task'
+import type { Component } from '#base/component'
+import { ignoreFailure } from '#base/error'
+import type { Counter, LabelledValue } from '#base/port/metrics'
+import { resolveTopic } from '../topic.ts'
+import type { RocketmqContext } from '../context.ts'
+import type { Groups } from '../group/compose-groups.ts'
+
+const PAUSE_MS = 5000
+const LAG_SERIES_MAX = 1000
+
+export class ConsumerMetrics implements Component {
+  readonly name = 'rocketmq consumer metrics'
+  readonly delivered: Counter
+  readonly acknowledged: Counter
+  readonly deadLetters: Counter
+  readonly #config: RocketmqContext['config']
+  readonly #groups: Groups
+  readonly #share: LoopShare
+  readonly #rounds: PeriodicTask
+  #lags: readonly LabelledValue[] = []
+
+  constructor({ ports: { clock, metrics }, config }: RocketmqContext, groups: Groups) {
+    this.#config = config
+    this.#groups = groups
+    this.#share = new LoopShare(clock)
+    this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure().catch(ignoreFailure))
+    this.delivered = metrics.counter('robustmq_rocketmq_delivered_total', 'Messages delivered to RocketMQ consumers, including retries.')
+    this.acknowledged = metrics.counter('robustmq_rocketmq_acknowledged_total', 'Acknowledgements from RocketMQ consumers.')
+    this.deadLetters = metrics.counter('robustmq_rocketmq_dead_letters_total', 'Messages moved to the dead-letter topic of a RocketMQ group.')
+    metrics.gauge('robustmq_rocketmq_consumers', 'RocketMQ consumers connected to this node.', () => groups.members.size)
+    metrics.gauges?.(
+      'robustmq_rocketmq_group_lag',
+      `Unacknowledged messages of a RocketMQ group in a topic; the ${LAG_SERIES_MAX} largest of the cluster.`,
+      ['group', 'topic'],
+      () => this.#lags,
+    )
+  }
+
+  async start(): Promise<void> {
+    this.#rounds.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#rounds.stop()
+  }
+
+  /** Keeps the previous values if a log cannot be read. Leaves out the former filters of a topic, which nobody can consume. */
+  async #measure(): Promise<void> {
+    const { store, progress } = this.#groups
+    const lags: LabelledValue[] = []
+    for (const { group, topic } of store.subscriptions()) {
+      await this.#share.enter()
+      if (!this.#rounds.isRunning) return
+      if (resolveTopic(this.#config(), topic.name).filter === topic.filter)
+        lags.push({ labels: { group, topic: topic.name }, value: (await progress.lagOf({ group, topic })).lag })
+    }
+    this.#lags = lags.sort((one, other) => other.value - one.value).slice(0, LAG_SERIES_MAX)
+  }
+}

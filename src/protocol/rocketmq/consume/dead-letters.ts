@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// Moves messages to their group's dead-letter topic. A message is settled only after its dead letter is stored, so a crash in between
+// duplicates the dead letter (D-1523).
+import { Semaphore } from '#base/async/semaphore'
+import type { Counter } from '#base/port/metrics'
+import type { SettleOutcome } from '#contract/client/range-queue-client'
+import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
+import type { RocketmqContext } from '../context.ts'
+import { queueOf, type Subscription } from '../group/group.ts'
+import { derivedMessageId, PROPERTY, STORED_TOPIC, type StoredRecord } from '../message.ts'
+import type { TopicWriter } from '../topic-writer.ts'
+import { fetchRecords } from './leased-records.ts'
+import type { Handle } from './receipt-handle.ts'
+
+/** The lease during a move, and so the delay before a failed move is repeated. */
+const MOVE_MS = 30_000
+const CONCURRENT_MOVES_MAX = 32
+
+export class DeadLetters {
+  readonly #context: RocketmqContext
+  readonly #writer: TopicWriter
+  readonly #moved: Counter
+  readonly #moves = new Semaphore(CONCURRENT_MOVES_MAX)
+
+  constructor(context: RocketmqContext, writer: TopicWriter, moved: Counter) {
+    this.#context = context
+    this.#writer = writer
+    this.#moved = moved
+  }
+
+  async move(subscription: Subscription, handle: Handle): Promise<SettleOutcome> {
+    const { rangeQueues } = this.#context.engine
+    const queue = queueOf(subscription, handle.log)
+    // This also proves that the position belongs to the subscription.
+    const outcome = await rangeQueues.defer(queue, handle, MOVE_MS)
+    if (outcome !== 'done') return outcome
+    await this.#moves.run(() => this.#store(subscription, handle))
+    return await rangeQueues.accept(queue, handle)
+  }
+
+  async #store({ group, topic }: Subscription, { log, position }: Handle): Promise<void> {
+    const record = (await fetchRecords(this.#context, log, [position])).get(position)
+    if (record === undefined) return
+    await this.#writer.append({ topic: `%DLQ%${group}`, headers: headersOf(record, topic.name), payload: record.payload })
+    this.#moved.add(1)
+  }
+}
+
+/** Adds the message's identity and origin, unless it has them already. */
+function headersOf(record: StoredRecord, topicName: string): Buffer {
+  const added = new Map<string, string>([
+    [PROPERTY.id, derivedMessageId(record)],
+    [PROPERTY.deadLetterTopic, topicName],
+  ])
+  if (record.topic !== topicName) added.set(STORED_TOPIC, record.topic)
+  for (const [name] of decodeMessageProperties(record.headers).userProperties ?? []) added.delete(name)
+  return Buffer.concat([record.headers, encodeMessageProperties({ userProperties: [...added] })])
+}

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the records behind leases.
+import type { LogId, Position } from '#contract/client/engine-client'
+import { RecordCursor } from '#contract/record/record-batch'
+import type { RocketmqContext } from '../context.ts'
+import type { StoredRecord } from '../message.ts'
+
+/** `positions` ascend. Records that have expired or were removed are left out. */
+export async function fetchRecords({ engine, ports }: RocketmqContext, log: LogId, positions: readonly Position[]): Promise<ReadonlyMap<Position, StoredRecord>> {
+  const records = new Map<Position, StoredRecord>()
+  const nowMs = ports.clock.realtime()
+  const cursor = new RecordCursor()
+  for (const batch of await engine.fetch(log, positions))
+    for (cursor.reset(batch); cursor.next(); ) {
+      const { position, expiryMs } = cursor
+      if (expiryMs !== 0 && expiryMs <= nowMs) continue
+      records.set(position, {
+        topic: batch.topics[cursor.topic] as string,
+        log,
+        position,
+        storedMs: batch.appendTimeMs,
+        headers: batch.bytes.subarray(cursor.headersStart, cursor.headersEnd),
+        payload: batch.bytes.subarray(cursor.payloadStart, cursor.end),
+      })
+    }
+  return records
+}

@@ -1,0 +1,228 @@
+// SPDX-License-Identifier: Apache-2.0
+// One ReceiveMessage call. It pulls from the topic's logs in turn until one yields messages, and sleeps while all are drained.
+//
+// A call to a log without a leader takes seconds to fail. The poll leaves such a pull running and tries the other logs. Leases that
+// arrive too late for the response are revoked, which does not count as an attempt.
+import { waitAtMost } from '#base/async/deadline'
+import { Sleeper } from '#base/async/sleep'
+import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
+import type { LogId } from '#contract/client/engine-client'
+import type { LeasedRange, LeasePolicy, Pull, RangeQueueId } from '#contract/client/range-queue-client'
+import type { Message, ReceiveMessageRequest } from '#contract/proto/generated/rocketmq'
+import type { MessageInit } from '#contract/proto/message-codec'
+import { queueOf, type Subscription } from '../group/group.ts'
+import type { Member } from '../group/members.ts'
+import { PROPERTY, type StoredRecord, toMessage } from '../message.ts'
+import type { Caller } from '../method.ts'
+import { StatusError, statusOf } from '../status.ts'
+import { msOf, timeOf } from '../wire.ts'
+import type { ConsumerDeps } from './consumer-deps.ts'
+import { fetchRecords } from './leased-records.ts'
+import { formatHandle, type Handle } from './receipt-handle.ts'
+import { BATCH_SIZE_MAX, invisibleMsOf, subscriptionOf, tagsOf } from './request.ts'
+
+const POLICY: Omit<LeasePolicy, 'leaseMs'> = {
+  // The broker enforces the group's limit, because the queue would discard the message.
+  attemptsMax: Number.MAX_SAFE_INTEGER,
+  unsettledMax: 10_000,
+  isReadCommitted: true,
+  properties: { tag: PROPERTY.tag, orderingKey: PROPERTY.messageGroup },
+}
+
+const RESPONSE_BYTES_MAX = 1024 * 1024
+const INVISIBLE_MS_MIN = 10
+/** The lease of a push consumer that has no telemetry stream to this node. */
+const DETACHED_PUSH_MS = 60_000
+const WAIT_MS = { default: 20_000, max: 300_000 } as const
+/** How long pulls may take even if the client asks for a shorter wait. */
+const BUSY_MS = 2000
+/** Left for the response to arrive before the call's deadline. */
+const DEADLINE_MARGIN_MS = 500
+/** How long the other logs wait for a slow one. */
+const STRAGGLER_MS = 250
+/** How soon a sleeping poll notices a new log. */
+const RECHECK_MS = 1000
+
+export class LongPoll {
+  readonly #deps: ConsumerDeps
+  readonly #request: ReceiveMessageRequest
+  readonly #caller: Caller
+  readonly #subscription: Subscription
+  /** Set for a push consumer with a telemetry stream to this node. */
+  readonly #member: Member | undefined
+  readonly #policy: LeasePolicy
+  readonly #pull: Pull
+  readonly #sleeper: Sleeper
+  readonly #pulling = new Set<LogId>()
+  readonly #failures = new Map<LogId, PlatformError>()
+  /** Undefined until the response is decided. */
+  #messages: readonly MessageInit<Message>[] | undefined
+
+  constructor(deps: ConsumerDeps, request: ReceiveMessageRequest, caller: Caller) {
+    const { autoRenew, batchSize } = request
+    this.#deps = deps
+    this.#request = request
+    this.#caller = caller
+    this.#subscription = this.#authorize()
+    if (batchSize < 1) throw new StatusError('BAD_REQUEST', 'the batch size must be at least 1')
+    const { group } = this.#subscription
+    const member = this.#findMember()
+    const pushMs = member === undefined ? DETACHED_PUSH_MS : deps.store.get(group).consumeTimeoutMs
+    this.#member = member
+    this.#policy = { ...POLICY, leaseMs: autoRenew ? pushMs : invisibleMsOf(request.invisibleDuration, INVISIBLE_MS_MIN) }
+    this.#pull = {
+      owner: member?.owner ?? deps.ports.random.uint32().toString(36),
+      count: Math.min(batchSize, BATCH_SIZE_MAX),
+      isBatchAligned: false,
+      bytesMax: RESPONSE_BYTES_MAX,
+      tags: tagsOf(request.filterExpression),
+      isDetached: member === undefined,
+    }
+    this.#sleeper = new Sleeper(deps.ports.clock)
+  }
+
+  async run(): Promise<readonly MessageInit<Message>[]> {
+    const { clock } = this.#deps.ports
+    const { longPollingTimeout } = this.#request
+    const waitMs = longPollingTimeout === undefined ? WAIT_MS.default : msOf(longPollingTimeout)
+    if (waitMs < 0) throw new StatusError('ILLEGAL_POLLING_TIME', 'the long polling timeout must not be negative')
+    const limitMs = Math.min(WAIT_MS.max, this.#caller.deadlineMs - clock.realtime() - DEADLINE_MARGIN_MS)
+    const idleUntilMs = clock.monotonic() + Math.min(waitMs, limitMs)
+    await this.#deps.store.subscribe(this.#subscription)
+    await this.#revokeLostResponse()
+    try {
+      await this.#poll(idleUntilMs, Math.max(idleUntilMs, clock.monotonic() + BUSY_MS))
+    } finally {
+      this.#messages ??= []
+    }
+    const [failure] = this.#failures.values()
+    if (failure !== undefined && this.#messages.length === 0) throw failure
+    return this.#messages
+  }
+
+  /** A poll also ends when its consumer's telemetry stream opens or closes, because that changes the owner of the leases. */
+  get #isOpen(): boolean {
+    return this.#messages === undefined && !this.#caller.isClosed && this.#findMember() === this.#member
+  }
+
+  #findMember(): Member | undefined {
+    return this.#request.autoRenew ? this.#deps.members.find(this.#subscription.group, this.#caller.clientId) : undefined
+  }
+
+  #authorize(): Subscription {
+    const { group, messageQueue } = this.#request
+    return subscriptionOf(this.#deps.config(), this.#caller, { group, topic: messageQueue.topic })
+  }
+
+  /** The deadlines are monotonic. Starting at a random log keeps one backlog from starving the others. */
+  async #poll(idleUntilMs: number, busyUntilMs: number): Promise<void> {
+    const { clock, random, crash } = this.#deps.ports
+    const { filter } = this.#subscription.topic
+    while (this.#isOpen && this.#authorize().topic.filter === filter) {
+      const logs = this.#deps.engine.rangeQueues.logsOf(filter)
+      const ready = logs.filter((log) => this.#isReady(log))
+      const isBusy = ready.length > 0 || this.#pulling.size > 0
+      const leftMs = Math.ceil((isBusy ? busyUntilMs : idleUntilMs) - clock.monotonic())
+      if (leftMs <= 0 || (!isBusy && this.#failures.size > 0)) return
+      if (ready.length === 0) await this.#sleep(logs, Math.min(leftMs, RECHECK_MS))
+      else {
+        const pull = this.#pullFrom(ready[random.range(0, ready.length - 1)] as LogId).catch((error: unknown) => crash(errorOf(error)))
+        await waitAtMost(clock, STRAGGLER_MS, pull)
+      }
+    }
+  }
+
+  #isReady(log: LogId): boolean {
+    if (this.#pulling.has(log) || this.#failures.has(log)) return false
+    return this.#deps.engine.rangeQueues.mayBeReady(queueOf(this.#subscription, log), this.#policy)
+  }
+
+  async #sleep(logs: readonly LogId[], delayMs: number): Promise<void> {
+    const wake = (): void => this.#sleeper.wake()
+    const stops = [this.#caller.whenClosed(wake), ...logs.map((log) => this.#deps.engine.rangeQueues.watch(log, wake))]
+    await this.#sleeper.sleep(delayMs)
+    for (const stop of stops) stop()
+  }
+
+  async #pullFrom(log: LogId): Promise<void> {
+    const { engine, store } = this.#deps
+    const queue = queueOf(this.#subscription, log)
+    this.#pulling.add(log)
+    this.#member?.queues.set(`${log} ${queue.name}`, queue)
+    try {
+      const ranges = await engine.rangeQueues.acquire(queue, this.#policy, this.#pull)
+      if (ranges !== 'deleted') await this.#dispatch(queue, ranges)
+      else if (this.#isOpen) await store.openQueue(this.#subscription, log)
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      this.#failures.set(log, error)
+    }
+    this.#pulling.delete(log)
+    this.#sleeper.wake()
+  }
+
+  /** Each range is one message. */
+  async #dispatch(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+    const { attemptsMax } = this.#deps.store.get(this.#subscription.group)
+    const exhausted = ranges.filter(({ attempt }) => attempt > attemptsMax)
+    const deliverable = ranges.filter(({ attempt }) => attempt <= attemptsMax)
+    await Promise.all([deliverable.length > 0 && this.#deliver(queue, deliverable), exhausted.length > 0 && this.#deadLetter(queue, exhausted)])
+  }
+
+  async #deliver(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+    const positions = ranges.map(({ from }) => from)
+    const records = await fetchRecords(this.#deps, queue.log, positions).catch(async (error: unknown) => {
+      await this.#settle(queue, ranges, 'revoke')
+      throw error
+    })
+    if (!this.#isOpen) return await this.#settle(queue, ranges, 'revoke')
+    const messages: MessageInit<Message>[] = []
+    const missing: LeasedRange[] = []
+    for (const range of ranges) {
+      const record = records.get(range.from)
+      if (record === undefined) missing.push(range)
+      else messages.push(this.#messageOf(record, range))
+    }
+    if (messages.length > 0) {
+      this.#messages = messages
+      this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges })
+    }
+    if (missing.length > 0) await this.#settle(queue, missing, 'skip')
+  }
+
+  /** A failure does not concern this consumer, and a later poll repeats the move. */
+  async #deadLetter({ log }: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
+    const { deadLetters, ports } = this.#deps
+    const { group, topic } = this.#subscription
+    try {
+      await Promise.all(ranges.map((range) => deadLetters.move(this.#subscription, this.#handleOf(log, range))))
+    } catch (error) {
+      ports.logger.log('warn', 'a dead letter could not be stored; retrying', { group, topic: topic.name, reason: statusOf(error).message })
+    }
+  }
+
+  async #revokeLostResponse(): Promise<void> {
+    const { name } = this.#subscription.topic
+    const last = this.#member?.lastResponses.get(name)
+    this.#member?.lastResponses.delete(name)
+    if (last?.attemptId === this.#request.attemptId && last.attemptId !== '') await this.#settle(last.queue, last.ranges, 'revoke')
+  }
+
+  /** After a failure, the leases run until their deadline. */
+  async #settle(queue: RangeQueueId, ranges: readonly LeasedRange[], action: 'revoke' | 'skip'): Promise<void> {
+    const settlements = ranges.map(({ from, to }) => ({ from, to, action }))
+    await this.#deps.engine.rangeQueues.settle(queue, this.#policy, this.#pull.owner, settlements).catch(ignoreFailure)
+  }
+
+  #messageOf(record: StoredRecord, range: LeasedRange): MessageInit<Message> {
+    return toMessage(this.#deps.ports.hashing, this.#subscription.topic.name, record, {
+      receiptHandle: formatHandle(this.#handleOf(record.log, range)),
+      deliveryAttempt: range.attempt,
+      invisibleDuration: timeOf(this.#policy.leaseMs),
+    })
+  }
+
+  #handleOf(log: LogId, { from, attempt }: LeasedRange): Handle {
+    return { log, position: from, attempt, owner: this.#pull.owner, isPush: this.#request.autoRenew }
+  }
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// The methods that end or change a lease. Each responds after the change is committed.
+import type { SettleOutcome } from '#contract/client/range-queue-client'
+import { AckMessageRequest, AckMessageResponse, ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, ForwardMessageToDeadLetterQueueRequest, type Status, StatusResponse } from '#contract/proto/generated/rocketmq'
+import { queueOf, retryDelayAfter, type Subscription } from '../group/group.ts'
+import { type Method, unary } from '../method.ts'
+import { CODE, combinedStatus, OK, StatusError, statusOf } from '../status.ts'
+import type { ConsumerDeps } from './consumer-deps.ts'
+import { type Handle, parseHandle } from './receipt-handle.ts'
+import { BATCH_SIZE_MAX, invisibleMsOf, subscriptionOf } from './request.ts'
+
+const STATUSES: Readonly<Record<SettleOutcome, Status>> = {
+  done: OK,
+  notLeased: { code: CODE.INVALID_RECEIPT_HANDLE, message: 'the receipt handle has expired' },
+  deleted: { code: CODE.INVALID_RECEIPT_HANDLE, message: 'the receipt handle is not from this group and topic' },
+}
+
+export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
+  unary('AckMessage', AckMessageRequest, AckMessageResponse, async (request, caller) => {
+    const subscription = subscriptionOf(deps.config(), caller, request)
+    if (request.entries.length > BATCH_SIZE_MAX) throw new StatusError('PAYLOAD_TOO_LARGE', `a request acknowledges at most ${BATCH_SIZE_MAX} messages`)
+    const entries = await Promise.all(
+      request.entries.map(async (entry) => ({ ...entry, status: await acknowledge(deps, subscription, entry.receiptHandle).catch(statusOf) })),
+    )
+    return { status: combinedStatus(entries), entries }
+  }),
+  unary('ChangeInvisibleDuration', ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, async (request, caller) => {
+    const { receiptHandle, invisibleDuration } = request
+    const subscription = subscriptionOf(deps.config(), caller, request)
+    const outcome = await withHandle(deps, subscription, receiptHandle, (handle) =>
+      handle.isPush
+        ? retryLater(deps, subscription, handle)
+        : deps.engine.rangeQueues.defer(queueOf(subscription, handle.log), handle, invisibleMsOf(invisibleDuration, 0)),
+    )
+    return { status: STATUSES[outcome], receiptHandle }
+  }),
+  unary('ForwardMessageToDeadLetterQueue', ForwardMessageToDeadLetterQueueRequest, StatusResponse, async (request, caller) => {
+    const subscription = subscriptionOf(deps.config(), caller, request)
+    await withHandle(deps, subscription, request.receiptHandle, (handle) => deps.deadLetters.move(subscription, handle))
+    // Clients repeat this call forever on any other status. If the lease has ended, the message is settled or will be redelivered.
+    return { status: OK }
+  }),
+]
+
+async function acknowledge(deps: ConsumerDeps, subscription: Subscription, text: string): Promise<Status> {
+  const outcome = await withHandle(deps, subscription, text, (handle) => deps.engine.rangeQueues.accept(queueOf(subscription, handle.log), handle))
+  if (outcome === 'done') deps.metrics.acknowledged.add(1)
+  return STATUSES[outcome]
+}
+
+/** A push consumer reports a failure by changing the invisible duration. The group's backoff replaces the client's copy of it (D-1524). */
+function retryLater({ store, engine, deadLetters }: ConsumerDeps, subscription: Subscription, handle: Handle): Promise<SettleOutcome> {
+  const settings = store.get(subscription.group)
+  if (handle.attempt >= settings.attemptsMax) return deadLetters.move(subscription, handle)
+  return engine.rangeQueues.defer(queueOf(subscription, handle.log), handle, retryDelayAfter(handle.attempt, settings))
+}
+
+async function withHandle(
+  { engine }: ConsumerDeps,
+  { topic }: Subscription,
+  text: string,
+  settle: (handle: Handle) => Promise<SettleOutcome>,
+): Promise<SettleOutcome> {
+  const { rangeQueues, partitions } = engine
+  const handle = parseHandle(text)
+  // The broker that issued the handle may know a newer log.
+  if (engine.describe(handle.log) === undefined) await partitions.catchUp([])
+  return rangeQueues.isSupported && rangeQueues.logsOf(topic.filter).includes(handle.log) ? await settle(handle) : 'deleted'
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads how far groups have consumed their topics, for lag and for retention.
+import { ignoreFailure } from '#base/error'
+import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import { ViewScanner } from '#messaging'
+import type { RocketmqContext } from '../context.ts'
+import { queueOf, type Subscription } from './group.ts'
+
+export interface Lag {
+  /** All unacknowledged messages. A long backlog is estimated. */
+  readonly lag: number
+  /** The part of `lag` that is with consumers, awaits a retry, or waits for its message group. */
+  readonly inFlight: number
+}
+
+export class GroupProgress {
+  readonly #engine: RocketmqContext['engine']
+  readonly #scanner: ViewScanner
+
+  constructor({ ports, engine }: RocketmqContext) {
+    this.#engine = engine
+    this.#scanner = new ViewScanner(ports.clock, engine)
+  }
+
+  async lagOf(subscription: Subscription): Promise<Lag> {
+    const { rangeQueues, partitions } = this.#engine
+    const { filter } = subscription.topic
+    const total = { lag: 0, inFlight: 0 }
+    for (const log of rangeQueues.logsOf(filter)) {
+      const end = await partitions.endOfMatching(log, filter)
+      if (end === undefined) continue
+      const { next = partitions.offsetsOf(log).first, unsettled = 0 } = (await rangeQueues.progress(queueOf(subscription, log))) ?? {}
+      total.lag += unsettled + (await this.#scanner.count(log, filter, next, end))
+      total.inFlight += unsettled
+    }
+    return total
+  }
+
+  /** Holds the whole topic in a log whose progress is unavailable. */
+  async reportRetentionHolds(subscriptions: readonly Subscription[], sink: RetentionHoldSink): Promise<void> {
+    const { rangeQueues } = this.#engine
+    for (const subscription of subscriptions) {
+      const { filter } = subscription.topic
+      for (const log of rangeQueues.logsOf(filter))
+        sink.behind(filter, log, (await rangeQueues.progress(queueOf(subscription, log)).catch(ignoreFailure))?.start ?? 0)
+    }
+  }
+}
