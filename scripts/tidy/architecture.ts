@@ -213,7 +213,13 @@ export const PARTS: Readonly<Record<string, readonly Part[]>> = {
       ['amqp/admin/'],
       ['amqp/compose.ts'],
     ),
-    ...tiered(['rocketmq/'], ['rocketmq/connection/'], ['rocketmq/produce/'], ['rocketmq/server.ts'], ['rocketmq/compose.ts']),
+    ...tiered(
+      ['rocketmq/'],
+      ['rocketmq/connection/', 'rocketmq/group/'],
+      ['rocketmq/produce/', 'rocketmq/consume/', 'rocketmq/admin/'],
+      ['rocketmq/server.ts'],
+      ['rocketmq/compose.ts'],
+    ),
   ],
 }
 

@@ -106,12 +106,7 @@ export interface RangeQueueClient {
    * Works from any process. `settlements` ascend and do not overlap. 'notLeased': nothing was changed, because the owner does not hold
    * one of the positions. Positions before the queue's start are ignored.
    */
-  settle(
-    queue: RangeQueueId,
-    policy: LeasePolicy,
-    owner: string,
-    settlements: readonly RangeSettlement[],
-  ): Promise<SettleOutcome>
+  settle(queue: RangeQueueId, policy: LeasePolicy, owner: string, settlements: readonly RangeSettlement[]): Promise<SettleOutcome>
   /** Settles a message from any process. Idempotent. */
   accept(queue: RangeQueueId, receipt: Receipt): Promise<SettleOutcome>
   /** Detaches a message's lease, and makes it end after `leaseMs`. Works from any process. */

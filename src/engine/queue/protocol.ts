@@ -14,8 +14,21 @@ export const OVERHEAD_BYTES = 256
 export const costOf = ({ headers, payload }: Pick<QueueMessage, 'headers' | 'payload'>): number =>
   OVERHEAD_BYTES + headers.length + payload.length
 
-const POLICY: Codec<LeasePolicy> = struct({ leaseMs: uint, attemptsMax: uint, unsettledMax: uint, isReadCommitted: bool, properties: optional(struct({ tag: text, orderingKey: text })) })
-const PULL: Codec<Pull> = struct({ owner: text, count: uint, isBatchAligned: bool, bytesMax: uint, tags: optional(list(text)), isDetached: optional(bool) })
+const POLICY: Codec<LeasePolicy> = struct({
+  leaseMs: uint,
+  attemptsMax: uint,
+  unsettledMax: uint,
+  isReadCommitted: bool,
+  properties: optional(struct({ tag: text, orderingKey: text })),
+})
+const PULL: Codec<Pull> = struct({
+  owner: text,
+  count: uint,
+  isBatchAligned: bool,
+  bytesMax: uint,
+  tags: optional(list(text)),
+  isDetached: optional(bool),
+})
 const RECEIPT = struct({ owner: text, position: uint, attempt: uint })
 const RANGE_SETTLEMENT = struct({ from: uint, to: uint, action: oneOf(['accept', 'release', 'reject', 'renew', 'skip', 'revoke']) })
 

@@ -3,7 +3,16 @@
 import { errorOf, ignoreFailure } from '#base/error'
 import type { Timer } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { LeasePolicy, Pull, RangeProgress, RangeQueueClient, RangeQueueId, RangeSettlement, Receipt, SettleOutcome } from '#contract/client/range-queue-client'
+import type {
+  LeasePolicy,
+  Pull,
+  RangeProgress,
+  RangeQueueClient,
+  RangeQueueId,
+  RangeSettlement,
+  Receipt,
+  SettleOutcome,
+} from '#contract/client/range-queue-client'
 import type { QueueTable } from '../log/state/queue-table.ts'
 import { LogSession, type SessionDeps } from './client/log-session.ts'
 import type { Operation } from './protocol.ts'
@@ -82,7 +91,12 @@ export class RangeQueueService implements RangeQueueClient {
     return () => void watchers.delete(wake)
   }
 
-  settle({ log, name }: RangeQueueId, { leaseMs }: LeasePolicy, owner: string, settlements: readonly RangeSettlement[]): Promise<SettleOutcome> {
+  settle(
+    { log, name }: RangeQueueId,
+    { leaseMs }: LeasePolicy,
+    owner: string,
+    settlements: readonly RangeSettlement[],
+  ): Promise<SettleOutcome> {
     return settleIn(this.#use(log, leaseMs), { kind: 'rangeSettle', name, owner, leaseMs, settlements })
   }
 

@@ -32,7 +32,10 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
     logs,
     boot: peers?.boot,
     limits: QUEUE_LIMITS,
-    discarded: ports.metrics.counter('robustmq_kafka_share_discarded_total', 'Records that share groups dropped at their delivery limit, in the logs that this node leads.'),
+    discarded: ports.metrics.counter(
+      'robustmq_kafka_share_discarded_total',
+      'Records that share groups dropped at their delivery limit, in the logs that this node leads.',
+    ),
     incarnation: () => peers?.incarnations.own() ?? 0,
     lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
     tryReserve: (log, bytes) => logs.tryReserve(log, bytes),

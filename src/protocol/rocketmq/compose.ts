@@ -4,14 +4,23 @@ import { must } from '#base/assert'
 import type { Component } from '#base/component'
 import { sectionListenersOf } from '#base/config/listener'
 import type { BrokerServices, Endpoint, Protocol } from '#broker'
+import { rocketmqGroupRoutes } from './admin/rocketmq-groups-admin.ts'
 import { PROTOCOL_NAME, type RocketmqContext } from './context.ts'
+import { composeGroups, type Groups } from './group/compose-groups.ts'
 import type { RocketmqServer } from './server.ts'
 
 export function rocketmqProtocol(services: BrokerServices): Protocol {
   const { ports } = services
   const context: RocketmqContext = { ...services, ports: { ...ports, logger: ports.logger.scope(PROTOCOL_NAME) } }
-  const { components, frontend } = composeFrontend(context)
-  return { name: PROTOCOL_NAME, components: [namedFilters(context), ...components], routes: [], frontend }
+  const groups = composeGroups(context)
+  const { components, frontend } = composeFrontend(context, groups)
+  return {
+    name: PROTOCOL_NAME,
+    components: [namedFilters(context), groups.store, ...components],
+    routes: rocketmqGroupRoutes(context, groups),
+    frontend,
+    reportRetentionHolds: (sink) => groups.progress.reportRetentionHolds(groups.store.subscriptions(), sink),
+  }
 }
 
 /** Stores the messages behind [[rocketmq.topic]] at every QoS. */
@@ -25,7 +34,7 @@ function namedFilters({ shared, config }: RocketmqContext): Component {
   return { name, start: apply, reload: apply, stop: async () => {} }
 }
 
-function composeFrontend(context: RocketmqContext): Pick<Protocol, 'components' | 'frontend'> {
+function composeFrontend(context: RocketmqContext, groups: Groups): Pick<Protocol, 'components' | 'frontend'> {
   const { network, loadGrpc } = context.ports
   const config = context.config()
   const listeners = sectionListenersOf(config, PROTOCOL_NAME)
@@ -36,7 +45,7 @@ function composeFrontend(context: RocketmqContext): Pick<Protocol, 'components' 
     name: 'rocketmq server',
     async start() {
       const { createServer } = await import('./server.ts')
-      server = createServer(context, await loadGrpc())
+      server = createServer(context, groups, await loadGrpc())
       for (const component of server.components) await component.start()
     },
     async stop() {

@@ -6,7 +6,9 @@ import type { Endpoint } from '#broker'
 import { ClientRequest, QueryRouteRequest, QueryRouteResponse, StatusResponse } from '#contract/proto/generated/rocketmq'
 import { type ConnectionDeps, RocketmqConnection } from './connection/connection.ts'
 import { Telemetry } from './connection/telemetry.ts'
+import { composeConsumption } from './consume/compose-consumption.ts'
 import type { RocketmqContext } from './context.ts'
+import type { Groups } from './group/compose-groups.ts'
 import { type Method, unary } from './method.ts'
 import { ProducerService } from './produce/producer-service.ts'
 import { Transactions } from './produce/transactions.ts'
@@ -26,10 +28,11 @@ const CALLS_MAX = 1024
 /** Requests up to this far beyond the body limit are read, so that they get RocketMQ's status and not gRPC's. */
 const REQUEST_MARGIN_BYTES = 16 * 1024 * 1024
 
-export function createServer(context: RocketmqContext, serveGrpc: ServeGrpc): RocketmqServer {
+export function createServer(context: RocketmqContext, groups: Groups, serveGrpc: ServeGrpc): RocketmqServer {
   const { config, shared, ports } = context
   const writer = new TopicWriter(context)
-  const telemetry = new Telemetry(context, () => Promise.reject(new StatusError('NOT_IMPLEMENTED', 'consumers are not supported')))
+  const consumption = composeConsumption(context, writer, groups)
+  const telemetry = new Telemetry(context, consumption.settings)
   const transactions = new Transactions(context, writer, telemetry)
   const methods: readonly Method[] = [
     unary('QueryRoute', QueryRouteRequest, QueryRouteResponse, async ({ topic, endpoints }) => {
@@ -37,6 +40,7 @@ export function createServer(context: RocketmqContext, serveGrpc: ServeGrpc): Ro
       return { status: OK, messageQueues: [messageQueueOf({ ...topic, name }, endpoints)] }
     }),
     ...new ProducerService(context, writer, transactions).methods,
+    ...consumption.methods,
     ...PRESENCE_METHODS.map((name) => unary(name, ClientRequest, StatusResponse, async () => ({ status: OK }))),
     ...UNSUPPORTED_METHODS.map((name) => ({
       name,
@@ -60,5 +64,5 @@ export function createServer(context: RocketmqContext, serveGrpc: ServeGrpc): Ro
     pool,
     failedCalls: ports.metrics.counter('robustmq_rocketmq_calls_failed_total', 'RocketMQ calls answered with a failure status.'),
   }
-  return { components: [transactions], accept: (channel) => new RocketmqConnection(deps, channel) }
+  return { components: [transactions, ...consumption.components], accept: (channel) => new RocketmqConnection(deps, channel) }
 }

@@ -9,7 +9,9 @@ export const ROCKETMQ_COMMANDS: readonly Command[] = [
     shows: 'pages',
     columns: columns('GROUP name', 'CONSUMERS consumerCount number', 'LAG lag number', 'IN_FLIGHT inFlight number', 'TOPICS topics'),
   }),
-  command('rocketmq-groups show', 'GET /rocketmq/groups/{name}', "Show a group's settings, consumers and lag by topic", { operands: [GROUP] }),
+  command('rocketmq-groups show', 'GET /rocketmq/groups/{name}', "Show a group's settings, consumers and lag by topic", {
+    operands: [GROUP],
+  }),
   command('rocketmq-groups set', 'PATCH /rocketmq/groups/{name}', 'Create a group or change its settings', {
     operands: [GROUP],
     options: [

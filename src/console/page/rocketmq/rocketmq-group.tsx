@@ -38,7 +38,10 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
   const actions = useActionRunner(() => polled.refresh())
   const group = polled.value
   const save = (fields: FormData): Promise<void> =>
-    actions.send(api.send('PATCH', path, { ...Object.fromEntries(fields), attemptsMax: Number(textIn(fields, 'attemptsMax')) }), 'The settings were saved.')
+    actions.send(
+      api.send('PATCH', path, { ...Object.fromEntries(fields), attemptsMax: Number(textIn(fields, 'attemptsMax')) }),
+      'The settings were saved.',
+    )
   const reset = (fields: FormData): Promise<void> =>
     actions.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: textIn(fields, 'to') }), 'The group was reset.')
   return (
@@ -77,7 +80,12 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
           <div class="line">
             <h2>Consumers</h2>
           </div>
-          <Table label="Consumers" entries={group.consumers} keyOf={({ node, clientId }) => `${node} ${clientId}`} columns={CONSUMER_COLUMNS} />
+          <Table
+            label="Consumers"
+            entries={group.consumers}
+            keyOf={({ node, clientId }) => `${node} ${clientId}`}
+            columns={CONSUMER_COLUMNS}
+          />
         </>
       )}
     </>
@@ -89,6 +97,12 @@ const SettingsFields = ({ attemptsMax, retryDelay, retryDelayMax, consumeTimeout
     <Field name="attemptsMax" label="Maximum attempts" type="number" value={String(attemptsMax)} isRequired />
     <Field name="retryDelay" label="First retry delay" note="For push consumers; doubles with each attempt" value={retryDelay} isRequired />
     <Field name="retryDelayMax" label="Longest retry delay" value={retryDelayMax} isRequired />
-    <Field name="consumeTimeout" label="Consume timeout" note="How long a push consumer may hold a message" value={consumeTimeout} isRequired />
+    <Field
+      name="consumeTimeout"
+      label="Consume timeout"
+      note="How long a push consumer may hold a message"
+      value={consumeTimeout}
+      isRequired
+    />
   </>
 )

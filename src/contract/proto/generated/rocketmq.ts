@@ -51,8 +51,8 @@ export interface RecallMessageResponse { readonly status: Status; readonly messa
 export const RecallMessageResponse = file.define<RecallMessageResponse>('RecallMessageResponse', { status: {"id":1,"type":"Status"}, messageId: {"id":2,"type":"string"} })
 export interface FilterExpression { readonly type: number; readonly expression: string }
 export const FilterExpression = file.define<FilterExpression>('FilterExpression', { type: {"id":1,"type":"int32"}, expression: {"id":2,"type":"string"} })
-export interface ReceiveMessageRequest { readonly group: Resource; readonly messageQueue: MessageQueue; readonly filterExpression: FilterExpression; readonly batchSize: number; readonly invisibleDuration: Time | undefined; readonly autoRenew: boolean; readonly longPollingTimeout: Time | undefined }
-export const ReceiveMessageRequest = file.define<ReceiveMessageRequest>('ReceiveMessageRequest', { group: {"id":1,"type":"Resource"}, messageQueue: {"id":2,"type":"MessageQueue"}, filterExpression: {"id":3,"type":"FilterExpression"}, batchSize: {"id":4,"type":"int32"}, invisibleDuration: {"id":5,"type":"Time","options":{"has_presence":true}}, autoRenew: {"id":6,"type":"bool"}, longPollingTimeout: {"id":7,"type":"Time","options":{"has_presence":true}} })
+export interface ReceiveMessageRequest { readonly group: Resource; readonly messageQueue: MessageQueue; readonly filterExpression: FilterExpression; readonly batchSize: number; readonly invisibleDuration: Time | undefined; readonly autoRenew: boolean; readonly longPollingTimeout: Time | undefined; readonly attemptId: string }
+export const ReceiveMessageRequest = file.define<ReceiveMessageRequest>('ReceiveMessageRequest', { group: {"id":1,"type":"Resource"}, messageQueue: {"id":2,"type":"MessageQueue"}, filterExpression: {"id":3,"type":"FilterExpression"}, batchSize: {"id":4,"type":"int32"}, invisibleDuration: {"id":5,"type":"Time","options":{"has_presence":true}}, autoRenew: {"id":6,"type":"bool"}, longPollingTimeout: {"id":7,"type":"Time","options":{"has_presence":true}}, attemptId: {"id":8,"type":"string"} })
 export interface ReceiveMessageResponse { readonly status: Status | undefined; readonly message: Message | undefined; readonly deliveryTimestamp: Time | undefined }
 export const ReceiveMessageResponse = file.define<ReceiveMessageResponse>('ReceiveMessageResponse', { status: {"id":1,"type":"Status","options":{"has_presence":true}}, message: {"id":2,"type":"Message","options":{"has_presence":true}}, deliveryTimestamp: {"id":3,"type":"Time","options":{"has_presence":true}} })
 export interface AckMessageEntry { readonly messageId: string; readonly receiptHandle: string }
@@ -73,10 +73,8 @@ export interface ClientRequest { readonly group: Resource | undefined }
 export const ClientRequest = file.define<ClientRequest>('ClientRequest', { group: {"id":1,"type":"Resource","options":{"has_presence":true}} })
 export interface ExponentialBackoff { readonly initial: Time; readonly max: Time; readonly multiplier: number }
 export const ExponentialBackoff = file.define<ExponentialBackoff>('ExponentialBackoff', { initial: {"id":1,"type":"Time"}, max: {"id":2,"type":"Time"}, multiplier: {"id":3,"type":"float"} })
-export interface CustomizedBackoff { readonly next: readonly Time[] }
-export const CustomizedBackoff = file.define<CustomizedBackoff>('CustomizedBackoff', { next: {"id":1,"type":"Time","rule":"repeated"} })
-export interface RetryPolicy { readonly maxAttempts: number; readonly exponentialBackoff: ExponentialBackoff | undefined; readonly customizedBackoff: CustomizedBackoff | undefined }
-export const RetryPolicy = file.define<RetryPolicy>('RetryPolicy', { maxAttempts: {"id":1,"type":"int32"}, exponentialBackoff: {"id":2,"type":"ExponentialBackoff","options":{"has_presence":true}}, customizedBackoff: {"id":3,"type":"CustomizedBackoff","options":{"has_presence":true}} })
+export interface RetryPolicy { readonly maxAttempts: number; readonly exponentialBackoff: ExponentialBackoff | undefined }
+export const RetryPolicy = file.define<RetryPolicy>('RetryPolicy', { maxAttempts: {"id":1,"type":"int32"}, exponentialBackoff: {"id":2,"type":"ExponentialBackoff","options":{"has_presence":true}} })
 export interface Publishing { readonly topics: readonly Resource[]; readonly maxBodySize: number; readonly validateMessageType: boolean }
 export const Publishing = file.define<Publishing>('Publishing', { topics: {"id":1,"type":"Resource","rule":"repeated"}, maxBodySize: {"id":2,"type":"int32"}, validateMessageType: {"id":3,"type":"bool"} })
 export interface SubscriptionEntry { readonly topic: Resource; readonly expression: FilterExpression }

@@ -57,7 +57,16 @@ interface Wakeup {
 }
 
 const isEarlier = (a: Wakeup, b: Wakeup): boolean => (a.atMs - b.atMs || a.uid - b.uid) < 0
-const emptyOutput = (): StepOutput => ({ entry: undefined, responses: [], closed: [], tasks: [], peeks: [], scans: [], hints: [], discarded: 0 })
+const emptyOutput = (): StepOutput => ({
+  entry: undefined,
+  responses: [],
+  closed: [],
+  tasks: [],
+  peeks: [],
+  scans: [],
+  hints: [],
+  discarded: 0,
+})
 
 export class Dispatcher {
   readonly #log: LogState

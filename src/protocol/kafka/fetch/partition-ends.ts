@@ -3,8 +3,8 @@
 
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient, PartitionOffsets } from '#contract/client/partition-client'
-import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 import type { ViewScanner } from '#messaging'
+import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 
 export interface Ends {
   readonly first: Position

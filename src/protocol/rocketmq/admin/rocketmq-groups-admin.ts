@@ -7,9 +7,9 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route, TIME_PARAM } from '#contract/http/route'
 import type { RocketmqContext } from '../context.ts'
+import type { Groups } from '../group/compose-groups.ts'
 import { GROUP_NAME, type Group, type GroupSettings, INVISIBLE_MS_MAX } from '../group/group.ts'
 import type { Members } from '../group/members.ts'
-import type { Groups } from '../group/compose-groups.ts'
 import { resolveTopic } from '../topic.ts'
 
 const COUNT = z.number().int()
@@ -18,7 +18,9 @@ const LAG = {
   inFlight: COUNT.describe('The part of the lag that is with consumers, awaits a retry, or waits for its message group.'),
 }
 
-const SUMMARY = z.object({ name: z.string(), consumerCount: COUNT, topics: z.array(z.string()), ...LAG }).meta({ id: 'RocketmqGroupSummary' })
+const SUMMARY = z
+  .object({ name: z.string(), consumerCount: COUNT, topics: z.array(z.string()), ...LAG })
+  .meta({ id: 'RocketmqGroupSummary' })
 
 const GROUP = SUMMARY.extend({
   settings: z.object({ attemptsMax: COUNT, retryDelay: z.string(), retryDelayMax: z.string(), consumeTimeout: z.string() }),
@@ -31,7 +33,8 @@ const DURATION = z
   .max(64)
   .transform((text, check) => {
     const ms = parseDuration(text) ?? 0
-    if (ms < 1 || ms > INVISIBLE_MS_MAX) check.addIssue(`expected a duration from 1ms to ${formatDuration(INVISIBLE_MS_MAX)}, such as "30s"`)
+    if (ms < 1 || ms > INVISIBLE_MS_MAX)
+      check.addIssue(`expected a duration from 1ms to ${formatDuration(INVISIBLE_MS_MAX)}, such as "30s"`)
     return ms
   })
   .optional()
@@ -67,7 +70,14 @@ const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERRO
 
 export const rocketmqGroupRoutes = ({ config }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
   route(
-    { ...ALL, method: 'get', summary: 'List RocketMQ groups, with their lag', role: 'viewer', query: z.object(PAGE_QUERY), reply: pageOf(SUMMARY) },
+    {
+      ...ALL,
+      method: 'get',
+      summary: 'List RocketMQ groups, with their lag',
+      role: 'viewer',
+      query: z.object(PAGE_QUERY),
+      reply: pageOf(SUMMARY),
+    },
     async ({ query: { after = '', limit } }) => {
       const all = await groups.store.current()
       const rest = [...all.keys()].filter((name) => name > after).sort()
@@ -81,8 +91,9 @@ export const rocketmqGroupRoutes = ({ config }: RocketmqContext, groups: Groups)
     await requireGroup(groups, name)
     return await describe(groups, name, await groups.members.inCluster([name]))
   }),
-  route({ ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS }, async ({ params, body }) =>
-    groups.store.configure(params.name, (settings) => applySettings(settings, body)),
+  route(
+    { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS },
+    async ({ params, body }) => groups.store.configure(params.name, (settings) => applySettings(settings, body)),
   ),
   route(
     { ...CHANGE, method: 'post', path: '/rocketmq/groups/{name}/reset', summary: 'Set the position of a RocketMQ group', body: RESET },
@@ -119,11 +130,18 @@ function applySettings(settings: GroupSettings, changes: z.output<typeof SETTING
   throw new RequestProblem([{ field: 'body', message }])
 }
 
-async function describe({ store, progress }: Groups, name: string, members: Awaited<ReturnType<Members['inCluster']>>): Promise<z.input<typeof GROUP>> {
+async function describe(
+  { store, progress }: Groups,
+  name: string,
+  members: Awaited<ReturnType<Members['inCluster']>>,
+): Promise<z.input<typeof GROUP>> {
   const { topics, attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs } = store.get(name)
   const subscriptions: z.input<typeof GROUP>['subscriptions'] = []
-  for (const topic of topics) subscriptions.push({ topic: topic.name, filter: topic.filter, ...(await progress.lagOf({ group: name, topic })) })
-  const consumers = members.answers.flatMap(({ node, value }) => value.flatMap(({ group, ...member }) => (group === name ? { ...member, node } : [])))
+  for (const topic of topics)
+    subscriptions.push({ topic: topic.name, filter: topic.filter, ...(await progress.lagOf({ group: name, topic })) })
+  const consumers = members.answers.flatMap(({ node, value }) =>
+    value.flatMap(({ group, ...member }) => (group === name ? { ...member, node } : [])),
+  )
   return {
     name,
     consumerCount: consumers.length,

@@ -3,10 +3,16 @@
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { QueryAssignmentRequest, QueryAssignmentResponse, ReceiveMessageRequest, ReceiveMessageResponse, type Settings } from '#contract/proto/generated/rocketmq'
+import {
+  QueryAssignmentRequest,
+  QueryAssignmentResponse,
+  ReceiveMessageRequest,
+  ReceiveMessageResponse,
+  type Settings,
+} from '#contract/proto/generated/rocketmq'
 import type { RocketmqContext } from '../context.ts'
-import { RETRY_MULTIPLIER } from '../group/group.ts'
 import type { Groups } from '../group/compose-groups.ts'
+import { RETRY_MULTIPLIER } from '../group/group.ts'
 import { type Caller, type ConsumerSettings, type Method, streaming, unary } from '../method.ts'
 import { CODE, OK, StatusError } from '../status.ts'
 import { messageQueueOf, readableTopic } from '../topic.ts'
@@ -49,7 +55,11 @@ export function composeConsumption(context: RocketmqContext, writer: TopicWriter
   return { components: [metrics], methods, settings: (settings, caller) => answerSettings(deps, settings, caller) }
 }
 
-async function answerSettings({ config, store, members }: ConsumerDeps, { clientType, subscription }: Settings, caller: Caller): ReturnType<ConsumerSettings> {
+async function answerSettings(
+  { config, store, members }: ConsumerDeps,
+  { clientType, subscription }: Settings,
+  caller: Caller,
+): ReturnType<ConsumerSettings> {
   if (subscription === undefined) throw new StatusError('BAD_REQUEST', "a consumer's settings need a subscription")
   const group = groupOf(caller, subscription.group)
   const topics = subscription.subscriptions.map(({ topic }) => readableTopic(config(), caller.access, topic))

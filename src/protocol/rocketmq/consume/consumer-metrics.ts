@@ -5,9 +5,9 @@ import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
 import type { Counter, LabelledValue } from '#base/port/metrics'
-import { resolveTopic } from '../topic.ts'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
+import { resolveTopic } from '../topic.ts'
 
 const PAUSE_MS = 5000
 const LAG_SERIES_MAX = 1000
@@ -30,7 +30,10 @@ export class ConsumerMetrics implements Component {
     this.#rounds = new PeriodicTask(clock, PAUSE_MS, () => this.#measure().catch(ignoreFailure))
     this.delivered = metrics.counter('robustmq_rocketmq_delivered_total', 'Messages delivered to RocketMQ consumers, including retries.')
     this.acknowledged = metrics.counter('robustmq_rocketmq_acknowledged_total', 'Acknowledgements from RocketMQ consumers.')
-    this.deadLetters = metrics.counter('robustmq_rocketmq_dead_letters_total', 'Messages moved to the dead-letter topic of a RocketMQ group.')
+    this.deadLetters = metrics.counter(
+      'robustmq_rocketmq_dead_letters_total',
+      'Messages moved to the dead-letter topic of a RocketMQ group.',
+    )
     metrics.gauge('robustmq_rocketmq_consumers', 'RocketMQ consumers connected to this node.', () => groups.members.size)
     metrics.gauges?.(
       'robustmq_rocketmq_group_lag',

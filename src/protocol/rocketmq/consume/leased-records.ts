@@ -6,7 +6,11 @@ import type { RocketmqContext } from '../context.ts'
 import type { StoredRecord } from '../message.ts'
 
 /** `positions` ascend. Records that have expired or were removed are left out. */
-export async function fetchRecords({ engine, ports }: RocketmqContext, log: LogId, positions: readonly Position[]): Promise<ReadonlyMap<Position, StoredRecord>> {
+export async function fetchRecords(
+  { engine, ports }: RocketmqContext,
+  log: LogId,
+  positions: readonly Position[],
+): Promise<ReadonlyMap<Position, StoredRecord>> {
   const records = new Map<Position, StoredRecord>()
   const nowMs = ports.clock.realtime()
   const cursor = new RecordCursor()

@@ -166,7 +166,10 @@ export class LongPoll {
     const { attemptsMax } = this.#deps.store.get(this.#subscription.group)
     const exhausted = ranges.filter(({ attempt }) => attempt > attemptsMax)
     const deliverable = ranges.filter(({ attempt }) => attempt <= attemptsMax)
-    await Promise.all([deliverable.length > 0 && this.#deliver(queue, deliverable), exhausted.length > 0 && this.#deadLetter(queue, exhausted)])
+    await Promise.all([
+      deliverable.length > 0 && this.#deliver(queue, deliverable),
+      exhausted.length > 0 && this.#deadLetter(queue, exhausted),
+    ])
   }
 
   async #deliver(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {

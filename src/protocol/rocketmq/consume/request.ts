@@ -22,7 +22,11 @@ export function groupOf({ access }: Caller, { name }: Resource): string {
   return name
 }
 
-export const subscriptionOf = (config: Config, caller: Caller, { group, topic }: Readonly<Record<'group' | 'topic', Resource>>): Subscription => ({
+export const subscriptionOf = (
+  config: Config,
+  caller: Caller,
+  { group, topic }: Readonly<Record<'group' | 'topic', Resource>>,
+): Subscription => ({
   group: groupOf(caller, group),
   topic: readableTopic(config, caller.access, topic),
 })

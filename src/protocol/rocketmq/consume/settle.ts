@@ -1,7 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The methods that end or change a lease. Each responds after the change is committed.
 import type { SettleOutcome } from '#contract/client/range-queue-client'
-import { AckMessageRequest, AckMessageResponse, ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, ForwardMessageToDeadLetterQueueRequest, type Status, StatusResponse } from '#contract/proto/generated/rocketmq'
+import {
+  AckMessageRequest,
+  AckMessageResponse,
+  ChangeInvisibleDurationRequest,
+  ChangeInvisibleDurationResponse,
+  ForwardMessageToDeadLetterQueueRequest,
+  type Status,
+  StatusResponse,
+} from '#contract/proto/generated/rocketmq'
 import { queueOf, retryDelayAfter, type Subscription } from '../group/group.ts'
 import { type Method, unary } from '../method.ts'
 import { CODE, combinedStatus, OK, StatusError, statusOf } from '../status.ts'
@@ -18,9 +26,13 @@ const STATUSES: Readonly<Record<SettleOutcome, Status>> = {
 export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
   unary('AckMessage', AckMessageRequest, AckMessageResponse, async (request, caller) => {
     const subscription = subscriptionOf(deps.config(), caller, request)
-    if (request.entries.length > BATCH_SIZE_MAX) throw new StatusError('PAYLOAD_TOO_LARGE', `a request acknowledges at most ${BATCH_SIZE_MAX} messages`)
+    if (request.entries.length > BATCH_SIZE_MAX)
+      throw new StatusError('PAYLOAD_TOO_LARGE', `a request acknowledges at most ${BATCH_SIZE_MAX} messages`)
     const entries = await Promise.all(
-      request.entries.map(async (entry) => ({ ...entry, status: await acknowledge(deps, subscription, entry.receiptHandle).catch(statusOf) })),
+      request.entries.map(async (entry) => ({
+        ...entry,
+        status: await acknowledge(deps, subscription, entry.receiptHandle).catch(statusOf),
+      })),
     )
     return { status: combinedStatus(entries), entries }
   }),
@@ -43,7 +55,9 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
 ]
 
 async function acknowledge(deps: ConsumerDeps, subscription: Subscription, text: string): Promise<Status> {
-  const outcome = await withHandle(deps, subscription, text, (handle) => deps.engine.rangeQueues.accept(queueOf(subscription, handle.log), handle))
+  const outcome = await withHandle(deps, subscription, text, (handle) =>
+    deps.engine.rangeQueues.accept(queueOf(subscription, handle.log), handle),
+  )
   if (outcome === 'done') deps.metrics.acknowledged.add(1)
   return STATUSES[outcome]
 }

@@ -6,7 +6,7 @@ import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { isCount, isString, arrayOf, objectOf } from '#base/text/json-shape'
+import { arrayOf, isCount, isString, objectOf } from '#base/text/json-shape'
 import type { VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
@@ -30,7 +30,8 @@ const isGroup = objectOf({
   topics: arrayOf(objectOf({ name: isString, filter: isString })),
 })
 
-const hasTopic = ({ topics }: Group, topic: Topic): boolean => topics.some(({ name, filter }) => name === topic.name && filter === topic.filter)
+const hasTopic = ({ topics }: Group, topic: Topic): boolean =>
+  topics.some(({ name, filter }) => name === topic.name && filter === topic.filter)
 
 export class GroupStore implements Component {
   readonly name = 'rocketmq groups'
@@ -125,7 +126,10 @@ export class GroupStore implements Component {
     const outcome = await this.#context.engine.rangeQueues.create(queueOf(subscription, log), { filter, start, replaces })
     if (outcome === 'deleted') throw new PlatformError(ERROR_CODES.notReady, `a log of '${name}' is being deleted; try again`)
     if (outcome === 'full')
-      throw new PlatformError(ERROR_CODES.quotaExceeded, `a log of '${name}' has the maximum of ${RANGE_QUEUES_MAX} subscriptions; delete unused groups`)
+      throw new PlatformError(
+        ERROR_CODES.quotaExceeded,
+        `a log of '${name}' has the maximum of ${RANGE_QUEUES_MAX} subscriptions; delete unused groups`,
+      )
   }
 
   async #update(name: string, change: (stored: Group) => Group): Promise<void> {
@@ -135,7 +139,10 @@ export class GroupStore implements Component {
       for (;;) {
         const stored = this.#table.entries.get(name)
         if (stored === undefined && this.#table.entries.size >= GROUPS_MAX)
-          throw new PlatformError(ERROR_CODES.quotaExceeded, `the cluster has the maximum of ${GROUPS_MAX} RocketMQ groups; delete unused ones`)
+          throw new PlatformError(
+            ERROR_CODES.quotaExceeded,
+            `the cluster has the maximum of ${GROUPS_MAX} RocketMQ groups; delete unused ones`,
+          )
         const changed = change(stored ?? NEW_GROUP)
         if (changed === stored || (await this.#commit(name, this.#table.revisionOf(name), changed))) return
       }

@@ -75,6 +75,9 @@ export class Members {
     const key = keyOf(member.group, member.clientId)
     if (this.#byKey.get(key) === member) this.#byKey.delete(key)
     for (const queue of member.queues.values())
-      engine.rangeQueues.releaseAll(queue, member.owner).catch(ignoreFailure).catch((error: unknown) => ports.crash(errorOf(error)))
+      engine.rangeQueues
+        .releaseAll(queue, member.owner)
+        .catch(ignoreFailure)
+        .catch((error: unknown) => ports.crash(errorOf(error)))
   }
 }

@@ -142,7 +142,11 @@ export class QueueCluster {
       logs: { isSupported: true, place: async () => LOG },
       incarnation: () => 1,
       lastFenced: (other) => this.fenced.get(other) ?? 0,
-      discarded: { add: (count: number) => { this.discarded += count } },
+      discarded: {
+        add: (count: number) => {
+          this.discarded += count
+        },
+      },
       tryReserve: () => !this.isDiskFull,
       leaderOf: (log) => (log === LOG ? this.leader : undefined),
       locate: async (log) => log === LOG,
@@ -152,7 +156,13 @@ export class QueueCluster {
     const connect = multiplexedConnector({ duplex })
     this.#rangeServices.set(
       node,
-      new RangeQueueService({ ...deps, connect, isSupported: () => true, logsOf: () => [LOG], progress: async (_log, name) => progressIn(this.table, name, 0) }),
+      new RangeQueueService({
+        ...deps,
+        connect,
+        isSupported: () => true,
+        logsOf: () => [LOG],
+        progress: async (_log, name) => progressIn(this.table, name, 0),
+      }),
     )
     service.server.openOnDemand = () => (this.#source !== undefined && node === this.leader ? this.#logOf(node, this.#term) : undefined)
     serveQueues({ register: (_name, rpc) => this.#handlers.set(node, rpc.duplex) }, (client, from) => service.server.accept(client, from))

@@ -177,7 +177,8 @@ for (let seed = 1; seed <= SEEDS; seed++)
     const random = new SimRandom(seed)
     const world = await World.create()
     const { cluster } = world
-    for (let count = 0; count < 40; count++) world.appendMessage({ key: random.range(0, 3) || undefined, tag: random.pick(['x', 'x', 'y']) })
+    for (let count = 0; count < 40; count++)
+      world.appendMessage({ key: random.range(0, 3) || undefined, tag: random.pick(['x', 'x', 'y']) })
     let unsettled = world.spans.filter(({ tag }) => tag === 'x')
     const leased = new Set<Receipt>()
     cluster.fails = () => random.chance(0.05)
@@ -186,12 +187,16 @@ for (let seed = 1; seed <= SEEDS; seed++)
       const heads = unsettled
         .slice(0, POLICY.unsettledMax)
         .filter((span) => span.key === undefined || span === unsettled.find(({ key }) => key === span.key))
-      assert.deepEqual([...leased].map(({ position }) => position).sort((a, b) => a - b), heads.map(({ from }) => from))
+      assert.deepEqual(
+        [...leased].map(({ position }) => position).sort((a, b) => a - b),
+        heads.map(({ from }) => from),
+      )
       const receipt = random.pick([...leased])
       const { position } = receipt
       const client = cluster.ranges(random.range(1, 3))
       leased.delete(receipt)
-      if (random.chance(0.3)) await cluster.run(client.settle(QUEUE, MESSAGE_POLICY, 'a', [{ from: position, to: position + 1, action: 'release' }]))
+      if (random.chance(0.3))
+        await cluster.run(client.settle(QUEUE, MESSAGE_POLICY, 'a', [{ from: position, to: position + 1, action: 'release' }]))
       else {
         assert.equal(await cluster.run(client.accept(QUEUE, receipt)), 'done')
         unsettled = unsettled.filter(({ from }) => from !== position)

@@ -124,7 +124,13 @@ export class RangeDispatcher {
   #grant(session: Session, pull: Pull, { leaseMs, attemptsMax, unsettledMax, properties }: LeasePolicy): Grant {
     const { queue } = this
     const { entry, nowMs } = this.#log
-    const lease = { owner: pull.owner, untilMs: Math.ceil(nowMs + leaseMs), attemptsMax, session: pull.isDetached ? NO_SESSION : session.id, version: entry.version }
+    const lease = {
+      owner: pull.owner,
+      untilMs: Math.ceil(nowMs + leaseMs),
+      attemptsMax,
+      session: pull.isDetached ? NO_SESSION : session.id,
+      version: entry.version,
+    }
     const grant: Grant = { lease, ranges: [], count: pull.count, bytes: pull.bytesMax }
     queue.leaseRequeued(grant)
     if (properties !== undefined) this.#admitMessages(grant, pull.tags && new Set(pull.tags), unsettledMax)
