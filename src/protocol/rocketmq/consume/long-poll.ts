@@ -89,7 +89,7 @@ export class LongPoll {
     const limitMs = Math.min(WAIT_MS.max, this.#caller.deadlineMs - clock.realtime() - DEADLINE_MARGIN_MS)
     const idleUntilMs = clock.monotonic() + Math.min(waitMs, limitMs)
     await this.#deps.store.subscribe(this.#subscription)
-    await this.#revokeLostResponse()
+    await this.#releaseLostResponse()
     try {
       await this.#poll(idleUntilMs, Math.max(idleUntilMs, clock.monotonic() + BUSY_MS))
     } finally {
@@ -179,16 +179,11 @@ export class LongPoll {
       throw error
     })
     if (!this.#isOpen) return await this.#settle(queue, ranges, 'revoke')
-    const messages: MessageInit<Message>[] = []
-    const missing: LeasedRange[] = []
-    for (const range of ranges) {
-      const record = records.get(range.from)
-      if (record === undefined) missing.push(range)
-      else messages.push(this.#messageOf(record, range))
-    }
-    if (messages.length > 0) {
-      this.#messages = messages
-      this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges })
+    const found = ranges.filter(({ from }) => records.has(from))
+    const missing = ranges.filter(({ from }) => !records.has(from))
+    if (found.length > 0) {
+      this.#messages = found.map((range) => this.#messageOf(records.get(range.from) as StoredRecord, range))
+      this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
     }
     if (missing.length > 0) await this.#settle(queue, missing, 'skip')
   }
@@ -204,15 +199,16 @@ export class LongPoll {
     }
   }
 
-  async #revokeLostResponse(): Promise<void> {
+  /** Counts as an attempt: the client may have refused the response for its size, and would then get nothing else forever. */
+  async #releaseLostResponse(): Promise<void> {
     const { name } = this.#subscription.topic
     const last = this.#member?.lastResponses.get(name)
     this.#member?.lastResponses.delete(name)
-    if (last?.attemptId === this.#request.attemptId && last.attemptId !== '') await this.#settle(last.queue, last.ranges, 'revoke')
+    if (last?.attemptId === this.#request.attemptId && last.attemptId !== '') await this.#settle(last.queue, last.ranges, 'release')
   }
 
   /** After a failure, the leases run until their deadline. */
-  async #settle(queue: RangeQueueId, ranges: readonly LeasedRange[], action: 'revoke' | 'skip'): Promise<void> {
+  async #settle(queue: RangeQueueId, ranges: readonly LeasedRange[], action: 'release' | 'revoke' | 'skip'): Promise<void> {
     const settlements = ranges.map(({ from, to }) => ({ from, to, action }))
     await this.#deps.engine.rangeQueues.settle(queue, this.#policy, this.#pull.owner, settlements).catch(ignoreFailure)
   }

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// The official client's consumers, and their groups in the admin API.
+import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
+import { connectAsync, type MqttClient } from 'mqtt'
+import { type ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { eventually, until } from '../eventually.ts'
+import type { ServerProcess, TestLife } from '../server-process.ts'
+import { type MessageView, type SimpleConsumer, startClient } from './clients.ts'
+
+export const ADMIN = `admin.password=${PASSWORD}`
+/** An invisible duration that outlasts any test. */
+export const HOUR_MS = 3_600_000
+
+export interface ConsumerOptions {
+  readonly endpoints: string
+  readonly topic: string
+  /** Defaults to the topic's name. */
+  readonly group?: string
+  readonly filter?: string | object
+  readonly awaitDuration?: number
+}
+
+interface Library {
+  readonly ConsumeResult: Readonly<Record<'SUCCESS' | 'FAILURE', object>>
+  readonly FilterExpression: new (expression: string, type: number) => object
+}
+
+const library = (): Library => createRequire(import.meta.url)('rocketmq-client-nodejs')
+
+export const sqlFilter = (expression: string): object => new (library().FilterExpression)(expression, 2)
+
+const clientOptions = ({ endpoints, topic, group = topic, filter = '*', awaitDuration = 0 }: ConsumerOptions): object => ({
+  endpoints,
+  awaitDuration,
+  consumerGroup: group,
+  subscriptions: new Map([[topic, filter]]),
+})
+
+export const startSimple = (life: TestLife, options: ConsumerOptions): Promise<SimpleConsumer> =>
+  startClient(life, 'SimpleConsumer', clientOptions(options))
+
+/** Resolves with the growing list of deliveries. `listener` returns whether it has processed the message. */
+export async function startPush(
+  life: TestLife,
+  options: ConsumerOptions,
+  listener: (message: MessageView) => boolean | Promise<boolean> = () => true,
+): Promise<readonly MessageView[]> {
+  const { SUCCESS, FAILURE } = library().ConsumeResult
+  const deliveries: MessageView[] = []
+  const consume = async (message: MessageView): Promise<object> => {
+    deliveries.push(message)
+    return (await listener(message)) ? SUCCESS : FAILURE
+  }
+  await startClient(life, 'PushConsumer', { ...clientOptions(options), messageListener: { consume } })
+  return deliveries
+}
+
+/** Receives exactly `count` messages, without acknowledging them. */
+export async function take(consumer: SimpleConsumer, count = 1, invisibleMs = HOUR_MS): Promise<readonly [MessageView, ...MessageView[]]> {
+  const messages: MessageView[] = []
+  await until(async () => messages.push(...(await consumer.receive(count - messages.length, invisibleMs))) === count, {
+    what: () => `${count} messages, after ${messages.length}`,
+  })
+  return messages as [MessageView, ...MessageView[]]
+}
+
+/** Bodies with their attempts, as 'a#1 b#2'. */
+export const summaryOf = (messages: readonly MessageView[]): string =>
+  messages.map(({ body, deliveryAttempt }) => `${body}#${deliveryAttempt}`).join(' ')
+
+export function assertFields(actual: unknown, expected: object): void {
+  assert.deepEqual(Object.fromEntries(Object.entries(actual ?? {}).filter(([key]) => key in expected)), expected)
+}
+
+export const untilLag = (api: ConnectorApi, group: string, lag: number, inFlight: number): Promise<void> =>
+  eventually(async () => assertFields(await api.ask('GET', `/rocketmq/groups/${group}`), { lag, inFlight }))
+
+export async function connectMqtt(life: TestLife, { port }: ServerProcess): Promise<MqttClient> {
+  const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 0 })
+  life.after(() => client.endAsync(true))
+  return client
+}
