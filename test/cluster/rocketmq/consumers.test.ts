@@ -99,7 +99,12 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     for (const message of [extended, last, last]) await consumer.ack(message)
     await untilLag(api, source.topic, 0, 0)
   },
-  'a failing message is retried with backoff, and blocks its message group until it is a dead letter': async ({ life, api, send, ...source }) => {
+  'a failing message is retried with backoff, and blocks its message group until it is a dead letter': async ({
+    life,
+    api,
+    send,
+    ...source
+  }) => {
     await api.ask('PATCH', `/rocketmq/groups/${source.topic}`, { attemptsMax: 3, retryDelay: '400ms' })
     const { messageId } = await send('bad', { messageGroup: 'a', tag: 'tag' })
     await send('next', { messageGroup: 'a' })
