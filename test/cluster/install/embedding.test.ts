@@ -151,6 +151,7 @@ test('two nodes leave their host as it was', (context) => {
   const code = `
     import assert from 'node:assert/strict'
     import { cachedDataVersionTag } from 'node:v8'
+    process.stderr.unref() // opened by node:assert
     const state = () => [process.eventNames().map((name) => [name, process.listenerCount(name)]), cachedDataVersionTag(), { ...process.env }]
     const before = state()
     const [one, other] = await Promise.all([startNode(), startNode({ authenticate: () => true, authorize: () => true })])
