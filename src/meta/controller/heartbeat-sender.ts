@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sends a heartbeat to the metadata leader every second and tracks whether the leader is reachable. If it is not, peers can be probed
 // to distinguish a partition of this node from a cluster-wide outage.
-import { isPlatformError, PlatformError } from '#base/error'
+import { withTimeout } from '#base/async/deadline'
+import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
@@ -94,13 +95,23 @@ export class HeartbeatSender {
   async #send(incarnation: BrokerIdentity): Promise<void> {
     const leader = this.#view.leader()
     if (leader === 0) throw new PlatformError(ERROR_CODES.notLeader, 'the metadata leader is unknown')
-    if (leader === this.#view.self) await this.#detector.onHeartbeat(incarnation)
-    else
-      await this.#client.unary(
-        leader,
-        `${HEARTBEAT_SERVICE}/${HEARTBEAT_METHOD.beat}`,
-        encodeHeartbeat(incarnation.bootEpoch),
-        RPC_TIMEOUT_MS,
-      )
+    if (leader === this.#view.self) return await this.#detector.onHeartbeat(incarnation)
+    const sentMs = this.#clock.monotonic()
+    const call = `${HEARTBEAT_SERVICE}/${HEARTBEAT_METHOD.beat}`
+    const reply = this.#client.unary(leader, call, encodeHeartbeat(incarnation.bootEpoch), LOST_MS)
+    await withTimeout(this.#clock, RPC_TIMEOUT_MS, reply, () => {
+      reply.then(() => this.#onLateReply(sentMs), ignoreFailure)
+      return new PlatformError(ERROR_CODES.unreachable, 'the metadata leader has not replied to a heartbeat')
+    })
+  }
+
+  /**
+   * A late reply still proves that the leader heard this broker at `sentMs` or later, so only the following heartbeats count as failed.
+   * Otherwise an overloaded cluster would disconnect its clients, whose reconnects would add to the load.
+   */
+  #onLateReply(sentMs: number): void {
+    if (this.#failingSinceMs === undefined) return
+    this.#failingSinceMs = Math.max(this.#failingSinceMs, sentMs + HEARTBEAT_INTERVAL_MS)
+    this.#unansweredTicks = Math.min(this.#unansweredTicks, Math.floor((this.#clock.monotonic() - sentMs) / HEARTBEAT_INTERVAL_MS))
   }
 }

@@ -5,11 +5,12 @@ import { Client } from '../../conformance/harness/client.ts'
 import { type Publish, propertyOf } from '../../conformance/harness/decode.ts'
 import { type ConnectFields, encodeAck, encodePublish, OPTION, type Properties } from '../../conformance/harness/wire.ts'
 
-export interface StoredState {
+/** `Target` is the port of the state's protocol, unless the state needs the whole node. */
+export interface StoredState<Target = number> {
   /** What is still there, in a few words. */
   readonly what: string
-  write(port: number): Promise<void>
-  read(port: number): Promise<void>
+  write(target: Target): Promise<void>
+  read(target: Target): Promise<void>
 }
 
 const STORAGES = ['segment', 'rocksdb', 'memory']
