@@ -3,10 +3,10 @@
 // connection a call came from.
 import { constants, type ServerHttp2Stream } from 'node:http2'
 import { Duplex } from 'node:stream'
-import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream } from '@grpc/grpc-js'
+import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream, status } from '@grpc/grpc-js'
 import type { GrpcCall, GrpcHandler, ServeGrpc } from '#base/port/grpc'
 import type { Channel } from '#base/port/network'
-import { http2ServersOf, widenWindows } from './http2-servers.ts'
+import { http2ServersOf, interceptStreams, widenWindows } from './http2-servers.ts'
 
 const WINDOW_BYTES = 1 << 20
 const QUEUED_BYTES_MAX = 1 << 20
@@ -26,20 +26,26 @@ export const serveGrpc: ServeGrpc = (channel, service, handler) => {
     'grpc.keepalive_time_ms': KEEPALIVE_MS,
     'grpc.keepalive_timeout_ms': KEEPALIVE_MS,
   })
+  const pathOf = (method: string): string => `/${service.name}/${method}`
   // On the wire, a unary response is a stream of one message.
   for (const method of service.methods) {
     const onCall = (call: SingleRequestCall): void => handler.onCall(method, new Call(call, handler), call.request)
-    server.register(`/${service.name}/${method}`, onCall, unchanged, unchanged, 'serverStream')
+    server.register(pathOf(method), onCall, unchanged, unchanged, 'serverStream')
   }
   for (const method of service.bidirectionalMethods) {
     const onStream = (call: BidirectionalCall): void => handler.onStream(method, new Call(call, handler), requestsOf(call))
-    server.register(`/${service.name}/${method}`, onStream, unchanged, unchanged, 'bidi')
+    server.register(pathOf(method), onStream, unchanged, unchanged, 'bidi')
   }
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
   const socket = new ChannelStream(channel)
+  const bidirectionalPaths = new Set(service.bidirectionalMethods.map(pathOf))
   for (const http2 of http2ServersOf(server)) {
     widenWindows(http2, WINDOW_BYTES)
-    http2.on('stream', (stream: ServerHttp2Stream) => meterRequests(stream, handler))
+    interceptStreams(http2, (stream, headers, serve) => {
+      if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') return refuseCompression(stream)
+      serve()
+      meterRequests(stream, bidirectionalPaths.has(headers[':path'] ?? ''), handler)
+    })
   }
   injector.injectConnection(socket)
   return {
@@ -56,18 +62,34 @@ export const serveGrpc: ServeGrpc = (channel, service, handler) => {
   }
 }
 
-/** Accounts for what grpc-js buffers until a request is complete. Its listener runs first, and pauses the stream at each complete request. */
-function meterRequests(stream: ServerHttp2Stream, handler: GrpcHandler): void {
+/** grpc-js would inflate the requests of all calls at once, before authentication and outside the memory budget. */
+function refuseCompression(stream: ServerHttp2Stream): void {
+  const refusal = {
+    'grpc-status': status.UNIMPLEMENTED,
+    'grpc-message': 'gRPC compression is not supported',
+    'grpc-accept-encoding': 'identity',
+  }
+  stream.on('error', () => {}).resume()
+  if (!stream.closed && !stream.destroyed) stream.respond({ 'content-type': 'application/grpc', ...refusal }, { endStream: true })
+}
+
+/**
+ * Accounts for what grpc-js buffers. Its listener runs first, and pauses the stream at each complete request. It passes a request of a
+ * bidirectional call on at once, but holds any other until the client half-closes.
+ */
+function meterRequests(stream: ServerHttp2Stream, isBidirectional: boolean, handler: GrpcHandler): void {
   let buffered = 0
   const release = (): void => {
     if (buffered > 0) handler.onBuffered(-buffered)
     buffered = 0
   }
-  stream.on('close', release).on('data', ({ length }: Buffer) => {
-    if (stream.isPaused() || stream.closed) return release()
+  stream.prependListener('end', release).on('close', release)
+  stream.on('data', ({ length }: Buffer) => {
+    const isComplete = stream.isPaused()
+    if (stream.closed || (isComplete && isBidirectional)) return release()
     buffered += length
     handler.onBuffered(length)
-    if (handler.isOverBudget) stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+    if (!isComplete && handler.isOverBudget) stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
   })
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Configures what grpc-js 1.14 has no option for, by reaching its HTTP/2 servers through a private field.
-import type { Http2Server, ServerHttp2Session } from 'node:http2'
+import type { Http2Server, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { Server } from '@grpc/grpc-js'
 import { must } from '#base/assert'
 
@@ -21,4 +21,14 @@ export function widenWindows(server: Http2Server, bytes: number): void {
     session.settings({ initialWindowSize: bytes })
     session.setLocalWindowSize(bytes)
   })
+}
+
+/** grpc-js sees a new stream only when `intercept` calls `serve`. */
+export function interceptStreams(
+  server: Http2Server,
+  intercept: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, serve: () => void) => void,
+): void {
+  const listener = must(server.listeners('stream')[0], 'grpc-js listens for streams')
+  server.removeAllListeners('stream')
+  server.on('stream', (stream: ServerHttp2Stream, headers) => intercept(stream, headers, () => listener(stream, headers)))
 }

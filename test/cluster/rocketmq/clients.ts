@@ -2,7 +2,8 @@
 // RocketMQ nodes, and the official Node.js client. `npm run test:full -- rocketmq` installs the client and puts it on NODE_PATH.
 import { createRequire } from 'node:module'
 import { type AmqpNode, startAmqpNode } from '../amqp/amqp-nodes.ts'
-import { freePort, type ServerOptions, type TestLife } from '../server-process.ts'
+import { untilMetric } from '../process-figures.ts'
+import { freePort, type ServerOptions, type ServerProcess, type TestLife } from '../server-process.ts'
 
 export interface RocketmqNode extends AmqpNode {
   /** '127.0.0.1:8081' */
@@ -15,6 +16,10 @@ export async function startRocketmqNode(life: TestLife, options: Partial<ServerO
   const node = await startAmqpNode(life, { ...options, settings: [`rocketmq.port=${port}`, ...(options.settings ?? [])] })
   return Object.assign(node, { endpoints: `127.0.0.1:${port}` })
 }
+
+/** `shutdown` resolves before the client's telemetry stream has ended. Killing the node in between raises an uncaught exception. */
+export const untilDisconnected = (node: ServerProcess): Promise<number> =>
+  untilMetric(node, 'robustmq_protocol_connections{protocol="rocketmq"}', (count) => count === 0)
 
 export interface SentMessage {
   readonly topic: string

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The official client's producer, observed by an MQTT subscriber.
 import assert from 'node:assert/strict'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { connectAsync, type IPublishPacket } from 'mqtt'
 import { EndTransactionRequest } from '#contract/proto/generated/rocketmq'
 import { CODE } from '../../../src/protocol/rocketmq/status.ts'
-import { MESSAGE_TYPE, RESOLUTION, timeOf } from '../../../src/protocol/rocketmq/wire.ts'
+import { MESSAGE_TYPE, RESOLUTION } from '../../../src/protocol/rocketmq/wire.ts'
 import { eventually, until } from '../eventually.ts'
-import { MetaCluster } from '../meta-cluster.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, type ServerProcess, type TestLife } from '../server-process.ts'
-import { type MessageView, type Producer, type RocketmqNode, startClient, startRocketmqNode, withoutClient } from './clients.ts'
+import type { ServerProcess, TestLife } from '../server-process.ts'
+import { type Producer, type RocketmqNode, startClient, startRocketmqNode, withoutClient } from './clients.ts'
 import { messageOf, RocketmqWireClient } from './wire-client.ts'
 
 const CHECK_INTERVAL = 'rocketmq.transaction_check_interval=1s'
@@ -90,28 +89,6 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
   },
 }
 
-/** Opens two transactions, loses the broker and the producer, and lets a new producer decide them. */
-async function recoverTransactions(
-  context: TestContext,
-  first: string,
-  failOver: () => Promise<Pick<RocketmqNode, 'process' | 'endpoints'>>,
-): Promise<void> {
-  const halves = ['commit', 'rollback'].map((body) => messageOf('orphans', body, { messageType: MESSAGE_TYPE.transaction, tag: 'tag' }))
-  const sender = new RocketmqWireClient(context, first)
-  await eventually(async () => assert.equal((await sender.send(halves)).status.message, 'OK'))
-  const { process, endpoints } = await failOver()
-  const packets = await subscribe(context, process, 'orphans')
-  const asked = new Set<string>()
-  const check = async ({ body, tag, corrupted }: MessageView): Promise<number> => {
-    asked.add(`${body} ${tag} ${corrupted === true}`)
-    return String(body) === 'commit' ? RESOLUTION.commit : RESOLUTION.rollback
-  }
-  await startClient(context, 'Producer', { endpoints, topic: 'orphans', checker: { check } })
-  await eventually(() => assert.deepEqual([...asked].sort(), ['commit tag false', 'rollback tag false']))
-  await untilMetric(process, OPEN, (count) => count === 0)
-  await untilBodies(packets, ['commit'])
-}
-
 test('one node', { skip: withoutClient }, async (context) => {
   const users = 'security.allow_anonymous = true\nsecurity.users = [{ user_name = "shop", password = "sécret" }]\n'
   const node = await startRocketmqNode(context, { settings: [CHECK_INTERVAL], config: users })
@@ -124,13 +101,6 @@ test('one node', { skip: withoutClient }, async (context) => {
       await check({ node, topic, producer, packets: await subscribe(life, node.process, topic) })
     })
   }
-  await context.test('half messages survive a kill, and another producer is asked', (life) =>
-    recoverTransactions(life, endpoints, async () => {
-      await node.process.kill()
-      await node.restart()
-      return node
-    }),
-  )
   await context.test('open transactions are limited, and expire', async (life) => {
     await node.process.reload(`${users}rocketmq.transactions_max = 1\nrocketmq.transaction_timeout = "1s"`)
     const client = new RocketmqWireClient(life, endpoints)
@@ -144,27 +114,5 @@ test('one node', { skip: withoutClient }, async (context) => {
       resolution: RESOLUTION.commit,
     })
     assert.equal((await client.status('EndTransaction', commit)).code, CODE.INVALID_TRANSACTION_ID)
-  })
-})
-
-test('split roles', { skip: withoutClient }, async (context) => {
-  const cluster = await MetaCluster.startLayout(context, { founders: ['meta'], joiners: ['engine'] }, {})
-  const startBroker = async (name: string): Promise<Pick<RocketmqNode, 'process' | 'endpoints'>> => {
-    const port = await freePort()
-    const process = await cluster.spawnBroker(name, { settings: [CHECK_INTERVAL, `rocketmq.port=${port}`] })
-    await process.untilReady()
-    return { process, endpoints: `127.0.0.1:${port}` }
-  }
-  const [first, second] = await Promise.all([startBroker('first'), startBroker('second')])
-  await context.test("a killed broker's delayed and half messages are delivered through another", async (life) => {
-    const delayed = await subscribe(life, second.process, 'delayed')
-    await recoverTransactions(life, first.endpoints, async () => {
-      await new RocketmqWireClient(life, first.endpoints).send([
-        messageOf('delayed', LARGEST, { deliveryTimestamp: timeOf(Date.now() + 2000) }),
-      ])
-      await first.process.kill()
-      return second
-    })
-    await untilBodies(delayed, ['largest'])
   })
 })

@@ -6,7 +6,8 @@ import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { type Message, TelemetryCommand } from '#contract/proto/generated/rocketmq'
+import { SignJWT } from 'jose'
+import { type Message, StatusResponse, TelemetryCommand } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
 import { CODE } from '../../../src/protocol/rocketmq/status.ts'
 import { CLIENT_TYPE, ENCODING, MESSAGE_TYPE, timeOf } from '../../../src/protocol/rocketmq/wire.ts'
@@ -15,15 +16,17 @@ import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { untilMetric } from '../process-figures.ts'
 import { freePort, type TestLife, temporaryDirectory } from '../server-process.ts'
-import { type RocketmqNode, startRocketmqNode } from './clients.ts'
+import { type RocketmqNode, startClient, startRocketmqNode, withoutClient } from './clients.ts'
 import { grpcFrame, messageOf, RocketmqWireClient, signed, withToken } from './wire-client.ts'
 
+const JWT_SECRET = 'a secret of at least thirty-two bytes'
 const CONFIG = `
+authentication.jwt = [{ name = "tokens", secret = "${JWT_SECRET}", leeway = "0s" }]
 security.login_attempts_max = 0
 security.users = [{ user_name = "shop", password = "secret" }]
 security.acl = [{ permission = "deny", action = "all", topics = ["private/#"] }]
 rocketmq.topic = [{ name = "alias", filter = "private/a" }, { name = "view", filter = "plant/+" }]
-topic = [{ filter = "typed", schema = "number" }]
+topic = [{ filter = "typed", schema = "number" }, { filter = "volatile", storage = "memory" }]
 `
 const SHOP = signed('shop', 'secret')
 const HOUR_MS = 3_600_000
@@ -54,7 +57,17 @@ const MESSAGES: readonly (readonly [keyof typeof CODE, MessageInit<Message>])[] 
   ['BAD_REQUEST', messageOf('typed', 'x')],
   ['BAD_REQUEST', messageOf('typed', 'x', { deliveryTimestamp: LATER })],
   ['BAD_REQUEST', messageOf('typed', 'x', { messageType: MESSAGE_TYPE.transaction })],
+  ['OK', messageOf('volatile', 'x')],
   ['OK', messageOf('typed', gzipSync('42'), { bodyEncoding: ENCODING.gzip })],
+]
+
+/** Changes to a valid message of the official client. */
+const REFUSED_SENDS: readonly (readonly [keyof typeof CODE, object])[] = [
+  ['FORBIDDEN', { topic: 'alias' }],
+  ['ILLEGAL_TOPIC', { topic: 'a/b' }],
+  ['BAD_REQUEST', { topic: 'typed' }],
+  ['ILLEGAL_DELIVERY_TIME', { delay: 1e12 }],
+  ['MESSAGE_PROPERTIES_TOO_LARGE', { properties: new Map([['k', 'v'.repeat(70_000)]]) }],
 ]
 
 const LOGINS: readonly (readonly [RegExp, Readonly<Record<string, string>>])[] = [
@@ -89,6 +102,8 @@ const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: Rocketm
     assert.equal((await client.status('PullMessage', EMPTY, SHOP)).code, CODE.NOT_IMPLEMENTED)
     const pullConsumer = TelemetryCommand.encode({ settings: { clientType: 4 } })
     assert.equal((await client.status('Telemetry', pullConsumer, SHOP)).code, CODE.UNRECOGNIZED_CLIENT_TYPE)
+    for (const method of ['SendMessage', 'Telemetry'])
+      await assert.rejects(client.call(method, EMPTY, { ...SHOP, 'grpc-encoding': 'gzip' }), /gRPC status 12/)
     await assert.rejects(client.call('Unknown', EMPTY, SHOP), /gRPC status 12/)
     await assert.rejects(client.call('SendMessage', Buffer.alloc(21 << 20), SHOP), /gRPC status 8/)
     assert.equal((await client.status('Heartbeat', EMPTY, SHOP)).code, CODE.OK)
@@ -107,6 +122,32 @@ const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: Rocketm
     assert.equal((await client.send([messageOf('t', 'x')], SHOP)).status.code, CODE.OK)
     stalled.session.destroy()
     await untilMetric(node.process, BUFFERED, (bytes) => bytes === 0)
+  },
+  'a complete request counts as buffered until the client half-closes': async (client, node) => {
+    const stream = client.open('Heartbeat', SHOP).resume()
+    const frame = grpcFrame(Buffer.alloc(100_000))
+    stream.write(frame)
+    await untilMetric(node.process, BUFFERED, (bytes) => bytes === frame.length)
+    stream.end()
+    await untilMetric(node.process, BUFFERED, (bytes) => bytes === 0)
+  },
+  'decompressed bodies have a memory limit': async (client) => {
+    const message = messageOf('t', gzipSync(OVERSIZED.subarray(1)), { bodyEncoding: ENCODING.gzip })
+    const send = async (): Promise<number> => (await client.send([message], SHOP)).status.code
+    assert.equal(await send(), CODE.OK)
+    assert.deepEqual(new Set(await Promise.all(Array.from({ length: 100 }, send))), new Set([CODE.OK, CODE.TOO_MANY_REQUESTS]))
+    assert.equal(await send(), CODE.OK)
+  },
+  'a telemetry stream ends when its token expires': async (client) => {
+    const token = await new SignJWT({ sub: 'app' })
+      .setProtectedHeader({ alg: 'HS256' })
+      .setExpirationTime('4s')
+      .sign(Buffer.from(JWT_SECRET))
+    const stream = client.open('Telemetry', withToken('app', token))
+    stream.write(grpcFrame(TelemetryCommand.encode({ settings: { clientType: CLIENT_TYPE.producer } })))
+    const [answer] = (await once(stream, 'data')) as [Buffer]
+    assert.equal(StatusResponse.decode(answer.subarray(5)).status.message, 'OK')
+    await until(() => stream.readableEnded)
   },
   'an idle telemetry stream holds no memory, and ends cleanly at shutdown': async (client, node) => {
     const stream = client.open('Telemetry', SHOP)
@@ -136,6 +177,23 @@ test('requests over TLS', { skip: withoutOpenssl }, async (context) => {
   await api.ask('POST', '/users', { username: 'hashed', password: PASSWORD })
   await api.ask('POST', '/schemas/number', { type: 'json', schema: '{"type": "number"}' })
   const tls = { ca: readFileSync(authority.cert), servername: 'localhost' }
+  await context.test('the official client reports each refusal', { skip: withoutClient }, async (life) => {
+    // The client's only way to trust another authority. Its copy of grpc-js reads the variable when it is loaded.
+    process.env['GRPC_DEFAULT_SSL_ROOTS_FILE_PATH'] = authority.cert
+    const options = { endpoints: `localhost:${port}`, sslEnabled: true }
+    const message = { topic: 't', body: Buffer.from('x') }
+    for (const sessionCredentials of [
+      { accessKey: 'shop', accessSecret: 'secret' },
+      { accessKey: 'hashed', accessSecret: PASSWORD, securityToken: PASSWORD },
+    ]) {
+      const producer = await startClient(life, 'Producer', { ...options, topic: 't', sessionCredentials })
+      for (const [code, change] of REFUSED_SENDS) await assert.rejects(producer.send({ ...message, ...change }), { code: CODE[code] })
+      await assert.rejects(producer.send({ ...message, body: OVERSIZED }), /max size=4194304/)
+      await producer.send(message)
+    }
+    const stranger = await startClient(life, 'Producer', { ...options, sessionCredentials: { accessKey: 'shop', accessSecret: 'wrong' } })
+    await assert.rejects(stranger.send(message), { code: CODE.UNAUTHORIZED })
+  })
   for (const [name, check] of Object.entries(CHECKS))
     await context.test(name, (life) => check(new RocketmqWireClient(life, `127.0.0.1:${port}`, tls), node, life))
 })

@@ -2,6 +2,7 @@
 // One HTTP/2 connection: authenticates its calls, dispatches them, and accounts for their memory.
 import { hostOf } from '#base/address'
 import { must } from '#base/assert'
+import { InputCadence } from '#base/async/coalescing'
 import { waitAtMost } from '#base/async/deadline'
 import { errorOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
@@ -11,7 +12,7 @@ import type { Channel, ChannelHandler } from '#base/port/network'
 import type { ClientConnection, MemoryPool, PoolUser } from '#broker'
 import { StatusResponse } from '#contract/proto/generated/rocketmq'
 import type { RocketmqContext } from '../context.ts'
-import type { Caller, Method } from '../method.ts'
+import type { Method } from '../method.ts'
 import { CODE, StatusError, statusOf } from '../status.ts'
 import { type Credentials, credentialsOf, Login } from './login.ts'
 import { OpenCall } from './open-call.ts'
@@ -44,6 +45,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   readonly #logins = new Map<string, Login>()
   readonly #calls = new Set<OpenCall>()
   readonly #loginTimer: Timer
+  readonly #cadence = new InputCadence()
   /** Incomplete requests and unsent responses. */
   #bufferedBytes = 0
   /** Requests that are being handled. */
@@ -60,6 +62,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   }
 
   onData(chunk: Buffer): void {
+    this.#deps.ports.clock.coalescer?.noteInput(this.#cadence)
     this.#session.onData(chunk)
   }
 
@@ -89,7 +92,12 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   }
 
   onStream(method: string, call: GrpcCall, requests: AsyncIterable<Buffer>): void {
-    this.#dispatch(method, call, 0, (caller) => this.#deps.telemetry.serve(call, requests, caller))
+    const { telemetry, ports } = this.#deps
+    this.#dispatch(method, call, 0, (caller) => {
+      // A stream presents its token only once, and must not outlive it.
+      const expiry = ports.clock.after(caller.login.sasl.expiresAtMs - ports.clock.realtime(), () => caller.close())
+      return telemetry.serve(call, requests, caller).finally(() => expiry.cancel())
+    })
   }
 
   onBuffered(change: number): void {
@@ -133,11 +141,11 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   }
 
   /** A bug must stop the process, where grpc-js would only fail the call. */
-  #dispatch(method: string, call: GrpcCall, bytes: number, handle: (caller: Caller) => Promise<void>): void {
+  #dispatch(method: string, call: GrpcCall, bytes: number, handle: (caller: OpenCall) => Promise<void>): void {
     this.#run(method, call, bytes, handle).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
   }
 
-  async #run(method: string, call: GrpcCall, bytes: number, handle: (caller: Caller) => Promise<void>): Promise<void> {
+  async #run(method: string, call: GrpcCall, bytes: number, handle: (caller: OpenCall) => Promise<void>): Promise<void> {
     let caller: OpenCall | undefined
     this.#addRequestBytes(bytes)
     try {

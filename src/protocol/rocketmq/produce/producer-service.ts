@@ -17,17 +17,20 @@ import { type Caller, type Method, unary } from '../method.ts'
 import { combinedStatus, OK, StatusError, statusOf } from '../status.ts'
 import { type Topic, writableTopic } from '../topic.ts'
 import type { NewMessage, TopicWriter } from '../topic-writer.ts'
-import { MESSAGE_TYPE, msOf, RESOLUTION } from '../wire.ts'
+import { ENCODING, MESSAGE_TYPE, msOf, RESOLUTION } from '../wire.ts'
 import { recall, schedule } from './delays.ts'
 import type { Transactions } from './transactions.ts'
 import { headersOf, payloadOf, validateType } from './validation.ts'
 
 const BATCH_MESSAGES_MAX = 1024
+/** Connections account for requests as they were sent, so what decompression adds has its own limit. */
+const INFLATED_BYTES_MAX = 64 * 1024 * 1024
 
 interface ValidMessage {
   readonly topic: Topic
   readonly system: SystemProperties
   readonly stored: NewMessage
+  readonly inflatedBytes: number
 }
 
 export class ProducerService {
@@ -36,6 +39,7 @@ export class ProducerService {
   readonly #writer: TopicWriter
   readonly #transactions: Transactions
   readonly #received: Counter
+  #inflatedBytes = 0
 
   constructor(context: RocketmqContext, writer: TopicWriter, transactions: Transactions) {
     const { config, ports } = context
@@ -71,6 +75,7 @@ export class ProducerService {
     const entries = await Promise.all(
       this.#validate(request, caller).map(async (message) => {
         const { messageId } = message.system
+        this.#inflatedBytes += message.inflatedBytes
         try {
           const receipt = await this.#store(message, caller)
           this.#received.add(1)
@@ -78,6 +83,8 @@ export class ProducerService {
         } catch (error) {
           if (request.messages.length === 1) throw error
           return { status: statusOf(error), messageId }
+        } finally {
+          this.#inflatedBytes -= message.inflatedBytes
         }
       }),
     )
@@ -94,12 +101,15 @@ export class ProducerService {
     return messages.map((message) => {
       const topic = writableTopic(config, access, message.topic)
       validateType(message.systemProperties)
+      if (message.systemProperties.bodyEncoding === ENCODING.gzip && this.#inflatedBytes > INFLATED_BYTES_MAX)
+        throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of decompressed bodies are in flight')
       const payload = payloadOf(this.#context.ports.compression, message, bytesLeft)
       bytesLeft -= payload.length
       return {
         topic,
         system: message.systemProperties,
         stored: { topic: topic.filter, headers: headersOf(message), payload, author: access.principal },
+        inflatedBytes: payload.length - message.body.length,
       }
     })
   }

@@ -5,9 +5,8 @@
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
-import { IMPLIED_QOS } from '#broker'
 import { TelemetryCommand } from '#contract/proto/generated/rocketmq'
-import type { ConnectedProducer, Telemetry } from '../connection/telemetry.ts'
+import type { Telemetry } from '../connection/telemetry.ts'
 import type { RocketmqContext } from '../context.ts'
 import { toMessage } from '../message.ts'
 import type { Caller } from '../method.ts'
@@ -15,6 +14,7 @@ import { CODE, StatusError, statusOf } from '../status.ts'
 import type { Topic } from '../topic.ts'
 import type { TopicWriter } from '../topic-writer.ts'
 import { MESSAGE_TYPE } from '../wire.ts'
+import { Checkers } from './checkers.ts'
 import { expiryOf, type HalfMessage, HalfStore, type StoredTransaction, transactionIdOf } from './half-store.ts'
 
 type Decision = 'committed' | 'aborted'
@@ -36,6 +36,8 @@ export class Transactions implements Component {
   readonly #sweeps: PeriodicTask
   /** The cluster's open transactions at the last sweep, adjusted by this broker's changes since. */
   #open = { count: 0, bytes: 0 }
+  /** Sizes of the half messages that are being written, by id. A sweep may not list them yet. */
+  readonly #creating = new Map<string, number>()
 
   constructor(context: RocketmqContext, writer: TopicWriter, telemetry: Telemetry) {
     const { ports, meta } = context
@@ -75,7 +77,8 @@ export class Transactions implements Component {
       headerBytes: half.headers.length,
       bytes,
     }
-    if (await this.#store.create({ ...transaction, state: 'open' }, half)) return id
+    this.#creating.set(id, bytes)
+    if (await this.#store.create({ ...transaction, state: 'open' }, half).finally(() => this.#creating.delete(id))) return id
     throw new StatusError('HA_NOT_AVAILABLE', 'the transaction expired before its message was stored')
   }
 
@@ -131,47 +134,43 @@ export class Transactions implements Component {
   async #sweep(): Promise<void> {
     if (!this.#context.meta.kvShards.isEnabled) return
     const all = await this.#store.list()
-    this.#open = { count: all.length, bytes: all.reduce((sum, { bytes }) => sum + bytes, 0) }
+    const sizes = new Map(this.#creating)
+    for (const { id, bytes } of all) sizes.set(id, bytes)
+    this.#open = { count: sizes.size, bytes: [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0) }
+    const checkers = new Checkers(all.length === 0 ? [] : this.#telemetry.producers, this.#context.ports.random)
     const pending = all.values()
     const work = async (): Promise<void> => {
-      for (const transaction of pending) if (this.#sweeps.isRunning) await this.#advance(transaction)
+      for (const transaction of pending) if (this.#sweeps.isRunning) await this.#advance(transaction, checkers)
     }
     await Promise.all(Array.from({ length: SWEEP_CONCURRENCY }, work))
     // The margin covers brokers whose clocks are behind.
     await this.#store.prune(this.#nowMs - FINISH_TIMEOUT_MS)
   }
 
-  async #advance(transaction: StoredTransaction): Promise<void> {
+  async #advance(transaction: StoredTransaction, checkers: Checkers): Promise<void> {
     const { id, state, dueMs, topicName: topic } = transaction
     if (state === 'open' && expiryOf(id) <= this.#nowMs) {
       if (await this.#decide(transaction, 'aborted'))
         this.#context.ports.logger.log('warn', 'rolled back a transaction after rocketmq.transaction_timeout', { topic, transaction: id })
-    } else if (dueMs <= this.#nowMs) await (state === 'open' ? this.#checkBack(transaction) : this.#decide(transaction, state))
+    } else if (dueMs <= this.#nowMs) await (state === 'open' ? this.#checkBack(transaction, checkers) : this.#decide(transaction, state))
   }
 
-  async #checkBack(transaction: StoredTransaction): Promise<void> {
+  async #checkBack(transaction: StoredTransaction, checkers: Checkers): Promise<void> {
     const { ports, config } = this.#context
-    const producer = this.#producerFor(transaction)
-    const half = producer && (await this.#store.read(transaction))
-    if (producer === undefined || half === undefined) return
-    if (!(await this.#store.update(transaction, 'open', this.#nowMs + config().rocketmq.transactionCheckInterval))) return
+    const overdueMs = this.#nowMs - transaction.dueMs
+    const producer = checkers.choose(transaction, overdueMs)
+    if (producer === undefined) return
+    const half = await this.#store.read(transaction)
+    if (half === undefined) {
+      // Its broker failed between two chunks, so the send was never acknowledged.
+      if (overdueMs > FINISH_TIMEOUT_MS) await this.#decide(transaction, 'aborted')
+      return
+    }
+    // Without jitter, the broker that asked last would always be the first to find the next check due.
+    const dueMs = this.#nowMs + config().rocketmq.transactionCheckInterval + ports.random.range(0, SWEEP_INTERVAL_MS)
+    if (!(await this.#store.update(transaction, 'open', dueMs))) return
     const record = { ...half, topic: transaction.storedTopic, log: 0, position: 0, storedMs: ports.clock.realtime() }
     const message = toMessage(ports.hashing, transaction.topicName, record, { messageType: MESSAGE_TYPE.transaction })
     producer.call.write(TelemetryCommand.encode({ recoverOrphanedTransactionCommand: { message, transactionId: transaction.id } }))
-  }
-
-  /** The sender, or else a random producer of the topic, since not each has a checker. Only the sender's user may see the message. */
-  #producerFor({ author, topicName, storedTopic }: StoredTransaction): ConnectedProducer | undefined {
-    const isSender = ({ caller }: ConnectedProducer): boolean => caller.clientId === author.clientId
-    const candidates = this.#telemetry.producers
-      .filter(
-        (producer) => (isSender(producer) || producer.topics.has(topicName)) && !producer.caller.isClosed && !producer.call.isCongested,
-      )
-      .filter(
-        ({ caller: { access } }) => access.principal.userName === author.userName && access.mayPublish(storedTopic, IMPLIED_QOS, false),
-      )
-    return candidates.length === 0
-      ? undefined
-      : (candidates.find(isSender) ?? candidates[this.#context.ports.random.range(0, candidates.length - 1)])
   }
 }
