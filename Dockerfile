@@ -35,8 +35,8 @@ ENV NODE_ENV=production \
     ROBUSTMQ_DATA_PATH=/data \
     ROBUSTMQ_HTTP_HOST=0.0.0.0 \
     ROBUSTMQ_MQTT__BIND=0.0.0.0
-# MQTT, MQTT over TLS, WebSocket, WebSocket with TLS; AMQP, once amqp.port is set; inter-node; admin, health and metrics.
-EXPOSE 1883 8883 8083 8084 5672 1228 58080
+# MQTT, MQTT over TLS, WebSocket, WebSocket with TLS; AMQP and RocketMQ, once their ports are set; inter-node; admin, health and metrics.
+EXPOSE 1883 8883 8083 8084 5672 8081 1228 58080
 HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["node", "container-health.mjs"]
 # Graceful shutdown saves sessions and notifies clients within 10 seconds.
 STOPSIGNAL SIGTERM

@@ -11,10 +11,13 @@ services:
       - "127.0.0.1:58080:58080"
       # For RabbitMQ clients, uncomment this port and ROBUSTMQ_AMQP__PORT below.
       # - "127.0.0.1:5672:5672"
+      # Likewise for RocketMQ clients.
+      # - "127.0.0.1:8081:8081"
     environment:
       # The ports above are published on loopback only. Enable authentication before you expose them.
       ROBUSTMQ_SECURITY__ALLOW_ANONYMOUS: "true"
       # ROBUSTMQ_AMQP__PORT: "5672"
+      # ROBUSTMQ_ROCKETMQ__PORT: "8081"
     volumes:
       - robustmq-data:/data
       # To define users and ACL rules, write them to robustmq.toml next to this file, uncomment the mount below

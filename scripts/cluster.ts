@@ -18,6 +18,7 @@ npm run cluster -- stop           stops all
 npm run cluster -- help           shows this
 
   --amqp            also serves AMQP clients, on ports from 5672
+  --rocketmq        also serves RocketMQ clients, on ports 8081, 8091 and so on
   --directory DIR   where each node has its data, log and configuration: ./data/cluster
   --ports PORT      takes the ports from PORT on, ten for each node, in place of the usual ones
 
@@ -79,12 +80,14 @@ interface Ports {
   readonly tls: number
   readonly wss: number
   readonly amqp: number
+  readonly rocketmq: number
 }
 
 interface ListenerOptions {
   /** The value of --ports. */
   readonly first: number | undefined
   readonly hasAmqp: boolean
+  readonly hasRocketmq: boolean
 }
 
 /** `index` counts the nodes from 0. The first one has the ports of a node on its own, unless `first` is given. */
@@ -99,9 +102,10 @@ function portsOf(index: number, first: number | undefined): Ports {
       tls: 8883 + index,
       wss: 8084 + offset,
       amqp: 5672 + index,
+      rocketmq: 8081 + offset,
     }
   const from = first + offset
-  return { mqtt: from, http: from + 1, grpc: from + 2, ws: from + 3, tls: from + 4, wss: from + 5, amqp: from + 6 }
+  return { mqtt: from, http: from + 1, grpc: from + 2, ws: from + 3, tls: from + 4, wss: from + 5, amqp: from + 6, rocketmq: from + 7 }
 }
 
 /** A node in a process of its own, which outlives this one: other commands find it by its files. */
@@ -133,8 +137,8 @@ class LocalNode {
     return existsSync(file) ? relative('', file) : undefined
   }
 
-  configure({ nodes }: Layout, secretFile: string, { first, hasAmqp }: ListenerOptions): void {
-    const { mqtt, http, grpc, ws, tls, wss, amqp } = portsOf(nodes.indexOf(this.#plan), first)
+  configure({ nodes }: Layout, secretFile: string, { first, hasAmqp, hasRocketmq }: ListenerOptions): void {
+    const { mqtt, http, grpc, ws, tls, wss, amqp, rocketmq } = portsOf(nodes.indexOf(this.#plan), first)
     const addresses = nodes.flatMap(({ id }, index) => (id === undefined ? [] : [`${id} = "127.0.0.1:${portsOf(index, first).grpc}"`]))
     const { id, role } = this.#plan
     const identity = [...(id === undefined ? [] : [`node_id = ${id}`]), ...(role === undefined ? [] : [`roles = ["${role}"]`])]
@@ -159,6 +163,9 @@ wss_port = ${wss}
 
 [amqp]
 port = ${hasAmqp ? amqp : 0}
+
+[rocketmq]
+port = ${hasRocketmq ? rocketmq : 0}
 `,
     )
   }
@@ -306,6 +313,7 @@ async function main(words: readonly string[]): Promise<boolean | undefined> {
     ports: { type: 'string' },
     background: { type: 'boolean' },
     amqp: { type: 'boolean' },
+    rocketmq: { type: 'boolean' },
     split: { type: 'boolean' },
   } as const
   const { values, positionals } = parseArgs({ args: [...words], options, allowPositionals: true })
@@ -316,7 +324,8 @@ async function main(words: readonly string[]): Promise<boolean | undefined> {
     const first = values.ports === undefined ? undefined : Number(values.ports)
     if (first !== undefined && !(first > 0 && first + PORTS_PER_NODE * layout.nodes.length <= 65_536)) return undefined
     return (
-      (await prepare(layout, parent, { first, hasAmqp: values.amqp === true })) && run(nodesOf(layout, parent), values.background === true)
+      (await prepare(layout, parent, { first, hasAmqp: values.amqp === true, hasRocketmq: values.rocketmq === true })) &&
+      run(nodesOf(layout, parent), values.background === true)
     )
   }
   return control(nodesOf(lastLayout(parent), parent), command, name)

@@ -53,6 +53,8 @@ export interface NodePorts {
   readonly wss: number
   readonly kafka: number
   readonly amqp: number
+  /** Off unless `rocketmq.port` is configured. */
+  readonly rocketmq: number
   /** The admin API and web console. */
   readonly http: number
 }

@@ -19,8 +19,12 @@ const PORT_KEYS: Readonly<Record<keyof NodePorts, string>> = {
   wss: 'mqtt.wss_port',
   kafka: 'kafka.port',
   amqp: 'amqp.port',
+  rocketmq: 'rocketmq.port',
   http: 'http_port',
 }
+
+/** RocketMQ is opt-in, because loading gRPC would slow down every start. */
+const FREE_PORT_KEYS = Object.values(PORT_KEYS).filter((key) => key !== PORT_KEYS.rocketmq)
 
 /** Above the ports that `fetch` refuses, and below those that outgoing connections take. */
 const [PORT_MIN, PORT_MAX] = [10_081, 32_000]
@@ -31,7 +35,7 @@ export async function embeddedConfigReader(setup: Setup): Promise<(runtime?: Run
   const defaults: Record<string, string> = { data_path: setup.temporaryDirectory, 'log.level': 'error' }
   let port = randomInt(PORT_MIN, PORT_MAX)
   // Workers use the ports after grpc_port, so it comes last.
-  for (const key of [...Object.values(PORT_KEYS), 'grpc_port']) {
+  for (const key of [...FREE_PORT_KEYS, 'grpc_port']) {
     while (await isTaken(port)) port++
     defaults[key] = String(port++)
   }

@@ -8,7 +8,8 @@ import { type TestContext, test } from 'node:test'
 import mqtt from 'mqtt'
 import { type AuthorizeRequest, type NodeOptions, type NodePorts, startNode } from 'robustmq'
 import { until } from '../eventually.ts'
-import { freePortsFrom, isListenedOn } from '../free-ports.ts'
+import { freePort, freePortsFrom, isListenedOn } from '../free-ports.ts'
+import { messageOf, RocketmqWireClient, withToken } from '../rocketmq/wire-client.ts'
 import { temporaryDirectory } from '../server-process.ts'
 import { ROUND_TRIPS } from './round-trips.ts'
 
@@ -121,10 +122,24 @@ test('callbacks fail closed, and a hung one is not called for every message', as
   assert.equal(await ROUND_TRIPS.mqtt(ports, 'other', LOGIN), 'hello')
 })
 
+test('a configured RocketMQ port is reported, and its clients pass the callbacks', async (context) => {
+  const { ports } = await start(context, {
+    config: { rocketmq: { port: await freePort() } },
+    authenticate: ({ password }) => password === 'secret',
+    authorize: ({ topic }) => topic === 'orders',
+  })
+  const client = new RocketmqWireClient(context, `127.0.0.1:${ports.rocketmq}`)
+  const send = async (topic: string, password: string): Promise<string> =>
+    (await client.send([messageOf(topic, 'x')], withToken('shop', password))).status.message
+  assert.equal(await send('orders', 'secret'), 'OK')
+  assert.match(await send('orders', 'wrong'), /login refused/)
+  assert.match(await send('other', 'secret'), /denies publishing/)
+})
+
 test('data_path outlives the node and its ports, and mistakes are named', async (context) => {
   const config = { data_path: temporaryDirectory(context), amqp: { port: 0 } }
   const first = await start(context, { config })
-  assert.deepEqual([first.ports.amqp, first.ports.mqtts], [0, 0])
+  assert.deepEqual([first.ports.amqp, first.ports.mqtts, first.ports.rocketmq], [0, 0, 0])
   await (await connect(context, first.ports)).publishAsync('kept', 'retained', { qos: 1, retain: true })
   await assert.rejects(startNode({ config: { mqtt: { tcp_port: first.ports.mqtt } } }), /another process uses it/)
   await assert.rejects(startNode({ config: { mqtt: { tcp_prot: 1, max_qos: null } } }), /did you mean mqtt\.tcp_port\?\n.*max_qos/)

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { hash as hashByArgon2 } from '@node-rs/argon2'
 import { hash as hashByBcrypt } from '@node-rs/bcrypt'
 import { createClient } from 'redis'
+import { messageOf, RocketmqWireClient } from '../rocketmq/wire-client.ts'
 import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { PASSWORD, startRedis } from '../sources/user-servers.ts'
 import { openBareRoot } from './bare-root.ts'
@@ -46,11 +47,15 @@ suite('one file', { skip: process.platform !== 'linux' && 'it is made for Linux'
     const directory = join(made, 'data')
     const config = `data_path = "${directory}"\n[admin]\npassword = "of the operator"\n`
     execFileSync('mkdir', [directory])
-    const server = await ServerProcess.start({ directory, config, executable, isOneFile: true, prefix: inRoot, context })
+    const rocketmqPort = await freePort()
+    const settings = [`rocketmq.port=${rocketmqPort}`]
+    const server = await ServerProcess.start({ directory, config, settings, executable, isOneFile: true, prefix: inRoot, context })
     const to = ['-p', String(server.port), '-q', '1']
     run(['sub', ...to, '-i', 'archive', '-c', '-t', 'plant/#', '-E'])
     run(['pub', ...to, '-t', 'plant/line1', '-m', 'hello'])
     assert.equal(run(['sub', ...to, '-i', 'archive', '-c', '-t', 'plant/#', '-C', '1', '-v']), 'plant/line1 hello\n')
+    const { status } = await new RocketmqWireClient(context, `127.0.0.1:${rocketmqPort}`).send([messageOf('orders', 'x')])
+    assert.equal(status.message, 'OK')
     assert.match(run(['bench', 'pub', '-p', String(server.port), '-c', '2', '-d', '1']), /\d/)
 
     for (const page of ['', 'console/console.js', 'api/docs', 'health/ready', 'metrics']) {
