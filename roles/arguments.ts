@@ -16,6 +16,7 @@ import {
   parseCtl,
   tokenize,
 } from '#cli'
+import { QUIC_OPTION } from '#runtime'
 import { EMBEDDED_OPTION } from './embed/messages.ts'
 
 export interface ConfigOptions {
@@ -47,8 +48,8 @@ export type Command =
   | ({ readonly kind: 'archive-restore' } & ArchiveRestoreOptions)
   | ({ readonly kind: 'run' | 'check' | 'print-config' } & ConfigOptions & StartOptions)
   | { readonly kind: 'version' | 'help' }
-  /** Internal: only a node starts workers. */
-  | { readonly kind: 'worker' }
+  /** Internal: only a node starts workers and the QUIC process. */
+  | { readonly kind: 'worker' | 'quic' }
   /** Internal: started by `startNode`. */
   | { readonly kind: 'embedded' }
   | { readonly kind: 'hash-password'; readonly form: HashAlgorithm }
@@ -102,6 +103,7 @@ export function parseArguments(argv: readonly string[]): Command {
   if (argv[0] === 'restore') return restore(argv.slice(1))
   if (argv[0] === 'recover') return recover(argv.slice(1))
   if (argv[0] === WORKER_OPTION) return { kind: 'worker' }
+  if (argv[0] === QUIC_OPTION) return { kind: 'quic' }
   if (argv[0] === EMBEDDED_OPTION) return { kind: 'embedded' }
   const args = new ParsedArgs(tokenize(argv, OPTIONS), hintFor)
   const settings = args.texts('set')

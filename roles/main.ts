@@ -10,7 +10,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { CTL_USAGE, type CtlCommand, loadImportCommand, runAdminCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
-import { createSecretFile, NodeFileReader, readProgramFile } from '#runtime'
+import { createSecretFile, NodeFileReader, readProgramFile, runQuic } from '#runtime'
 import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments } from './arguments.ts'
 import { hashPassword, readPassword } from './command/hash-password.ts'
 import { promptForPassword } from './command/password-prompt.ts'
@@ -83,6 +83,10 @@ async function main(command: Command): Promise<void> {
       printError('--worker is for processes that a node starts itself: set broker.workers')
       return process.exit(EXIT.usage)
     }
+    case 'quic':
+      if (runQuic()) return
+      printError('--quic-process is for a process that a node starts itself: set mqtt.quic_port')
+      return process.exit(EXIT.usage)
     case 'recover':
     case 'restore':
     case 'archive-restore':

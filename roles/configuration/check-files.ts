@@ -6,7 +6,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { FileReader } from '#base/port/file-reader'
 import type { KeyPair, PemFile } from '#base/port/network'
-import { NodeSources, prepareIdentities } from '#runtime'
+import { checkQuiche, NodeSources, prepareIdentities } from '#runtime'
 import { linkOptions } from '../cluster/cluster-grpc.ts'
 import { acceptIdentity, IDENTITY_FILE } from '../cluster/identity.ts'
 
@@ -17,8 +17,9 @@ export async function checkFiles(files: FileReader, config: Config): Promise<rea
     tls === undefined ? [] : [() => checkCertificates(files, tls)],
   )
   const keys = config.authentication.jwt.flatMap(({ publicKey }) => (publicKey === undefined ? [] : [() => checkIssuer(files, publicKey)]))
+  const libraries = listeners.some(({ transport }) => transport === 'quic') ? [checkQuiche] : []
   const problems: string[] = []
-  for (const check of [...certificates, ...keys, () => checkLinks(files, config), () => checkData(files, config)]) {
+  for (const check of [...certificates, ...keys, ...libraries, () => checkLinks(files, config), () => checkData(files, config)]) {
     try {
       await check()
     } catch (error) {

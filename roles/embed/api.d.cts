@@ -51,6 +51,8 @@ export interface NodePorts {
   readonly mqtts: number
   readonly ws: number
   readonly wss: number
+  /** A UDP port. Off unless `mqtt.quic_port` is set. */
+  readonly quic: number
   readonly kafka: number
   readonly amqp: number
   /** Off unless `rocketmq.port` is configured. */

@@ -17,14 +17,15 @@ const PORT_KEYS: Readonly<Record<keyof NodePorts, string>> = {
   mqtts: 'mqtt.tls_port',
   ws: 'mqtt.ws_port',
   wss: 'mqtt.wss_port',
+  quic: 'mqtt.quic_port',
   kafka: 'kafka.port',
   amqp: 'amqp.port',
   rocketmq: 'rocketmq.port',
   http: 'http_port',
 }
 
-/** RocketMQ is opt-in, because loading gRPC would slow down every start. */
-const FREE_PORT_KEYS = Object.values(PORT_KEYS).filter((key) => key !== PORT_KEYS.rocketmq)
+/** RocketMQ is opt-in, because loading gRPC would slow down every start. So is QUIC, which needs a separate library. */
+const FREE_PORT_KEYS = Object.values(PORT_KEYS).filter((key) => key !== PORT_KEYS.rocketmq && key !== PORT_KEYS.quic)
 
 /** Above the ports that `fetch` refuses, and below those that outgoing connections take. */
 const [PORT_MIN, PORT_MAX] = [10_081, 32_000]

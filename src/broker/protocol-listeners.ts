@@ -6,7 +6,7 @@ import { inTurns, spread } from '#base/async/turns'
 import type { Component } from '#base/component'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Counter } from '#base/port/metrics'
-import type { Channel, ChannelHandler } from '#base/port/network'
+import { type Channel, type ChannelHandler, networkFor } from '#base/port/network'
 import type { ConnectionSource } from './connection/connection-registry.ts'
 import { Acceptor, IGNORING_HANDLER } from './listener/acceptor.ts'
 import { ListenerSet } from './listener/listener-set.ts'
@@ -44,7 +44,10 @@ export class ProtocolListeners implements Component, ConnectionSource {
     this.#acceptor = new Acceptor(
       this.#listeners,
       Math.min(network.channelsMax, frontend.connectionsMax ?? Number.POSITIVE_INFINITY),
-      (channel, endpoint) => (network.servesElsewhere === true ? this.#leaveToWorker(channel, endpoint) : this.#serve(channel, endpoint)),
+      (channel, endpoint) =>
+        networkFor(network, endpoint.transport).servesElsewhere === true
+          ? this.#leaveToWorker(channel, endpoint)
+          : this.#serve(channel, endpoint),
       (channel, { message, limit }, { name: listener }) => {
         rejected.add(1)
         refusals.refused({ clientId: undefined, address: hostOf(channel.remote) }, message, { listener })

@@ -101,7 +101,12 @@ function openStatus(): { readonly file: number; readonly text: Buffer } | undefi
 
 function readResident({ file, text }: { readonly file: number; readonly text: Buffer }): number | undefined {
   const length = readSync(file, text, 0, text.length, 0)
-  const kib = /^VmRSS:\s+(\d+) kB/m.exec(text.toString('latin1', 0, length))?.[1]
+  return parseResidentBytes(text.toString('latin1', 0, length))
+}
+
+/** `status` is the text of /proc/PID/status. */
+export function parseResidentBytes(status: string): number | undefined {
+  const kib = /^VmRSS:\s+(\d+) kB/m.exec(status)?.[1]
   return kib === undefined ? undefined : Number(kib) * 1024
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Derives listener settings from [mqtt], [[listener]], [kafka], [amqp] and [rocketmq].
-import type { ProxyOptions, Transport, VerifyClient } from '../port/network.ts'
+import type { ProxyOptions, QuicOptions, Transport, VerifyClient } from '../port/network.ts'
 import { type Config, rowPath } from './schema.ts'
 
 /** A listener's authentication overrides. Undefined members fall back to the node's settings. */
@@ -40,12 +40,14 @@ export interface ListenerSettings {
   /** Per-second limits across all connections of the listener; 0 means unlimited. */
   readonly maxMessageRate: number
   readonly maxByteRate: number
-  /** Present for 'tls' and 'wss' in any valid configuration. */
+  /** Present for 'tls', 'wss' and 'quic' in any valid configuration. */
   readonly tls: TlsSettings | undefined
-  /** The ALPN identifiers that a 'tls' listener accepts. Without any, ALPN is not negotiated. */
+  /** The ALPN identifiers that a 'tls' or 'quic' listener accepts. Without any, ALPN is not negotiated. */
   readonly alpn?: readonly string[]
   /** Present if client addresses come from a proxy. */
   readonly proxy?: ProxyOptions
+  /** Present for 'quic'. */
+  readonly quic?: Pick<QuicOptions, 'memoryBytesMax' | 'packetBytesMax'>
   /** The key that set `host`, for error messages. */
   readonly hostPath: string
 }
@@ -64,7 +66,7 @@ export interface KeyPairFiles {
   readonly key: string
 }
 
-export const isTls = (transport: Transport): boolean => transport === 'tls' || transport === 'wss'
+export const isTls = (transport: Transport): boolean => transport === 'tls' || transport === 'wss' || transport === 'quic'
 export const isWebSocket = (transport: Transport): boolean => transport === 'ws' || transport === 'wss'
 
 export const listenersOf = (config: Config): readonly ListenerSettings[] => [...simpleListeners(config), ...additionalListeners(config)]
@@ -102,11 +104,12 @@ export function sectionListenersOf(config: Config, name: ListenerSection): reado
 export const closedListeners = ({ mqtt, tls }: Config): readonly Transport[] =>
   hasPair(tls) ? [] : portsOf(mqtt).flatMap(([transport, port]) => (isTls(transport) && port !== 0 ? [transport] : []))
 
-const portsOf = ({ tcpPort, tlsPort, wsPort, wssPort }: Config['mqtt']): readonly (readonly [Transport, number])[] => [
+const portsOf = ({ tcpPort, tlsPort, wsPort, wssPort, quicPort }: Config['mqtt']): readonly (readonly [Transport, number])[] => [
   ['tcp', tcpPort],
   ['tls', tlsPort],
   ['ws', wsPort],
   ['wss', wssPort],
+  ['quic', quicPort],
 ]
 
 function simpleListeners({ mqtt, tls, security }: Config): readonly ListenerSettings[] {
@@ -126,10 +129,19 @@ function simpleListeners({ mqtt, tls, security }: Config): readonly ListenerSett
       tls: isTls(transport) ? tlsOf({}, tls) : undefined,
       hostPath: 'mqtt.bind',
       ...proxyOf(security, 'mqtt', mqtt.proxyProtocol, isWebSocket(transport) && mqtt.forwardedFor),
+      ...(transport === 'quic' && quicLimitsOf(mqtt)),
     }
     return [listener]
   })
 }
+
+/** Over twice the size of an idle connection, so that new clients are refused well before the memory cap disconnects all. */
+const QUIC_CONNECTION_BYTES = 128 * 1024
+
+const quicLimitsOf = (mqtt: Config['mqtt']): Pick<ListenerSettings, 'connectionsMax' | 'quic'> => ({
+  connectionsMax: Math.min(mqtt.connectionsMax, Math.floor(mqtt.quicMemoryMax / QUIC_CONNECTION_BYTES)),
+  quic: { memoryBytesMax: mqtt.quicMemoryMax, packetBytesMax: mqtt.maxPacketSize },
+})
 
 const additionalListeners = ({ mqtt, tls, listener, security }: Config): readonly ListenerSettings[] =>
   listener.map((row, index) => ({

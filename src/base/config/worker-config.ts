@@ -29,6 +29,7 @@ export const workerConfig = (node: LoadedConfig, worker: number): LoadedConfig =
     ['grpc_port', node.config.grpcPort + worker],
     ['meta_addrs', membersFor(node.config)],
     ['http_port', 0],
+    ['mqtt.quic_port', 0],
     ['broker.workers', 1],
     ['listener', node.config.listener.map((row) => shareOf(row, node.config.broker.workers))],
   ])

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Byte streams from clients: TCP, TLS, WebSocket over either of them, or the simulator's network.
+// Byte streams from clients: TCP, TLS, WebSocket over either of them, QUIC, or the simulator's network.
 
-export type Transport = 'tcp' | 'tls' | 'ws' | 'wss'
+export type Transport = 'tcp' | 'tls' | 'ws' | 'wss' | 'quic'
 
 /** The identity in a verified client certificate. */
 export interface ClientCertificate {
@@ -82,7 +82,14 @@ export interface Network {
   listener(options: ListenOptions): Listener
 }
 
-export type ListenOptions = ListenAddress & (TcpOptions | TlsOptions | WsOptions | WssOptions)
+/** The network that serves a transport. Workers take over TCP sockets, so QUIC bypasses them. */
+export const networkFor = (network: Network, transport: Transport): Network =>
+  transport === 'quic' ? (network.servedHere ?? network) : network
+
+export type ListenOptions = SocketListenOptions | QuicOptions
+
+/** The transports on a TCP port. */
+export type SocketListenOptions = ListenAddress & (TcpOptions | TlsOptions | WsOptions | WssOptions)
 
 interface ListenAddress {
   readonly host: string
@@ -125,6 +132,21 @@ interface WssOptions {
   readonly tls: TlsMaterial
   readonly verifyClient: VerifyClient
   readonly webSocket: WebSocketOptions
+}
+
+export interface QuicOptions {
+  readonly transport: 'quic'
+  readonly host: string
+  /** A UDP port other than 0. */
+  readonly port: number
+  readonly connectionsMax: number
+  readonly alpn: readonly string[]
+  /** Without `others`. */
+  readonly tls: TlsMaterial
+  readonly requiresCertificate: boolean
+  readonly packetBytesMax: number
+  /** Resident memory at which the QUIC process is replaced. */
+  readonly memoryBytesMax: number
 }
 
 export interface PemFile {

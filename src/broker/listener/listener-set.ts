@@ -3,13 +3,13 @@
 import { must } from '#base/assert'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Logger } from '#base/port/logger'
-import type { Channel, ChannelHandler, Listener, ListenOptions } from '#base/port/network'
+import { type Channel, type ChannelHandler, type Listener, type ListenOptions, networkFor } from '#base/port/network'
 import type { Ports } from '#base/port/ports'
 import { CertificateFiles } from './certificate-files.ts'
 import { CertificateWatch } from './certificate-watch.ts'
 
 /** The scheme names shown in the ready line. */
-const SCHEME = Object.freeze({ tcp: 'mqtt', tls: 'mqtts', ws: 'ws', wss: 'wss' })
+const SCHEME = Object.freeze({ tcp: 'mqtt', tls: 'mqtts', ws: 'ws', wss: 'wss', quic: 'quic' })
 
 interface OpenListener {
   readonly settings: ListenerSettings
@@ -72,7 +72,8 @@ export class ListenerSet<L extends ListenerSettings> {
   }
 
   async #create(settings: ListenerSettings): Promise<OpenListener> {
-    const { network, files } = this.#ports
+    const { files } = this.#ports
+    const network = networkFor(this.#ports.network, settings.transport)
     const { host, port, connectionsMax, transport, tls, proxy, alpn = [] } = settings
     const address = { host, port, connectionsMax, ...(proxy && { proxy }) }
     const webSocket = {
@@ -87,6 +88,10 @@ export class ListenerSet<L extends ListenerSettings> {
     const { verifyClient } = must(tls, 'a listener with TLS has certificates')
     const certificates = new CertificateFiles(files, this.#logger.scope(settings.name), must(tls, 'as above'))
     const secured = { ...address, tls: await certificates.read(), verifyClient }
+    if (transport === 'quic') {
+      const quic = { ...must(settings.quic, 'a QUIC listener has its limits'), requiresCertificate: verifyClient !== 'none' }
+      return { settings, listener: network.listener({ ...secured, ...quic, transport, alpn }), certificates }
+    }
     const options: ListenOptions = transport === 'tls' ? { ...secured, transport, alpn } : { ...secured, transport, webSocket }
     // The process that serves the connections reloads the certificates.
     return { settings, listener: network.listener(options), certificates: network.servesElsewhere === true ? undefined : certificates }

@@ -3,6 +3,7 @@
 // to the package root: 'dist/console/index.html'.
 import { readFileSync } from 'node:fs'
 import { getRawAsset, isSea } from 'node:sea'
+import { fileURLToPath } from 'node:url'
 import type { FileReader } from '#base/port/file-reader'
 import { fileError } from '../file/file-error.ts'
 
@@ -24,6 +25,13 @@ export const programFiles: FileReader = {
 
 /** The argument for `new Worker`: a URL, or source text in the single binary. */
 export const programModule = (name: string): URL | string => (isSingleBinary() ? readProgramFile(name).toString() : locate(name))
+
+/** The arguments with which `process.execPath` runs this program again, with `option`. */
+export const programArguments = (option: string): readonly string[] =>
+  isSingleBinary() ? [option] : [...process.execArgv, process.argv[1] ?? '', option]
+
+/** The npm prefix for packages that the operator adds. It is separate, so that npm leaves the program's own packages alone. */
+export const addonDirectory = (): string => (isSingleBinary() ? `${process.execPath}-addons` : fileURLToPath(locate('addons')))
 
 /** This file runs from dist/src/runtime/program. */
 const locate = (name: string): URL => new URL(`../../../../${name}`, import.meta.url)

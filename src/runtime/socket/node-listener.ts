@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import { joinAddress } from '#base/address'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
-import type { Channel, ChannelHandler, ClientCertificate, Listener, ListenOptions, TlsMaterial } from '#base/port/network'
+import type { Channel, ChannelHandler, ClientCertificate, Listener, SocketListenOptions, TlsMaterial } from '#base/port/network'
 import { TlsAcceptor } from '../tls/tls-acceptor.ts'
 import { WebSocketAcceptor } from '../web-socket/web-socket-acceptor.ts'
 import { AcceptFailures, bindServer } from './bound-server.ts'
@@ -19,7 +19,7 @@ const TOO_MANY = Object.freeze({ code: 'EMFILE', message: 'too many sockets for 
 const ADMIT_ALL: AdmissionGate = (_socket, proceed) => proceed()
 
 export class NodeListener implements Listener {
-  readonly #options: ListenOptions
+  readonly #options: SocketListenOptions
   readonly #sockets: SocketCount
   readonly #gate: AdmissionGate
   readonly #proxy: ProxyAcceptor | undefined
@@ -31,7 +31,7 @@ export class NodeListener implements Listener {
   #isStopped = false
 
   /** Throws configInvalid when the certificates cannot be used. */
-  constructor(options: ListenOptions, sockets: SocketCount, logger: Logger, gate = ADMIT_ALL) {
+  constructor(options: SocketListenOptions, sockets: SocketCount, logger: Logger, gate = ADMIT_ALL) {
     const { proxy } = options
     this.#options = options
     this.#sockets = sockets

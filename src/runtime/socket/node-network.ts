@@ -2,6 +2,7 @@
 // The `Network` port for a process that serves its own connections.
 import type { Logger } from '#base/port/logger'
 import type { Listener, ListenOptions, Network } from '#base/port/network'
+import { QuicListener } from '../quic/quic-listener.ts'
 import { NodeListener } from './node-listener.ts'
 import { SocketCount } from './socket-count.ts'
 
@@ -21,6 +22,7 @@ export class NodeNetwork implements Network {
   }
 
   listener(options: ListenOptions): Listener {
+    if (options.transport === 'quic') return new QuicListener(options, this.#sockets, this.#logger)
     return new NodeListener(options, this.#sockets, this.#logger)
   }
 }

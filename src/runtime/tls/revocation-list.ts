@@ -8,6 +8,18 @@ export interface RevocationLists {
   readonly pems: string[]
   /** Serial numbers by issuer. */
   readonly revoked: ReadonlyMap<string, ReadonlySet<string>>
+  /** For listeners whose handshakes are not OpenSSL's. */
+  readonly signed: readonly SignedList[]
+}
+
+export interface SignedList {
+  readonly issuer: string
+  readonly thisUpdateMs: number
+  /** Infinite if the list does not expire. */
+  readonly nextUpdateMs: number
+  /** The bytes that `signature` covers. */
+  readonly body: Buffer
+  readonly signature: Buffer
 }
 
 /** How a revocation list identifies a certificate. Both are DER contents in Latin-1. */
@@ -19,10 +31,15 @@ export interface CertificateId {
 interface DerElement {
   readonly tag: number
   readonly content: Buffer
+  /** Offset of the next element. */
+  readonly end: number
 }
 
 const INTEGER = 0x02
+const UTC_TIME = 0x17
+const GENERALIZED_TIME = 0x18
 const SEQUENCE = 0x30
+const EMPTY: Buffer = Buffer.alloc(0)
 const PEM_LIST = /-----BEGIN X509 CRL-----([^-]*)/g
 
 /** Accepts one list in DER, or any number in PEM. Throws for anything else. */
@@ -40,7 +57,30 @@ export function parseRevocationLists(bytes: Buffer): RevocationLists {
     for (const entry of elementsIn(entries?.content)) serials.add(textOf(elementsIn(entry.content)[0]))
     revoked.set(textOf(issuer), serials)
   }
-  return { pems, revoked }
+  return { pems, revoked, signed: lists.map(describeList) }
+}
+
+function describeList(der: Buffer): SignedList {
+  const document = elementsIn(der)[0]?.content ?? EMPTY
+  const [body, _algorithm, signature] = elementsIn(document)
+  const fields = elementsIn(body?.content)
+  const times = fields.filter(({ tag }) => tag === UTC_TIME || tag === GENERALIZED_TIME)
+  const [thisUpdateMs = Number.NaN, nextUpdateMs = Number.POSITIVE_INFINITY] = times.map(parseTime)
+  return {
+    issuer: textOf(fields.filter(({ tag }) => tag === SEQUENCE)[1]),
+    thisUpdateMs,
+    nextUpdateMs,
+    body: document.subarray(0, body?.end),
+    // A bit string begins with its number of unused bits.
+    signature: signature?.content.subarray(1) ?? EMPTY,
+  }
+}
+
+/** The two-digit years of a UTCTime are 1950 to 2049. */
+function parseTime(time: DerElement): number {
+  const text = textOf(time)
+  const century = text < '50' ? '20' : '19'
+  return Date.parse((time.tag === UTC_TIME ? century + text : text).replace(/^(....)(..)(..)(..)(..)/, '$1-$2-$3T$4:$5:'))
 }
 
 export function certificateId(der: Buffer): CertificateId {
@@ -60,13 +100,13 @@ function signedFields(der: Buffer): readonly DerElement[] {
 }
 
 /** Splits concatenated elements. Never throws: an element that is too long ends with the input. */
-function elementsIn(bytes: Buffer = Buffer.alloc(0)): readonly DerElement[] {
+function elementsIn(bytes = EMPTY): readonly DerElement[] {
   const elements: DerElement[] = []
   for (let at = 0; at + 2 <= bytes.length; ) {
     const first = bytes.readUInt8(at + 1)
     const start = at + 2 + Math.max(0, first - 0x80)
     const length = first < 0x80 ? first : bytes.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0)
-    elements.push({ tag: bytes.readUInt8(at), content: bytes.subarray(start, start + length) })
+    elements.push({ tag: bytes.readUInt8(at), content: bytes.subarray(start, start + length), end: start + length })
     at = start + length
   }
   return elements

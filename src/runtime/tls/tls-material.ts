@@ -23,7 +23,7 @@ export interface Identities {
 
 /** Throws configInvalid. */
 export function prepareIdentities({ pair, others, ca, crl }: TlsMaterial): Identities {
-  if (ca !== undefined) checkIssuers(ca)
+  if (ca !== undefined) parseIssuers(ca)
   const revocations = crl && attempt(crl, 'use the revocation list', parseRevocationLists)
   const optionsOf = ({ cert, key }: KeyPair): SecureContextOptions => ({
     cert: cert.bytes,
@@ -55,11 +55,11 @@ function checkPair({ cert, key }: KeyPair): X509Certificate {
 const CERTIFICATE = /-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END (?:TRUSTED )?CERTIFICATE-----/g
 
 /** OpenSSL accepts a file without certificates, and would then reject every client. */
-function checkIssuers(ca: PemFile): void {
-  attempt(ca, 'use the issuers', (bytes) => {
+export function parseIssuers(ca: PemFile): readonly X509Certificate[] {
+  return attempt(ca, 'use the issuers', (bytes) => {
     const blocks = bytes.toString('latin1').match(CERTIFICATE) ?? []
     if (blocks.length === 0) throw new Error('it holds no certificate')
-    for (const block of blocks) new X509Certificate(block)
+    return blocks.map((block) => new X509Certificate(block))
   })
 }
 

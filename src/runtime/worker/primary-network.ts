@@ -3,7 +3,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { joinAddress } from '#base/address'
 import type { Logger } from '#base/port/logger'
-import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial, Transport } from '#base/port/network'
+import type { Channel, ChannelHandler, Listener, Network, SocketListenOptions, TlsMaterial, Transport } from '#base/port/network'
 import { AcceptFailures, bindServer } from '../socket/bound-server.ts'
 import { HANDSHAKES_MAX, remoteOf } from '../socket/socket.ts'
 import { prepareIdentities } from '../tls/tls-material.ts'
@@ -24,7 +24,7 @@ export class PrimaryNetwork implements Network {
     this.channelsMax = channelsMax
   }
 
-  listener(options: ListenOptions): Listener {
+  listener(options: SocketListenOptions): Listener {
     const listener = new PrimaryListener(options, this.#listeners.length, this.balancer, this.#logger)
     this.#listeners.push(listener)
     return listener
@@ -38,7 +38,7 @@ export class PrimaryNetwork implements Network {
 }
 
 class PrimaryListener implements Listener {
-  readonly #options: ListenOptions
+  readonly #options: SocketListenOptions
   readonly #index: number
   readonly #balancer: ConnectionBalancer<DelegatedConnection>
   readonly #logger: Logger
@@ -46,7 +46,7 @@ class PrimaryListener implements Listener {
   #address: string
 
   /** Throws configInvalid when the certificates cannot be used, as the listener of a worker does. */
-  constructor(options: ListenOptions, index: number, balancer: ConnectionBalancer<DelegatedConnection>, logger: Logger) {
+  constructor(options: SocketListenOptions, index: number, balancer: ConnectionBalancer<DelegatedConnection>, logger: Logger) {
     if ('tls' in options) prepareIdentities(options.tls)
     this.#options = options
     this.#index = index

@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net'
 import { must } from '#base/assert'
 import type { Logger } from '#base/port/logger'
-import type { Channel, ChannelHandler, Listener, ListenOptions, Network, TlsMaterial } from '#base/port/network'
+import type { Channel, ChannelHandler, Listener, Network, SocketListenOptions, TlsMaterial } from '#base/port/network'
 import { NodeListener } from '../socket/node-listener.ts'
 import { type AdmissionGate, destroyQuietly, plainSocketOf, remoteOf } from '../socket/socket.ts'
 import { SocketCount } from '../socket/socket-count.ts'
@@ -40,7 +40,7 @@ export class WorkerNetwork implements Network {
     this.#send = send
   }
 
-  listener(options: ListenOptions): Listener {
+  listener(options: SocketListenOptions): Listener {
     const gate: AdmissionGate = (socket, proceed) =>
       this.#requestAdmission(socket, () => (listener.isStopped ? socket.destroy() : proceed()))
     const listener = new WorkerListener(new NodeListener(options, this.#sockets, this.#logger, options.proxy && gate))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The primary's handle on a worker: a child process of the same program that exits with its parent.
 import { type ChildProcess, spawn } from 'node:child_process'
-import { isSingleBinary } from '../program/program-files.ts'
+import { programArguments } from '../program/program-files.ts'
 import type { BalancerTarget } from './connection-balancer.ts'
 import type { FromWorker, ToWorker } from './messages.ts'
 import type { DelegatedConnection } from './primary-network.ts'
@@ -18,8 +18,7 @@ export class WorkerProcess implements BalancerTarget<DelegatedConnection> {
 
   /** `option` is the flag that starts the program as a worker. The child inherits stdout and stderr. */
   constructor(option: string, handler: WorkerHandler) {
-    const [, program = ''] = process.argv
-    const args = isSingleBinary() ? [option] : [...process.execArgv, program, option]
+    const args = programArguments(option)
     // JSON serialization would lose values such as Infinity.
     this.#child = spawn(process.execPath, args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'], serialization: 'advanced' })
     const end = (how: string): void => {

@@ -13,6 +13,7 @@ export function checkListeners(config: Config, isSet: (path: string) => boolean)
   return [
     ...checkExposure(config, all, isSet),
     ...checkTls(config),
+    ...checkQuic(config),
     ...checkTrustedProxies(config, all),
     ...config.listener.flatMap((row, index) => checkRow(row, further[index] as ListenerSettings, rowPath('listener', index))),
     ...checkNames(config),
@@ -60,6 +61,19 @@ function checkTls(config: Config): readonly Conflict[] {
     return [{ path: 'tls.crl', expected: 'verify_client = "required" or "optional" as well' }]
   if (tls.verifyClient === 'none' || tls.ca !== '') return []
   return [{ path: 'tls.ca', expected: `a file, because tls.verify_client is "${tls.verifyClient}"` }]
+}
+
+/** Refuses the settings that the QUIC listener cannot honour. */
+function checkQuic({ mqtt, tls, listener }: Config): readonly Conflict[] {
+  if (mqtt.quicPort === 0) return []
+  const requirements: readonly (readonly [isMet: boolean, text: string])[] = [
+    [tls.cert !== '', 'a certificate in tls.cert and tls.key'],
+    [tls.verifyClient !== 'optional', 'tls.verify_client = "none" or "required": QUIC has no optional client certificates'],
+    [tls.certificates.length === 0, 'no [[tls.certificates]]: QUIC cannot select a certificate by SNI'],
+    [!mqtt.proxyProtocol, 'mqtt.proxy_protocol = false: QUIC has no PROXY protocol, so set it on a [[listener]] instead'],
+    [listener.every(({ name }) => name !== 'quic'), 'another name for the [[listener]] "quic"'],
+  ]
+  return requirements.flatMap(([isMet, text]) => (isMet ? [] : [{ path: 'mqtt.quic_port', expected: `0, or ${text}` }]))
 }
 
 /** Rejects keys that have no effect on the transport: the operator may be relying on them for protection. */

@@ -23,10 +23,10 @@ export function checkPorts(config: Config, isSet: (path: string) => boolean): re
   })
 }
 
-/** Every address that the node will bind. */
+/** Every TCP address that the node will bind. */
 function bindingsOf(config: Config): readonly Binding[] {
   const { httpHost, httpPort, nodeIp, grpcPort, metaAddrs, roles, listener, broker } = config
-  const listeners = roles.includes('broker') ? listenersOf(config) : []
+  const listeners = roles.includes('broker') ? listenersOf(config).filter(({ transport }) => transport !== 'quic') : []
   const sections = roles.includes('broker') ? LISTENER_SECTIONS : []
   const simple = listeners.length - listener.length
   const workers = broker.workers === 1 ? 0 : broker.workers

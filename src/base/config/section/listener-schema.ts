@@ -21,6 +21,18 @@ export const SIMPLE_LISTENERS = {
   tlsPort: port(8883, 'TLS, open when tls.cert and tls.key are set'),
   wsPort: port(8083, 'WebSocket'),
   wssPort: port(8084, 'WebSocket with TLS, open when tls.cert and tls.key are set'),
+  quicPort: integer({
+    default: 0,
+    min: 0,
+    max: 65535,
+    text: 'UDP port for MQTT over QUIC (experimental), usually 14567; 0 turns it off. Needs tls.cert, tls.key and a separately installed library.',
+  }),
+  quicMemoryMax: size({
+    default: '1GiB',
+    min: '256MiB',
+    max: '100GiB',
+    text: 'Resident memory at which the QUIC process is restarted. Also limits QUIC connections, to one per 128KiB.',
+  }),
   wsOrigins: texts({
     default: [],
     ...ORIGIN,
@@ -75,7 +87,7 @@ export const LISTENERS = tables('Additional MQTT listeners.', {
     example: 'gateway',
     pattern: /^[a-z0-9][a-z0-9_-]{0,62}$/,
     expected: 'up to 63 lower-case letters, digits, "-" or "_", the first a letter or digit',
-    text: 'Listener name for logs. The [mqtt] listeners are named tcp, tls, ws and wss.',
+    text: 'Listener name for logs. The [mqtt] listeners are named tcp, tls, ws, wss and quic.',
   }),
   transport: choice({ example: 'wss', values: ['tcp', 'tls', 'ws', 'wss'], text: 'Transport protocol.' }),
   bind: optional(text({ example: '127.0.0.1', ...HOST, text: 'Bind address. Default: mqtt.bind.' })),

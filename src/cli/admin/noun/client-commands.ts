@@ -31,7 +31,7 @@ const CLIENT_FILTERS = [
   clientIdWith('Only clients whose id contains TEXT'),
   option('username NAME', 'query.username', 'Only clients of this user'),
   FROM_ADDRESS,
-  option('listener NAME', 'query.listener', 'Only clients of this listener: tcp, tls, ws, wss'),
+  option('listener NAME', 'query.listener', 'Only clients of this listener: tcp, tls, ws, wss, quic'),
 ]
 const DRY_RUN = option('dry-run', 'query.dryRun', 'Show what would be affected without changing anything')
 const SESSION_FILTERS = [
