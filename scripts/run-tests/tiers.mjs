@@ -19,6 +19,7 @@ export const AREAS = {
   kafka: ['cluster/kafka/'],
   amqp: ['cluster/amqp/'],
   rocketmq: ['cluster/rocketmq/'],
+  quic: ['cluster/quic/'],
   connectors: ['cluster/sinks/', 'cluster/sources/'],
   archives: ['cluster/archives/'],
   packaging: ['cluster/install/'],

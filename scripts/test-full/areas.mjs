@@ -32,6 +32,11 @@ export const FULL_AREAS = {
   conformance: { steps: [conformance('3', 1)] },
   'split-conformance': { steps: [conformance('split', 2)] },
   clients: { debian: [...CLIENTS, 'haproxy'], steps: [files('clients')] },
+  quic: {
+    debian: ['openssl', 'golang-go', 'golang-github-lucas-clemente-quic-go-dev'],
+    npm: { '@matrixai/quic-linux-x64': '2.0.9' },
+    steps: [files('quic')],
+  },
   disk: { debian: [...CLIENTS, 'gcc', 'libc6-dev', 'e2fsprogs'], steps: [files('disk')] },
   upgrade: { debian: CLIENTS, steps: [files('upgrade')] },
   nodes: { debian: CLIENTS, steps: [files('nodes')] },

@@ -31,12 +31,14 @@ export class Authority {
   readonly #directory: string
   readonly #name: string
 
-  constructor(directory: string, name = 'authority') {
+  /** With `parent`, an intermediate CA. */
+  constructor(directory: string, name = 'authority', parent?: Authority) {
     this.#directory = directory
     this.#name = name
     this.cert = this.#file('root', 'crt')
     this.#key = this.#file('root', 'key')
-    openssl('req', '-x509', ...EC_KEY, '-keyout', this.#key, '-out', this.cert, '-days', '2', '-subj', `/CN=${name}`)
+    const issuer = parent === undefined ? [] : ['-CA', parent.cert, '-CAkey', parent.#key]
+    openssl('req', '-x509', ...EC_KEY, ...issuer, '-keyout', this.#key, '-out', this.cert, '-days', '2', '-subj', `/CN=${name}`)
   }
 
   issue(name: string, { names = 'DNS:localhost,IP:127.0.0.1', subject = `/CN=${name}`, days = 2 }: IssueOptions = {}): IssuedPair {

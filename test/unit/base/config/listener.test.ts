@@ -26,6 +26,32 @@ function problems(text: string): readonly string[] {
 
 const TLS = '[tls]\ncert = "c.crt"\nkey = "c.key"\n'
 
+describe('the QUIC listener', () => {
+  const quic = '[mqtt]\nquic_port = 8883\n'
+  const namesake = '[[listener]]\nname = "quic"\ntransport = "tcp"\nport = 1884\n'
+
+  it('may share its port number with TLS, and takes as many connections as fit its memory', () => {
+    assert.equal(summary(quic + TLS).at(-1), 'quic quic 127.0.0.1:8883')
+    const limits = ['', 'quic_memory_max = "2GiB"', 'connections_max = 7'].map(
+      (key) => listeners(`${quic}${key}\n${TLS}`).at(-1)?.connectionsMax,
+    )
+    assert.deepEqual(limits, [8192, 16_384, 7])
+  })
+
+  it('refuses the settings that it cannot honour, only while it is on', () => {
+    for (const [text, reason] of [
+      ['', 'a certificate in tls.cert'],
+      [`${TLS}ca = "ca"\nverify_client = "optional"`, 'no optional client certificates'],
+      [`${TLS}[[tls.certificates]]\ncert = "a"\nkey = "b"`, 'by SNI'],
+      [`proxy_protocol = true\n${TLS}[security]\nallow_anonymous = true\ntrusted_proxies = ["192.0.2.1"]`, 'no PROXY protocol'],
+      [TLS + namesake, 'another name'],
+    ]) {
+      assert.match(problems(quic + text).join(), new RegExp(`mqtt.quic_port.*${reason}`))
+      assert.deepEqual(problems(`[mqtt]\n${text}`), [])
+    }
+  })
+})
+
 describe('listeners', () => {
   it('without any configuration: TCP and WebSocket, and those with TLS wait for a certificate', () => {
     assert.deepEqual(summary(''), ['tcp tcp 127.0.0.1:1883', 'ws ws 127.0.0.1:8083'])
