@@ -33,6 +33,9 @@ const { values } = parseArgs({
   },
 })
 const messages = Number(values.messages)
+const inFlight = Number(values['in-flight'])
+/** Messages per poll. As in the official clients, each is acknowledged by a call of its own. */
+const BATCH_SIZE = 32
 const TOPIC = 'rate'
 const LOGIN = signed('bench', 'secret')
 
@@ -49,7 +52,7 @@ async function repeat(call: () => Promise<unknown>): Promise<void> {
   const work = async (): Promise<void> => {
     while (left-- > 0) await call()
   }
-  await Promise.all(Array.from({ length: Number(values['in-flight']) }, work))
+  await Promise.all(Array.from({ length: inFlight }, work))
 }
 
 async function workloadsOf(life: TestLife): Promise<readonly Workload[]> {
@@ -61,9 +64,23 @@ async function workloadsOf(life: TestLife): Promise<readonly Workload[]> {
   const system = { messageId: randomBytes(17).toString('hex'), tag: 'tag', bornHost: 'bench', bornTimestamp: timeOf(Date.now()) }
   const request = SendMessageRequest.encode({ messages: [messageOf(TOPIC, randomBytes(Number(values.bytes)), system)] })
   const send = async (): Promise<void> => assert.equal((await toNode.status('SendMessage', request, LOGIN)).message, 'OK')
+  const subscription = { group: 'bench', topic: TOPIC }
+  const consume = async (): Promise<void> => {
+    let left = messages
+    const work = async (): Promise<void> => {
+      while (left > 0) {
+        const batch = await toNode.receive(subscription, Math.min(inFlight, BATCH_SIZE), 60_000, LOGIN)
+        left -= batch.length
+        for (const status of await Promise.all(batch.map((message) => toNode.ack(subscription, message, LOGIN))))
+          assert.equal(status.message, 'OK')
+      }
+    }
+    await Promise.all(Array.from({ length: Math.ceil(inFlight / BATCH_SIZE) }, work))
+  }
   return [
     { name: 'echo', server: echo, run: () => repeat(() => toEcho.call('SendMessage', request, LOGIN)) },
     { name: 'send', server: node.process, run: () => repeat(send) },
+    { name: 'receive and ack', server: node.process, run: consume },
   ]
 }
 

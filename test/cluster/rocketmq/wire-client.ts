@@ -2,11 +2,27 @@
 // A RocketMQ client on one HTTP/2 connection, without retries or validation, for requests that the official client would not send.
 import { createHmac } from 'node:crypto'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type SecureClientSessionOptions } from 'node:http2'
-import { type Message, SendMessageRequest, SendMessageResponse, type Status, StatusResponse } from '#contract/proto/generated/rocketmq'
+import {
+  AckMessageRequest,
+  type Message,
+  ReceiveMessageRequest,
+  ReceiveMessageResponse,
+  SendMessageRequest,
+  SendMessageResponse,
+  type Status,
+  StatusResponse,
+} from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
+import { CODE } from '../../../src/protocol/rocketmq/status.ts'
+import { timeOf } from '../../../src/protocol/rocketmq/wire.ts'
 import type { TestLife } from '../server-process.ts'
 
 type Headers = Readonly<Record<string, string>>
+
+interface Subscription {
+  readonly group: string
+  readonly topic: string
+}
 
 export function signed(userName: string, secret: string, timeMs = Date.now()): Headers {
   const dateTime = new Date(timeMs).toISOString().replace(/[-:]|\.\d+/g, '')
@@ -74,6 +90,29 @@ export class RocketmqWireClient {
 
   async status(method: string, request: Buffer, headers?: Headers): Promise<Status> {
     return StatusResponse.decode((await this.call(method, request, headers))[0]).status
+  }
+
+  /** Does not wait for messages. Those received stay invisible for `invisibleMs`. */
+  async receive({ group, topic }: Subscription, batchSize: number, invisibleMs: number, headers?: Headers): Promise<readonly Message[]> {
+    const request = ReceiveMessageRequest.encode({
+      group: { name: group },
+      messageQueue: { topic: { name: topic } },
+      batchSize,
+      invisibleDuration: timeOf(invisibleMs),
+      longPollingTimeout: timeOf(0),
+    })
+    const responses = (await this.call('ReceiveMessage', request, headers)).map(ReceiveMessageResponse.decode)
+    for (const { status } of responses)
+      if (status && status.code !== CODE.OK && status.code !== CODE.MESSAGE_NOT_FOUND) throw new Error(status.message)
+    return responses.flatMap(({ message }) => message ?? [])
+  }
+
+  ack({ group, topic }: Subscription, { systemProperties }: Message, headers?: Headers): Promise<Status> {
+    return this.status(
+      'AckMessage',
+      AckMessageRequest.encode({ group: { name: group }, topic: { name: topic }, entries: [systemProperties] }),
+      headers,
+    )
   }
 
   async send(messages: readonly MessageInit<Message>[], headers?: Headers): Promise<SendMessageResponse> {
