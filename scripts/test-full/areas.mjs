@@ -46,7 +46,11 @@ export const FULL_AREAS = {
     conda: { 'rabbitmq-server': 'rabbitmq-server=4.2' },
     steps: [files('amqp')],
   },
-  rocketmq: { debian: [...CLIENTS, 'amqp-tools', 'chromium'], npm: { 'rocketmq-client-nodejs': '1.0.8' }, steps: [files('rocketmq')] },
+  rocketmq: {
+    debian: [...CLIENTS, 'amqp-tools', 'chromium', 'iproute2'],
+    npm: { 'rocketmq-client-nodejs': '1.0.8' },
+    steps: [files('rocketmq')],
+  },
   connectors: {
     debian: [...CLIENTS, ...DATABASES, 'pgbouncer', 'slapd', 'rabbitmq-server', 'influxdb', 'victoria-metrics', 'clickhouse-server'],
     conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch' },
