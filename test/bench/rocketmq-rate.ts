@@ -71,7 +71,7 @@ async function workloadsOf(life: TestLife): Promise<readonly Workload[]> {
       while (left > 0) {
         const batch = await toNode.receive(subscription, Math.min(inFlight, BATCH_SIZE), 60_000, LOGIN)
         left -= batch.length
-        for (const status of await Promise.all(batch.map((message) => toNode.ack(subscription, message, LOGIN))))
+        for (const status of await Promise.all(batch.map((message) => toNode.ack(subscription, message.systemProperties, LOGIN))))
           assert.equal(status.message, 'OK')
       }
     }

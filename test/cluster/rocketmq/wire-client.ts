@@ -3,6 +3,7 @@
 import { createHmac } from 'node:crypto'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type SecureClientSessionOptions } from 'node:http2'
 import {
+  type AckMessageEntry,
   AckMessageRequest,
   type Message,
   ReceiveMessageRequest,
@@ -107,10 +108,10 @@ export class RocketmqWireClient {
     return responses.flatMap(({ message }) => message ?? [])
   }
 
-  ack({ group, topic }: Subscription, { systemProperties }: Message, headers?: Headers): Promise<Status> {
+  ack({ group, topic }: Subscription, entry: MessageInit<AckMessageEntry>, headers?: Headers): Promise<Status> {
     return this.status(
       'AckMessage',
-      AckMessageRequest.encode({ group: { name: group }, topic: { name: topic }, entries: [systemProperties] }),
+      AckMessageRequest.encode({ group: { name: group }, topic: { name: topic }, entries: [entry] }),
       headers,
     )
   }
