@@ -6,7 +6,7 @@ import { Duplex } from 'node:stream'
 import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream, status } from '@grpc/grpc-js'
 import type { GrpcCall, GrpcHandler, ServeGrpc } from '#base/port/grpc'
 import type { Channel } from '#base/port/network'
-import { http2ServersOf, interceptStreams, widenWindows } from './http2-servers.ts'
+import { http2ServersOf, interceptStreams, transportOf, widenWindows } from './http2-servers.ts'
 
 const WINDOW_BYTES = 1 << 20
 const QUEUED_BYTES_MAX = 1 << 20
@@ -105,6 +105,7 @@ class Call implements GrpcCall {
   readonly #call: SingleRequestCall | BidirectionalCall
   readonly #handler: GrpcHandler
   #unsentBytes = 0
+  #isEnded = false
 
   constructor(call: SingleRequestCall | BidirectionalCall, handler: GrpcHandler) {
     this.#call = call
@@ -131,13 +132,14 @@ class Call implements GrpcCall {
 
   write(response: Buffer): void {
     const call = this.#call
-    if (call.cancelled || call.writableEnded) return
+    if (call.cancelled || this.#isEnded) return
     this.#addUnsent(response.length)
-    call.write(response, () => this.#addUnsent(call.cancelled ? 0 : -response.length))
+    transportOf(call).sendMessage(response, () => this.#addUnsent(call.cancelled ? 0 : -response.length))
   }
 
   end(): void {
-    if (!this.#call.cancelled && !this.#call.writableEnded) this.#call.end()
+    if (!this.#isEnded) transportOf(this.#call).sendStatus({ code: status.OK, details: 'OK' })
+    this.#isEnded = true
   }
 
   #addUnsent(bytes: number): void {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Configures what grpc-js 1.14 has no option for, by reaching its HTTP/2 servers through a private field.
+// Configures what grpc-js 1.14 has no option for, by reaching its HTTP/2 servers and calls through private fields.
 import type { Http2Server, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
-import type { Server } from '@grpc/grpc-js'
+import type { Server, ServerInterceptingCallInterface } from '@grpc/grpc-js'
 import { must } from '#base/assert'
 
 interface Internals {
@@ -32,3 +32,7 @@ export function interceptStreams(
   server.removeAllListeners('stream')
   server.on('stream', (stream: ServerHttp2Stream, headers) => intercept(stream, headers, () => listener(stream, headers)))
 }
+
+/** The layer below a call's Writable, which would wait for the socket after each message and before the status. */
+export const transportOf = (call: object): ServerInterceptingCallInterface =>
+  must((call as { readonly call?: ServerInterceptingCallInterface }).call, 'grpc-js names its calls as in version 1.14')
