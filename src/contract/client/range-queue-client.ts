@@ -100,8 +100,8 @@ export interface RangeQueueClient {
   acquire(queue: RangeQueueId, policy: LeasePolicy, pull: Pull): Promise<readonly LeasedRange[] | 'deleted'>
   /** Whether `acquire` is worth calling: false from the time that one has emptied the queue until the leader reports more. */
   mayBeReady(queue: RangeQueueId, policy: LeasePolicy): boolean
-  /** Calls `wake` when a queue of the log may have become ready, until the returned function is called. Waiting writes nothing. */
-  watch(log: LogId, wake: () => void): () => void
+  /** Calls `wake` when the queue may have become ready, until the returned function is called. Waiting writes nothing. */
+  watch(queue: RangeQueueId, wake: () => void): () => void
   /**
    * Works from any process. `settlements` ascend and do not overlap. 'notLeased': nothing was changed, because the owner does not hold
    * one of the positions. Positions before the queue's start are ignored.

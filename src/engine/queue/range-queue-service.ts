@@ -30,7 +30,8 @@ interface UsedLog {
   readonly session: LogSession
   /** The queues with an unanswered watch, by `watchKeyOf`. */
   readonly drained: Set<string>
-  readonly watchers: Set<() => void>
+  /** By queue name. */
+  readonly watchers: Map<string, Set<() => void>>
   /** Monotonic. Covers the leases, which would end with the session. */
   usedUntilMs: number
 }
@@ -85,10 +86,13 @@ export class RangeQueueService implements RangeQueueClient {
     return !this.#use(log).drained.has(watchKeyOf(name, policy))
   }
 
-  watch(log: LogId, wake: () => void): () => void {
+  watch({ log, name }: RangeQueueId, wake: () => void): () => void {
     const { watchers } = this.#use(log)
-    watchers.add(wake)
-    return () => void watchers.delete(wake)
+    const ofQueue = watchers.get(name) ?? new Set()
+    watchers.set(name, ofQueue.add(wake))
+    return () => {
+      if (ofQueue.delete(wake) && ofQueue.size === 0) watchers.delete(name)
+    }
   }
 
   settle(
@@ -123,14 +127,14 @@ export class RangeQueueService implements RangeQueueClient {
     drained.add(key)
     await session.query({ kind: 'rangeWatch', name, query: session.nextId(), policy }).catch(ignoreFailure)
     drained.delete(key)
-    for (const wake of watchers) wake()
+    for (const wake of watchers.get(name) ?? []) wake()
   }
 
   #use(log: LogId, leaseMs = 0): UsedLog {
     const { clock } = this.#deps.ports
     let used = this.#logs.get(log)
     if (used === undefined) {
-      used = { session: new LogSession(log, this.#deps), drained: new Set(), watchers: new Set(), usedUntilMs: 0 }
+      used = { session: new LogSession(log, this.#deps), drained: new Set(), watchers: new Map(), usedUntilMs: 0 }
       this.#logs.set(log, used)
       if (this.#isStopped) used.session.stop()
       else this.#sweep ??= clock.after(IDLE_MS, this.#closeIdle)

@@ -228,7 +228,7 @@ export class ShareFetcher {
 
   async #wait({ session, caller }: Fetch, targets: readonly OpenTarget[], waitMs: number): Promise<void> {
     const wake = (): void => session.sleeper.wake()
-    const stops = [caller.whenClosed(wake), ...targets.map(({ queue }) => this.#deps.queues.watch(queue.log, wake))]
+    const stops = [caller.whenClosed(wake), ...targets.map(({ queue }) => this.#deps.queues.watch(queue, wake))]
     await session.sleeper.sleep(waitMs)
     for (const stop of stops) stop()
   }

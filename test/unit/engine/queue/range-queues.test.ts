@@ -131,7 +131,8 @@ test('waiting writes nothing and survives an election, and an unused log ends up
   const { cluster } = world
   assert.deepEqual(await world.acquire('a', 5), [])
   let wakes = 0
-  const unwatch = cluster.ranges(2).watch(LOG, () => wakes++)
+  const unwatch = cluster.ranges(2).watch(QUEUE, () => wakes++)
+  const unwatchOther = cluster.ranges(2).watch({ log: LOG, name: 'other' }, () => wakes++)
   cluster.elect(3)
   await cluster.clock.pass(1000)
   const entries = cluster.entries.length
@@ -141,6 +142,7 @@ test('waiting writes nothing and survives an election, and an unused log ends up
   await cluster.clock.pass(10)
   assert.deepEqual([wakes, cluster.ranges(2).mayBeReady(QUEUE, POLICY), cluster.entries.length], [1, true, entries])
   unwatch()
+  unwatchOther()
   await cluster.clock.pass(75_000)
   assert.equal(cluster.table.sessions.size, 0)
   assert.deepEqual(await world.acquire('a', 5), ['0/1'])
