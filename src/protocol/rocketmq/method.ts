@@ -13,6 +13,8 @@ export interface Caller {
   readonly deadlineMs: number
   /** Whether the client has cancelled the call or disconnected, or the node is stopping. */
   readonly isClosed: boolean
+  /** Whether the call's connection must not be given more memory. */
+  readonly isOverBudget: boolean
   /** Calls the listener when `isClosed` becomes true. Returns a function that removes it. */
   whenClosed(listener: () => void): () => void
 }

@@ -5,7 +5,8 @@ import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { formatDuration, parseDuration } from '#base/config/text/duration'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route, TIME_PARAM } from '#contract/http/route'
+import { parseRfc3339 } from '#base/text/rfc3339'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import { GROUP_NAME, type Group, type GroupSettings, INVISIBLE_MS_MAX } from '../group/group.ts'
@@ -48,9 +49,15 @@ const SETTINGS = z
   })
   .meta({ examples: [{ attemptsMax: 5, retryDelay: '10s' }] })
 
+const RESET_TARGET = z.string().transform((text, check) => {
+  const target = text === 'earliest' || text === 'latest' ? text : parseRfc3339(text)
+  if (target === undefined) check.addIssue('expected "earliest", "latest", or a time as 2026-01-31T09:30:00Z')
+  return target ?? z.NEVER
+})
+
 const RESET = z
   .strictObject({
-    to: z.union([z.enum(['earliest', 'latest']), TIME_PARAM]).describe('"earliest", "latest", or a time (RFC 3339).'),
+    to: RESET_TARGET.describe('"earliest", "latest", or a time (RFC 3339).'),
     topic: z
       .string()
       .regex(ROCKETMQ_TOPIC_NAME.pattern, `expected ${ROCKETMQ_TOPIC_NAME.expected}`)

@@ -151,7 +151,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     try {
       if (this.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of requests and responses are in flight')
       const credentials = credentialsOf(call)
-      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials))
+      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this)
       this.#calls.add(caller)
       await caller.login.verified
       if (this.clientId === undefined) this.#loginTimer.cancel()

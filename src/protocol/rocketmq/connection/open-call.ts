@@ -11,13 +11,19 @@ export class OpenCall implements Caller {
   readonly deadlineMs: number
   readonly login: Login
   isClosed = false
+  readonly #connection: Pick<Caller, 'isOverBudget'>
   #listeners: Set<() => void> | undefined
 
-  constructor(call: GrpcCall, clientId: string, login: Login) {
+  constructor(call: GrpcCall, clientId: string, login: Login, connection: Pick<Caller, 'isOverBudget'>) {
+    this.#connection = connection
     this.clientId = clientId
     this.deadlineMs = call.deadlineMs
     this.login = login
     call.onClose(() => this.close())
+  }
+
+  get isOverBudget(): boolean {
+    return this.#connection.isOverBudget
   }
 
   get access(): Access {

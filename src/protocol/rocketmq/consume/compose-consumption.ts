@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Builds the methods of consumers, and answers their settings.
+import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
 import { ignoreFailure, isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -31,13 +32,20 @@ export interface Consumption {
   readonly settings: ConsumerSettings
 }
 
+const CONCURRENT_READS_MAX = 32
 const PUSH_BATCH_SIZE = 32
 /** Short, because a push consumer waits for its polls when it shuts down. */
 const PUSH_POLL_MS = 5000
 
 export function composeConsumption(context: RocketmqContext, writer: TopicWriter, groups: Groups): Consumption {
   const metrics = new ConsumerMetrics(context, groups)
-  const deps: ConsumerDeps = { ...context, ...groups, metrics, deadLetters: new DeadLetters(context, writer, metrics.deadLetters) }
+  const deps: ConsumerDeps = {
+    ...context,
+    ...groups,
+    metrics,
+    deadLetters: new DeadLetters(context, writer, metrics.deadLetters),
+    reads: new Semaphore(CONCURRENT_READS_MAX),
+  }
   const methods = [
     // All consumers share the topic's only queue, so there is no rebalancing.
     unary('QueryAssignment', QueryAssignmentRequest, QueryAssignmentResponse, async (request, caller) => {

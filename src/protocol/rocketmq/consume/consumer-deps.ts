@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the methods of consumers share.
+import type { Semaphore } from '#base/async/semaphore'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import type { ConsumerMetrics } from './consumer-metrics.ts'
@@ -8,4 +9,6 @@ import type { DeadLetters } from './dead-letters.ts'
 export interface ConsumerDeps extends RocketmqContext, Groups {
   readonly metrics: ConsumerMetrics
   readonly deadLetters: DeadLetters
+  /** Limits the responses that are being read from logs. Connections account for a response only once it is written. */
+  readonly reads: Semaphore
 }

@@ -4,7 +4,7 @@
 // A call to a log without a leader takes seconds to fail. The poll leaves such a pull running and tries the other logs. Leases that
 // arrive too late for the response are revoked, which does not count as an attempt.
 import { waitAtMost } from '#base/async/deadline'
-import { Sleeper } from '#base/async/sleep'
+import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
 import type { LeasedRange, LeasePolicy, Pull, RangeQueueId } from '#contract/client/range-queue-client'
@@ -54,7 +54,7 @@ export class LongPoll {
   readonly #pull: Pull
   readonly #sleeper: Sleeper
   readonly #pulling = new Set<LogId>()
-  readonly #failures = new Map<LogId, PlatformError>()
+  readonly #failures = new Map<LogId, PlatformError | StatusError>()
   /** Undefined until the response is decided. */
   #messages: readonly MessageInit<Message>[] | undefined
 
@@ -139,7 +139,8 @@ export class LongPoll {
 
   async #sleep(logs: readonly LogId[], delayMs: number): Promise<void> {
     const wake = (): void => this.#sleeper.wake()
-    const stops = [this.#caller.whenClosed(wake), ...logs.map((log) => this.#deps.engine.rangeQueues.watch(log, wake))]
+    const { rangeQueues } = this.#deps.engine
+    const stops = [this.#caller.whenClosed(wake), ...logs.map((log) => rangeQueues.watch(queueOf(this.#subscription, log), wake))]
     await this.#sleeper.sleep(delayMs)
     for (const stop of stops) stop()
   }
@@ -154,7 +155,7 @@ export class LongPoll {
       if (ranges !== 'deleted') await this.#dispatch(queue, ranges)
       else if (this.#isOpen) await store.openQueue(this.#subscription, log)
     } catch (error) {
-      if (!isPlatformError(error)) throw error
+      if (!(isPlatformError(error) || error instanceof StatusError)) throw error
       this.#failures.set(log, error)
     }
     this.#pulling.delete(log)
@@ -173,8 +174,7 @@ export class LongPoll {
   }
 
   async #deliver(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
-    const positions = ranges.map(({ from }) => from)
-    const records = await fetchRecords(this.#deps, queue.log, positions).catch(async (error: unknown) => {
+    const records = await this.#read(queue, ranges).catch(async (error: unknown) => {
       await this.#settle(queue, ranges, 'revoke')
       throw error
     })
@@ -186,6 +186,18 @@ export class LongPoll {
       this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
     }
     if (missing.length > 0) await this.#settle(queue, missing, 'skip')
+  }
+
+  /** One message can wake many polls at once, long after their requests were admitted. */
+  #read({ log }: RangeQueueId, ranges: readonly LeasedRange[]): ReturnType<typeof fetchRecords> {
+    const positions = ranges.map(({ from }) => from)
+    const { reads, ports } = this.#deps
+    return reads.run(async () => {
+      // Lets the preceding responses be written, and thus counted.
+      if (reads.waitingCount > 0) await sleep(ports.clock, 0)
+      if (this.#caller.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of responses are unread')
+      return await fetchRecords(this.#deps, log, positions)
+    })
   }
 
   /** A failure does not concern this consumer, and a later poll repeats the move. */

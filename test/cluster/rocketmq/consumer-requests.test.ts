@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Consumers that disconnect, stop reading, or send what the official client would not.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { test } from 'node:test'
+import {
+  AckMessageRequest,
+  ForwardMessageToDeadLetterQueueRequest,
+  ReceiveMessageRequest,
+  ReceiveMessageResponse,
+  type SystemProperties,
+  TelemetryCommand,
+} from '#contract/proto/generated/rocketmq'
+import type { MessageInit } from '#contract/proto/message-codec'
+import { CODE } from '../../../src/protocol/rocketmq/status.ts'
+import { CLIENT_TYPE, timeOf } from '../../../src/protocol/rocketmq/wire.ts'
+import { ConnectorApi } from '../connector-api.ts'
+import { until } from '../eventually.ts'
+import { metrics, untilMetric } from '../process-figures.ts'
+import { startRocketmqNode } from './clients.ts'
+import { ADMIN, HOUR_MS, untilLag } from './consumers.ts'
+import { grpcFrame, messageOf, RocketmqWireClient } from './wire-client.ts'
+
+/** `name` is both the topic and the group. */
+const pollOf = (name: string, fields: MessageInit<ReceiveMessageRequest> = {}): Buffer =>
+  ReceiveMessageRequest.encode({
+    group: { name },
+    messageQueue: { topic: { name } },
+    batchSize: 1,
+    invisibleDuration: timeOf(HOUR_MS),
+    longPollingTimeout: timeOf(60_000),
+    ...fields,
+  })
+
+async function receive(client: RocketmqWireClient, poll: Buffer): Promise<SystemProperties> {
+  const [status, first] = (await client.call('ReceiveMessage', poll)).map((bytes) => ReceiveMessageResponse.decode(bytes))
+  return first?.message?.systemProperties ?? assert.fail(status?.status?.message)
+}
+
+test('consumer requests', async (context) => {
+  const { endpoints, process } = await startRocketmqNode(context, { settings: [ADMIN], config: '\n' })
+  const api = await ConnectorApi.login(process.httpPort)
+  const client = new RocketmqWireClient(context, endpoints)
+  const ack = async (group: string, topic: string, receiptHandle: string | undefined): Promise<number> => {
+    const request = AckMessageRequest.encode({ group: { name: group }, topic: { name: topic }, entries: [{ receiptHandle }] })
+    return (await client.status('AckMessage', request)).code
+  }
+  const untilGroups = (count: number, topic: string): Promise<boolean> =>
+    until(async () => {
+      const { data } = (await api.ask('GET', '/rocketmq/groups?limit=200')) as { data: { topics: string[] }[] }
+      return data.filter(({ topics }) => topics.includes(topic)).length === count
+    })
+
+  await context.test("a push consumer's messages are released when it disconnects", async (life) => {
+    await client.send([messageOf('push', 'x')])
+    const leaving = new RocketmqWireClient(life, endpoints)
+    const telemetry = leaving.open('Telemetry')
+    const settings = { clientType: CLIENT_TYPE.pushConsumer, subscription: { group: { name: 'push' } } }
+    telemetry.write(grpcFrame(TelemetryCommand.encode({ settings })))
+    await once(telemetry, 'data')
+    await receive(leaving, pollOf('push', { autoRenew: true }))
+    leaving.session.destroy()
+    assert.equal((await receive(client, pollOf('push'))).deliveryAttempt, 2)
+  })
+
+  await context.test('a receipt handle works only for its group and topic', async () => {
+    await client.send([messageOf('own', 'x', { messageId: 'OWN' })])
+    const { receiptHandle } = await receive(client, pollOf('own'))
+    for (const handle of ['', 'x', 's.999999999.0.1.a', `${receiptHandle}x`])
+      assert.equal(await ack('own', 'own', handle), CODE.INVALID_RECEIPT_HANDLE)
+    assert.equal(await ack('other', 'own', receiptHandle), CODE.INVALID_RECEIPT_HANDLE)
+    assert.equal(await ack('own', 'other', receiptHandle), CODE.INVALID_RECEIPT_HANDLE)
+    await untilLag(api, 'own', 1, 1)
+    const forward = ForwardMessageToDeadLetterQueueRequest.encode({ group: { name: 'own' }, topic: { name: 'own' }, receiptHandle })
+    for (const _ of ['first', 'repeated']) assert.equal((await client.status('ForwardMessageToDeadLetterQueue', forward)).code, CODE.OK)
+    assert.deepEqual((await receive(client, pollOf('%DLQ%own'))).deadLetterQueue, { topic: 'own', messageId: 'OWN' })
+    await untilLag(api, 'own', 0, 0)
+    await untilLag(api, encodeURIComponent('%DLQ%own'), 1, 1)
+  })
+
+  await context.test('polls whose responses are not read have a memory limit, and other consumers continue', async (life) => {
+    const polls = 120
+    const counts = (): Promise<readonly number[]> =>
+      metrics(process, 'robustmq_rocketmq_delivered_total', 'robustmq_rocketmq_calls_failed_total')
+    const [deliveredBefore = 0, failedBefore = 0] = await counts()
+    const stalled = new RocketmqWireClient(life, endpoints)
+    for (let at = 0; at < polls; at++) stalled.open('ReceiveMessage').end(grpcFrame(pollOf('large', { group: { name: `group-${at}` } })))
+    await untilGroups(polls, 'large')
+    await client.send([messageOf('large', Buffer.alloc(4 << 20))])
+    const refused = await until(async () => {
+      const [delivered = 0, failed = 0] = await counts()
+      return delivered - deliveredBefore + failed - failedBefore === polls && failed - failedBefore
+    })
+    assert.ok(refused > 0)
+    await client.send([messageOf('small', 'x')])
+    await receive(client, pollOf('small'))
+    stalled.session.destroy()
+    await untilMetric(process, 'robustmq_rocketmq_buffered_bytes', (bytes) => bytes === 0)
+  })
+
+  await context.test('a new ACL rule ends a waiting poll, and refuses acknowledgements', async () => {
+    await client.send([messageOf('secret', 'x')])
+    const { receiptHandle } = await receive(client, pollOf('secret'))
+    const waiting = client.status('ReceiveMessage', pollOf('secret'))
+    await process.reload('security.acl = [{ permission = "deny", action = "subscribe", topics = ["secret"] }]')
+    assert.equal((await waiting).code, CODE.FORBIDDEN)
+    assert.equal(await ack('secret', 'secret', receiptHandle), CODE.FORBIDDEN)
+  })
+})
