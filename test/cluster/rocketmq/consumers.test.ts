@@ -7,13 +7,22 @@ import { ConnectorApi } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { freePort, type TestLife } from '../server-process.ts'
-import { type Producer, type RocketmqNode, type SentMessage, startClient, startRocketmqNode, withoutClient } from './clients.ts'
-import { ADMIN, assertFields, connectMqtt, HOUR_MS, sqlFilter, startPush, startSimple, summaryOf, take, untilLag } from './consumers.ts'
+import {
+  type Producer,
+  type RocketmqNode,
+  type SentMessage,
+  startClient,
+  startRocketmqNode,
+  untilDisconnected,
+  withoutClient,
+} from './clients.ts'
+import { ADMIN, assertFields, connectMqtt, HOUR_MS, runProgram, startPush, startSimple, summaryOf, take, untilLag } from './consumers.ts'
 
 const CONFIG = `
 security.acl = [{ permission = "deny", action = "subscribe", topics = ["private/#", "$rocketmq/group/reserved"] }]
 rocketmq.topic = [{ name = "alias", filter = "private/a" }, { name = "plant", filter = "plant/+" }]
 `
+const FILTER_SQL = 2
 const ALL_BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
 
 type Broker = Pick<RocketmqNode, 'process' | 'endpoints'>
@@ -146,14 +155,23 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await untilLag(api, source.topic, 0, 0)
   },
   'refusals have their status code and cause': async ({ life, ...source }) => {
-    for (const [options, expected] of [
-      [{ filter: sqlFilter('a > 1') }, /50500.*SQL92/],
+    const cases = [
+      [{ filter: 'a > 1', type: FILTER_SQL }, /50500.*SQL92/],
       [{ filter: 'a | b' }, /40010.*separated by/],
       [{ group: 'a/b' }, /40003/],
+      [{ group: '..' }, /40003/],
       [{ group: 'reserved' }, /40300.*rocketmq\/group\/reserved/],
       [{ topic: 'alias' }, /40300.*private\/a/],
-    ] as const)
-      await assert.rejects(startSimple(life, { ...source, ...options }), expected)
+    ] as const
+    // A refused client keeps reconnecting even after its shutdown, so it needs a process of its own.
+    const output = await runProgram(`
+      const { SimpleConsumer, FilterExpression } = require('rocketmq-client-nodejs')
+      const start = ([{ topic = 't', group = 'g', filter = '*', type }]) => {
+        const subscriptions = new Map([[topic, new FilterExpression(filter, type)]])
+        return new SimpleConsumer({ endpoints: '${source.endpoints}', consumerGroup: group, subscriptions }).startup().catch(String)
+      }
+      Promise.all(${JSON.stringify(cases)}.map(start)).then((errors) => process.stdout.write(JSON.stringify(errors), () => process.exit()))`)
+    for (const [at, [, expected]] of cases.entries()) assert.match(JSON.parse(output)[at], expected)
     await assert.rejects((await startSimple(life, source)).receive(1, 13 * HOUR_MS), /40011.*12h/)
   },
   'a tag filter finds the few matches in a large backlog': async ({ life, api, mqtt, ...source }) => {
@@ -176,7 +194,7 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
   },
 }
 
-async function runChecks(context: TestContext, sender: Broker, { endpoints }: Broker): Promise<void> {
+async function runChecks(context: TestContext, sender: Broker, { endpoints, process }: Broker): Promise<void> {
   const api = await ConnectorApi.login(sender.process.httpPort)
   const mqtt = await connectMqtt(context, sender.process)
   const run = async (life: TestLife, topic: string, check: (fixture: Fixture) => Promise<void>): Promise<void> => {
@@ -185,6 +203,7 @@ async function runChecks(context: TestContext, sender: Broker, { endpoints }: Br
     await check({ life, endpoints, topic, producer, mqtt, api, send })
   }
   await Promise.all(Object.entries(CHECKS).map(([name, check], at) => context.test(name, (life) => run(life, `topic-${at}`, check))))
+  await Promise.all([sender.process, process].map(untilDisconnected))
 }
 
 /** Push consumers take seconds to start and to shut down. */

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The official client's consumers, and their groups in the admin API.
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
+import { promisify } from 'node:util'
 import { connectAsync, type MqttClient } from 'mqtt'
 import { type ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
@@ -17,18 +19,19 @@ export interface ConsumerOptions {
   readonly topic: string
   /** Defaults to the topic's name. */
   readonly group?: string
-  readonly filter?: string | object
+  readonly filter?: string
   readonly awaitDuration?: number
 }
 
 interface Library {
   readonly ConsumeResult: Readonly<Record<'SUCCESS' | 'FAILURE', object>>
-  readonly FilterExpression: new (expression: string, type: number) => object
 }
 
 const library = (): Library => createRequire(import.meta.url)('rocketmq-client-nodejs')
 
-export const sqlFilter = (expression: string): object => new (library().FilterExpression)(expression, 2)
+/** Runs a CommonJS program, and resolves with its output. */
+export const runProgram = async (source: string): Promise<string> =>
+  (await promisify(execFile)(process.execPath, ['--input-type=commonjs', '-e', source], { timeout: 60_000 })).stdout
 
 const clientOptions = ({ endpoints, topic, group = topic, filter = '*', awaitDuration = 0 }: ConsumerOptions): object => ({
   endpoints,

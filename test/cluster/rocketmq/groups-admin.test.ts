@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Consumer groups in `ctl`, the metrics and the console.
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { ctl } from '../amqp/admin-calls.ts'
+import { ConnectorApi, PASSWORD } from '../connector-api.ts'
+import { launchChromium, logIn, openPage } from '../console-browser.ts'
+import { eventually } from '../eventually.ts'
+import { fetchText, metrics } from '../process-figures.ts'
+import { startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
+import { ADMIN, assertFields, connectMqtt, runProgram, startSimple, summaryOf, take, untilLag } from './consumers.ts'
+
+const MANUAL = new URL('../../../../docs/protocols/rocketmq-consumers.md', import.meta.url)
+
+test('groups are administered', { skip: withoutClient }, async (context) => {
+  const { endpoints, process } = await startRocketmqNode(context, { settings: [ADMIN] })
+  const api = await ConnectorApi.login(process.httpPort)
+  const mqtt = await connectMqtt(context, process)
+  const groups = (line: string): Promise<string> => ctl(process.httpPort, 'rocketmq-groups', ...line.split(' '))
+  for (const body of ['a', 'b', 'c']) await mqtt.publishAsync('orders', body, { qos: 1 })
+
+  await context.test("with the manual's commands", async () => {
+    let output = ''
+    for (const [line] of readFileSync(MANUAL, 'utf8').matchAll(/(?<=^robustmq ctl rocketmq-groups ).*/gm)) output += await groups(line)
+    assert.match(output, /billing +0 +0 +0 +orders.*10s.*billing is deleted/s)
+    await assert.rejects(groups('show billing'), /no RocketMQ group 'billing'/)
+    await assert.rejects(groups('set billing --retry-delay soon'), /expected a duration/)
+    await assert.rejects(groups('set billing --retry-delay 3h'), /exceeds retryDelayMax/)
+    await assert.rejects(groups('reset billing newest --topic orders'), /earliest/)
+  })
+
+  await context.test('while a consumer runs', async (life) => {
+    const consumer = await startSimple(life, { endpoints, topic: 'orders', group: 'live' })
+    await consumer.ack((await take(consumer, 2))[0])
+    assert.match(await groups('list'), /live +1 +2 +1 +orders/)
+    const series = ['consumers', 'delivered_total', 'acknowledged_total'].map((name) => `robustmq_rocketmq_${name}`)
+    assert.deepEqual(await metrics(process, ...series), [1, 2, 1])
+    const lag = '\nrobustmq_rocketmq_group_lag{group="live",topic="orders"} 2\n'
+    await eventually(async () => assert.ok((await fetchText(process, '/metrics')).text.includes(lag)))
+    const time = new Date().toISOString()
+    await assert.rejects(groups('delete live'), /has consumers/)
+    await mqtt.publishAsync('orders', 'd', { qos: 1 })
+    await groups(`reset live ${time}`)
+    assert.equal(summaryOf(await take(consumer)), 'd#1')
+    await groups('reset live earliest')
+    assert.equal(summaryOf(await take(consumer, 4)), 'a#1 b#1 c#1 d#1')
+  })
+
+  await context.test('in the browser', async (life) => {
+    const group = '%a|b'
+    await take(await startSimple(life, { endpoints, topic: 'orders', group }))
+    const browser = await launchChromium()
+    life.after(() => browser.close())
+    const page = await openPage(life, browser, `http://127.0.0.1:${process.httpPort}/`)
+    await logIn(page, PASSWORD)
+    const dialog = page.getByRole('dialog')
+    const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
+    await follow('RocketMQ groups')
+    await page.getByRole('row', { name: `${group} orders 1 1 4` }).waitFor()
+    await follow(group)
+    await page.getByRole('cell', { name: 'simple' }).waitFor()
+
+    await page.getByRole('button', { name: 'Settings' }).click()
+    await dialog.getByLabel('Maximum attempts').fill('4')
+    await dialog.getByRole('button', { name: 'Save' }).click()
+    await page.getByText('dead letter after attempt 4').waitFor()
+    const settings = { attemptsMax: 4, retryDelay: '1s', retryDelayMax: '2h', consumeTimeout: '15m' }
+    assertFields(await api.ask('GET', `/rocketmq/groups/${encodeURIComponent(group)}`), { settings })
+
+    await page.getByRole('button', { name: 'Reset position' }).click()
+    await dialog.getByLabel('Reset to').selectOption('latest')
+    await dialog.getByRole('button', { name: 'Reset' }).click()
+    await page.getByRole('row', { name: 'orders 0 0' }).waitFor()
+
+    await follow('RocketMQ groups')
+    await follow('live')
+    await page.getByRole('button', { name: 'Delete' }).click()
+    await dialog.getByRole('button', { name: 'Delete' }).click()
+    await page.getByText('There is no RocketMQ group with this name.').waitFor()
+    await startSimple(life, { endpoints, topic: 'orders', group: 'live' })
+    await untilLag(api, 'live', 4, 0)
+  })
+
+  await context.test("the manual's consumer creates its group", async () => {
+    await mqtt.publishAsync('orders', 'order 17', { qos: 1, properties: { userProperties: { 'rocketmq.tag': 'paid' } } })
+    const source = /```js\n(.*?)```/s.exec(readFileSync(MANUAL, 'utf8'))?.[1] ?? assert.fail()
+    assert.equal(await runProgram(source.replace('127.0.0.1:8081', endpoints)), 'order 17\n')
+    await untilLag(api, 'billing', 0, 0)
+  })
+  await untilDisconnected(process)
+})
