@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
+import { setInterval } from 'node:timers'
 import { promisify } from 'node:util'
 import { connectAsync, type MqttClient } from 'mqtt'
 import { type ConnectorApi, PASSWORD } from '../connector-api.ts'
@@ -50,6 +51,8 @@ export async function startPush(
   listener: (message: MessageView) => boolean | Promise<boolean> = () => true,
 ): Promise<readonly MessageView[]> {
   const { SUCCESS, FAILURE } = library().ConsumeResult
+  // A push consumer never closes one of its loggers, whose flush interval would keep the test process alive.
+  Object.assign(globalThis, { setInterval: (...args: Parameters<typeof setInterval>) => setInterval(...args).unref() })
   const deliveries: MessageView[] = []
   const consume = async (message: MessageView): Promise<object> => {
     deliveries.push(message)
