@@ -20,7 +20,7 @@ const ACCESS_TYPES: ReadonlyMap<string, Table> = new Map([
 ])
 const PLACEHOLDER = /%[cu]/
 /** Ordinary or unreachable topics in Mosquitto, for which a rule here would grant other topics or resources. */
-const RESERVED = /^\$(share|exclusive|delayed|amqp|kafka|queue|dlq)(\/|$)/
+const RESERVED = /^\$(share|exclusive|delayed|amqp|kafka|rocketmq|queue|dlq)(\/|$)/
 
 interface Entry {
   readonly access: string
