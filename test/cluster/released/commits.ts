@@ -14,6 +14,8 @@ export interface ReleasedCommit {
   readonly hasAmqp?: boolean
   /** It stores Kafka transactions, share groups, ACLs and quotas. */
   readonly hasTransactions?: boolean
+  /** It stores RocketMQ transactions and groups, and the other state of format 8. */
+  readonly hasRocketmq?: boolean
 }
 
 const FORMAT_2 = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
@@ -76,5 +78,14 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasArchives: true,
     hasAmqp: true,
     hasTransactions: true,
+  },
+  {
+    commit: '36fddab1f6132f54ad8ff68a3f36624df2a66dca',
+    reason: 'Format 8: RocketMQ transactions and groups, publisher identities, salted digests and the chart history.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
   },
 ]

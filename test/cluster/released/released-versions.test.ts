@@ -3,13 +3,16 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { PASSWORD } from '../connector-api.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { adminStates } from './admin-states.ts'
 import { AMQP_STATES } from './amqp-states.ts'
-import { RELEASED_COMMITS } from './commits.ts'
+import { RELEASED_COMMITS, type ReleasedCommit } from './commits.ts'
 import { kafkaStates, kafkaStatesOfFormat7, readViews, VIEW_TABLES } from './kafka-states.ts'
 import { buildReleased } from './program.ts'
-import { storedStates, topicTables } from './stored-states.ts'
+import { rocketmqState } from './rocketmq-states.ts'
+import { type StoredState, storedStates, topicTables } from './stored-states.ts'
 
 /** Small files, so that a log has several. */
 const SETTINGS = ['engine.segment_bytes=1MiB', 'engine.retention.check_interval=1s']
@@ -26,7 +29,34 @@ async function untilArchived(server: ServerProcess): Promise<void> {
   await untilMetric(server, 'robustmq_engine_retention_bytes_total{storage="segment"}', (bytes) => bytes > 0)
 }
 
-for (const { commit, hasKafka = false, hasArchives = false, hasAmqp = false, hasTransactions = false } of RELEASED_COMMITS) {
+/** What the release can store, and the settings that it needs for that. */
+async function statesOf(life: TestLife, release: ReleasedCommit, end: 'stopped' | 'killed') {
+  const [kafkaPort, amqpPort, rocketmqPort] = [await freePort(), await freePort(), await freePort()]
+  const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
+  const states: StoredState<ServerProcess>[] = []
+  const addOnPort = (added: readonly StoredState[], port?: number): void => {
+    for (const { what, write, read } of added)
+      states.push({ what, write: (node) => write(port ?? node.port), read: (node) => read(port ?? node.port) })
+  }
+  if (release.hasKafka) addOnPort(kafkaStates(life), kafkaPort)
+  if (release.hasTransactions) {
+    settings.push('kafka.cluster_admins=ANONYMOUS')
+    addOnPort(kafkaStatesOfFormat7(life), kafkaPort)
+  }
+  if (release.hasAmqp) {
+    settings.push(`amqp.port=${amqpPort}`)
+    addOnPort(AMQP_STATES, amqpPort)
+  }
+  if (release.hasRocketmq) {
+    settings.push(`rocketmq.port=${rocketmqPort}`, `admin.password=${PASSWORD}`)
+    states.push(rocketmqState(life, rocketmqPort), ...adminStates(life, end))
+  }
+  addOnPort(storedStates())
+  return { states, settings, kafkaPort }
+}
+
+for (const release of RELEASED_COMMITS) {
+  const { commit, hasKafka = false, hasArchives = false } = release
   for (const end of ['stopped', 'killed'] as const) {
     const getsArchive = !hasArchives && end === 'killed'
     test(`data of the released ${commit.slice(0, 7)}, which was ${end}, is opened${getsArchive ? ', and gets an archive' : ''}`, async (context) => {
@@ -35,19 +65,10 @@ for (const { commit, hasKafka = false, hasArchives = false, hasAmqp = false, has
       const archived = archiveTables(temporaryDirectory(context))
       const configWith = (tables: string): string => readFileSync(configFile, 'utf8') + tables
       const options = { directory, settings: SETTINGS, config: configWith(hasArchives ? archived : topicTables()), context }
-      const states = storedStates()
-      const kafkaPort = await freePort()
-      const amqpPort = await freePort()
-      const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
-      if (hasAmqp) settings.push(`amqp.port=${amqpPort}`)
-      if (hasTransactions) settings.push('kafka.cluster_admins=ANONYMOUS')
+      const { states, settings, kafkaPort } = await statesOf(context, release, end)
       const withKafka = { ...options, settings }
-      const ofAmqp = hasAmqp ? AMQP_STATES : []
-      const ofKafka = [...(hasKafka ? kafkaStates(context) : []), ...(hasTransactions ? kafkaStatesOfFormat7(context) : [])]
       const released = await ServerProcess.start({ ...(hasKafka ? withKafka : options), executable })
-      for (const state of ofKafka) await state.write(kafkaPort)
-      for (const state of ofAmqp) await state.write(amqpPort)
-      for (const state of states) await state.write(released.port)
+      for (const state of states) await state.write(released)
       if (hasArchives) await untilArchived(released)
       if (end === 'killed') await released.kill()
       else assert.equal(await released.stop(), 0)
@@ -55,9 +76,7 @@ for (const { commit, hasKafka = false, hasArchives = false, hasAmqp = false, has
       const today = await ServerProcess.start({ ...withKafka, config: (getsArchive ? configWith(archived) : options.config) + VIEW_TABLES })
       if (getsArchive) await untilArchived(today)
       await context.test('its MQTT messages, for Kafka clients', () => readViews(kafkaPort))
-      for (const state of ofKafka) await context.test(state.what, () => state.read(kafkaPort))
-      for (const state of ofAmqp) await context.test(state.what, () => state.read(amqpPort))
-      for (const state of states) await context.test(state.what, () => state.read(today.port))
+      for (const state of states) await context.test(state.what, () => state.read(today))
       if (getsArchive || hasArchives) await untilMetric(today, 'robustmq_archive_pieces_total{from="archive"}', (count) => count > 0)
       assert.equal(await today.stop(), 0)
     })
