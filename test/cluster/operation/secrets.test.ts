@@ -35,7 +35,7 @@ async function startQuotingServer(context: TestContext): Promise<string> {
 }
 
 /** A connector of each type that has a URL or a secret key, with `secret` in all of them. */
-function connectorsWith(host: string, secret: string): readonly (Record<string, unknown> & { readonly type: string })[] {
+function connectorsWith(host: string, secret: string): readonly (Record<string, unknown> & { readonly name: string })[] {
   const url = (scheme: string, rest = ''): string => `${scheme}://ann:${secret}@${host}${rest}`
   const sql = 'insert into t values (${id})'
   const kafka = { brokers: host, mechanism: 'plain', username: 'ann', client_cert: '-----BEGIN' }
@@ -64,7 +64,12 @@ function connectorsWith(host: string, secret: string): readonly (Record<string, 
     assert.deepEqual(undeclared, [], `${type} must list these keys as secrets`)
     if (secrets.length === 0 && !('url' in schema.shape)) return []
     assert.ok(type in required, `this test needs settings for ${type}`)
-    return { type, filter: 't', ...required[type], ...Object.fromEntries(secrets.map((key) => [key, shaped[key] ?? secret])) }
+    const { web_identity_token_file, ...values } = Object.fromEntries(secrets.map((key) => [key, shaped[key] ?? secret]))
+    const connector = { name: type, type, filter: 't', ...required[type], ...values }
+    if (web_identity_token_file === undefined) return connector
+    // A web identity excludes access keys.
+    const identity = { web_identity_token_file, role_arn: 'arn:aws:iam::1:role/a', sts_url: `http://${host}` }
+    return [connector, { name: 'sts', type, filter: 't', url: `http://${host}/bucket`, batch_records: 1, ...identity }]
   })
 }
 
@@ -96,8 +101,7 @@ for (const form of ['literal', 'referenced']) {
     const { table } = plantSecrets(host, (value) => value.replaceAll(MARKER, () => secret))
     const listener = []
     for (const name of ASKED_SOURCES) listener.push({ name, transport: 'tcp', port: await freePort(), sources: [name] })
-    const connectors = connectorsWith(host, secret)
-    const connector = connectors.map((settings) => ({ name: settings.type, ...settings }))
+    const connector = connectorsWith(host, secret)
     const topic = table.archive.map(({ name }) => ({ filter: `${name}/#`, archive: name }))
     const config = stringify({ ...table, topic, listener, connector, log: { level: 'debug' } })
     const node = await ServerProcess.start({
@@ -118,10 +122,9 @@ for (const form of ['literal', 'referenced']) {
     const shown = new Map<string, string>()
     const record = async (method: string, path: string, body?: unknown): Promise<void> =>
       void shown.set(`${method} ${path}`, (await api.ask(method, path, body).then(JSON.stringify, String)) ?? '')
-    for (const settings of connectors) {
-      const { type } = settings
-      await record('PUT', `/connectors/malformed-${type}`, { settings: { ...settings, url: `wrong://ann:${secret}@[` } })
-      if (type !== 'http-source') await api.until(type, ({ lastError }) => lastError !== undefined, 60_000)
+    for (const { name, ...settings } of connector) {
+      await record('PUT', `/connectors/malformed-${name}`, { settings: { ...settings, url: `wrong://ann:${secret}@[` } })
+      if (name !== 'http-source') await api.until(name, ({ lastError }) => lastError !== undefined, 60_000)
     }
     await api.until('http', ({ deadLetters }) => deadLetters === 1, 60_000)
     await eventually(async () => assert.match(JSON.stringify(await api.ask('GET', '/archives')), /AUTH/))
@@ -129,7 +132,7 @@ for (const form of ['literal', 'referenced']) {
     for (const path of ['/config', '/connectors/http/dead-letters']) await record('GET', path)
 
     const viewer = `Bearer viewer:${await api.createKey('viewer', 'viewer')}`
-    const answers = await viewerAnswers(node.httpPort, viewer, ['http', 's3', 'redis'])
+    const answers = await viewerAnswers(node.httpPort, viewer, ['http', 's3', 'sts', 'redis'])
     for (const [place, text] of [...shown, ...answers, ['log', node.stdout + node.stderr] as const])
       assert.equal(LEAK.exec(text)?.[0], undefined, place)
     // The server did quote the secrets.

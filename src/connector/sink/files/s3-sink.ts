@@ -102,7 +102,8 @@ export const S3_SINK = sinkType({
     for (const { path, expected } of checkS3Credentials((key) => settings[key] !== undefined, settings.url))
       check.addIssue({ code: 'custom', path: [path], message: `expected ${expected}` })
   }),
-  secrets: ['secret_key', 'session_token'],
+  // An operator may paste the token itself in place of its file's name.
+  secrets: ['secret_key', 'session_token', 'web_identity_token_file'],
   batch: () => FILE_BATCH,
   open: (settings, services) => new S3Sink(settings, services),
   defects: (settings) => [
