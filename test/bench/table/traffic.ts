@@ -15,7 +15,7 @@ export interface Traffic {
   readonly qos: 0 | 1 | 2
   /** Messages a second of each publisher; without it, as many as the broker takes. */
   readonly rate?: number
-  /** Messages leave evenly spaced, as from independent devices, instead of in a burst per millisecond. The generator busy-polls. */
+  /** Messages leave evenly spaced, as from independent devices, instead of in a burst per millisecond. */
   readonly isEvenlySpaced?: boolean
   readonly payloadBytes?: number
   readonly version?: 4 | 5
@@ -91,6 +91,14 @@ export async function withClients<T>(contender: Contender, traffic: Traffic, use
 
 export const spentUs = ({ pids }: Contender): number => pids.reduce((sum, pid) => sum + processorUs({ pid }), 0)
 
+const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
+
+/** About 0.1 ms with the kernel's timer slack. Busy-polling instead would delay the kernel threads that an fsync waits for. */
+function shortSleep(): Promise<void> {
+  Atomics.wait(NEVER_NOTIFIED, 0, 0, 0.01)
+  return nextTurn()
+}
+
 const loopbackBytes = (): number => Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))?.[1])
 
 class Load implements Tally {
@@ -159,7 +167,7 @@ class Load implements Tally {
   async #pace(perSecond: number, seconds: number): Promise<void> {
     const beganMs = performance.now()
     for (let count = 0; count < perSecond * seconds; ) {
-      await (this.#traffic.isEvenlySpaced === true ? nextTurn() : sleep(1))
+      await (this.#traffic.isEvenlySpaced === true ? shortSleep() : sleep(1))
       const due = Math.min(seconds, (performance.now() - beganMs) / 1000) * perSecond
       for (; count < due; count++) this.#publishers[count % this.#publishers.length]?.publish(1)
     }
