@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Opens and closes a set of listeners together, and keeps their certificates up to date.
 import { must } from '#base/assert'
+import { InputCadence } from '#base/async/coalescing'
 import type { ListenerSettings } from '#base/config/listener'
 import type { Logger } from '#base/port/logger'
 import { type Channel, type ChannelHandler, type Listener, type ListenOptions, networkFor } from '#base/port/network'
@@ -22,7 +23,7 @@ const JOINED_PACKETS = 4
 const JOINED_BYTES_MIN = 64 * 1024 * 1024
 
 export class ListenerSet<L extends ListenerSettings> {
-  readonly #ports: Pick<Ports, 'network' | 'files'>
+  readonly #ports: Pick<Ports, 'network' | 'files' | 'clock'>
   readonly #logger: Logger
   readonly #settings: readonly L[]
   /** The maximum WebSocket message size. */
@@ -31,6 +32,8 @@ export class ListenerSet<L extends ListenerSettings> {
   readonly #needsPassword: (settings: ListenerSettings) => boolean
   readonly #open: OpenListener[] = []
   readonly #watch: CertificateWatch
+  /** Node accepts one connection per event-loop turn, so a run of connections must suspend coalescing (D-1400). */
+  readonly #acceptCadence = new InputCadence()
 
   constructor(
     { network, files, clock, logger }: Pick<Ports, 'network' | 'files' | 'clock' | 'logger'>,
@@ -38,7 +41,7 @@ export class ListenerSet<L extends ListenerSettings> {
     packetBytesMax: number,
     needsPassword: (settings: ListenerSettings) => boolean,
   ) {
-    this.#ports = { network, files }
+    this.#ports = { network, files, clock }
     this.#watch = new CertificateWatch(clock)
     this.#logger = logger
     this.#settings = settings
@@ -55,7 +58,10 @@ export class ListenerSet<L extends ListenerSettings> {
   async start(accept: (channel: Channel, settings: L) => ChannelHandler): Promise<void> {
     for (const settings of this.#settings) {
       const entry = await this.#create(settings)
-      await entry.listener.start((channel) => accept(channel, settings))
+      await entry.listener.start((channel) => {
+        this.#ports.clock.coalescer?.noteInput(this.#acceptCadence)
+        return accept(channel, settings)
+      })
       this.#open.push(entry)
       if (entry.certificates !== undefined) this.#watch.add(entry.listener, entry.certificates)
     }

@@ -2,6 +2,7 @@
 // The listeners of a broker, on a network and files that are made up: limits, and certificates that change while it runs.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import type { InputKind } from '#base/async/coalescing'
 import { DEFAULT_ADMISSION, type ListenerSettings } from '#base/config/listener'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -59,6 +60,7 @@ class Stage {
     ['c', 'one'],
     ['k', 'one'],
   ])
+  readonly inputKinds: InputKind[] = []
   stamps = 0
   nowMs = 0
 
@@ -84,6 +86,7 @@ class Stage {
     scope: () => this.logger,
   }
   readonly clock: Clock = {
+    coalescer: { isActive: true, noteInput: (cadence) => this.inputKinds.push(cadence.classify(this.nowMs)) },
     monotonic: () => this.nowMs,
     realtime: () => this.nowMs,
     after: (delayMs, fire) => {
@@ -135,6 +138,20 @@ const TLS = { pair: { cert: 'c', key: 'k' }, others: [], ca: undefined, verifyCl
 const HANDLER: ChannelHandler = { onData: () => undefined, onDrain: () => undefined, onEnd: () => undefined, onClose: () => undefined }
 
 describe('listener set', () => {
+  it('suspends coalescing for a connection storm, but not for occasional connections', async () => {
+    const stage = new Stage()
+    await stage.set({}).start(() => HANDLER)
+    const kindAfterConnections = (gapMs: number): InputKind | undefined => {
+      for (let count = 0; count < 20; count++) {
+        stage.nowMs += gapMs
+        stage.listeners[0]?.accept?.({} as Channel)
+      }
+      return stage.inputKinds.at(-1)
+    }
+    assert.equal(kindAfterConnections(50), 'sporadic')
+    assert.equal(kindAfterConnections(1), 'interactive')
+  })
+
   it('opens each as it is configured, and tells where', async () => {
     const stage = new Stage()
     stage.contents.set('ca', 'issuers')
