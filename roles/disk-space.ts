@@ -6,14 +6,14 @@ import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { waitForDiskSpace } from '#raft'
-import { NodeDisk } from '#runtime'
+import { NodeDisk, type SpareTime } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './wiring/admin-port.ts'
 
 const CHECKS_PER_LOG_LINE = 30
 
-export async function openDisk(clock: Clock, logger: Logger, config: Config): Promise<NodeDisk> {
-  const disk = await NodeDisk.open(config.dataPath)
+export async function openDisk(clock: Clock, logger: Logger, config: Config, spareTime?: SpareTime): Promise<NodeDisk> {
+  const disk = await NodeDisk.open(config.dataPath, spareTime)
   let checks = 0
   let reason = ''
   let health: HttpServer | undefined

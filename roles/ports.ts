@@ -120,7 +120,8 @@ export async function openPorts(
   refuseLegacyTildePath(dataPath, process.env['HOME'] ?? '')
   const { tables: tablesOpenMax, sockets } = budgetDescriptors(descriptorLimit())
   const random = new CryptoRandom()
-  const disk = await openDisk(clock, logger, config)
+  // A cluster member never syncs on the event loop, where a slow sync would delay its heartbeats.
+  const disk = await openDisk(clock, logger, config, config.metaAddrs.length === 0 ? clock.coalescer : undefined)
   await refuseUnfinished(disk)
   const readIdentity = (): Promise<Identity> =>
     openIdentity(disk, random, config, { dataPath, dataDirectories: [KV_DIRECTORY, WAL_DIRECTORY] })

@@ -3,6 +3,7 @@
 // would let every packet wake the loop (D-1400).
 import { performance } from 'node:perf_hooks'
 import { type Coalescer, CoalescingPolicy, type InputCadence } from '#base/async/coalescing'
+import type { SpareTime } from './file/inline-write-policy.ts'
 
 type Policy = Pick<CoalescingPolicy, 'isActive' | 'noteInput' | 'endTurn'>
 
@@ -10,11 +11,12 @@ const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
 
 const blockThread = (durationMs: number): void => void Atomics.wait(NEVER_NOTIFIED, 0, 0, durationMs)
 
-export class LoopCoalescer implements Coalescer {
+export class LoopCoalescer implements Coalescer, SpareTime {
   isEnabled = false
   readonly #policy: Policy
   readonly #sleep: (durationMs: number) => void
   #turnStartMs = 0
+  #isSleepClaimed = false
   #turnEnd: NodeJS.Immediate | undefined
 
   constructor(policy: Policy = new CoalescingPolicy(), sleep = blockThread) {
@@ -32,6 +34,13 @@ export class LoopCoalescer implements Coalescer {
     this.#turnEnd = setImmediate(this.#endTurn)
   }
 
+  /** The blocked time counts as part of the turn, and so shortens the sleep. */
+  claimSleep(): boolean {
+    if (this.#turnEnd === undefined || this.#isSleepClaimed || !this.isActive) return false
+    this.#isSleepClaimed = true
+    return true
+  }
+
   /** Call after scheduling an immediate. The sleep moves behind it, so the loop never sleeps while it has work. */
   postpone(): void {
     if (this.#turnEnd === undefined) return
@@ -41,6 +50,7 @@ export class LoopCoalescer implements Coalescer {
 
   readonly #endTurn = (): void => {
     this.#turnEnd = undefined
+    this.#isSleepClaimed = false
     const sleepMs = this.#policy.endTurn(performance.now() - this.#turnStartMs)
     if (sleepMs > 0) this.#sleep(sleepMs)
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides when to write synchronously on the event loop. A small write to the page cache is faster than a round trip through the
-// thread pool, but a stalled write blocks the loop. It is therefore allowed only shortly after a fast sync (D-157).
+// thread pool, but a stalled write blocks the loop. It is therefore allowed only shortly after a fast sync (D-157). While the loop
+// coalesces turns, it may also sync such a write itself, in the time that it would otherwise sleep (D-1402).
 
 /** Above this size, the copy costs as much as the round trip. */
 const BYTES_MAX = 128 * 1024
@@ -10,17 +11,29 @@ const QUICK_MS = 10
 const TRUST_MS = 1_000
 /** Cooldown for all files after a write has stalled the loop. */
 const DISTRUST_MS = 60_000
+/** Inline syncs may take `meanMs` on average. Once they are `debtMsMax` behind, the pool takes over for a multiple of that debt. */
+const SYNC_BUDGET = { meanMs: 2, debtMsMax: 50, cooldownFactor: 100 } as const
 
 export const NO_TRUST = Number.NEGATIVE_INFINITY
+
+/** The time for which the event loop is about to sleep. */
+export interface SpareTime {
+  /** Returns whether the caller may block the loop briefly. True at most once per turn. */
+  claimSleep(): boolean
+}
 
 /** Shared by all files on a disk. */
 export class InlineWritePolicy {
   readonly now: () => number
+  readonly #spareTime: SpareTime | undefined
   #distrustEndMs = Number.NEGATIVE_INFINITY
+  #syncDebtMs = 0
+  #syncCooldownEndMs = Number.NEGATIVE_INFINITY
 
-  /** `now`: a monotonic clock in milliseconds. */
-  constructor(now: () => number) {
+  /** `now`: a monotonic clock in milliseconds. Without `spareTime`, every sync uses the thread pool. */
+  constructor(now: () => number, spareTime?: SpareTime) {
     this.now = now
+    this.#spareTime = spareTime
   }
 
   /** Call after a sync. Returns the time until which the file's next write may be inline. */
@@ -39,5 +52,19 @@ export class InlineWritePolicy {
   noteWrite(startedMs: number): void {
     const nowMs = this.now()
     if (nowMs - startedMs > QUICK_MS) this.#distrustEndMs = nowMs + DISTRUST_MS
+  }
+
+  /** Whether a sync that covers only one inline write may be inline too. */
+  claimSync(nowMs: number): boolean {
+    return nowMs >= this.#syncCooldownEndMs && nowMs >= this.#distrustEndMs && this.#spareTime?.claimSleep() === true
+  }
+
+  /** Call after an inline sync. */
+  noteSync(startedMs: number): void {
+    const nowMs = this.now()
+    this.#syncDebtMs = Math.max(0, this.#syncDebtMs + nowMs - startedMs - SYNC_BUDGET.meanMs)
+    if (this.#syncDebtMs <= SYNC_BUDGET.debtMsMax) return
+    this.#syncCooldownEndMs = nowMs + SYNC_BUDGET.cooldownFactor * this.#syncDebtMs
+    this.#syncDebtMs = 0
   }
 }

@@ -7,7 +7,7 @@ import { assert } from '#base/assert'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 import { fileError } from './file-error.ts'
 import { FileSystemSpace } from './file-system-space.ts'
-import { InlineWritePolicy } from './inline-write-policy.ts'
+import { InlineWritePolicy, type SpareTime } from './inline-write-policy.ts'
 import { NodeFile } from './node-file.ts'
 
 const OPEN_FLAGS = {
@@ -22,18 +22,19 @@ const DIRECTORY_MODE = 0o700
 export class NodeDisk implements Disk {
   readonly #root: string
   readonly #space: FileSystemSpace
-  readonly #inlineWrites = new InlineWritePolicy(() => performance.now())
+  readonly #inlineWrites: InlineWritePolicy
 
-  private constructor(root: string) {
+  private constructor(root: string, spareTime: SpareTime | undefined) {
+    this.#inlineWrites = new InlineWritePolicy(() => performance.now(), spareTime)
     this.#root = root
     this.#space = new FileSystemSpace(root)
   }
 
   /** Opens the data directory, creating it durably when it is not there. Rejects with diskFull or diskFailed. */
-  static async open(root: string): Promise<NodeDisk> {
+  static async open(root: string, spareTime?: SpareTime): Promise<NodeDisk> {
     const absolute = path.resolve(root)
     await createDirectory(absolute)
-    return new NodeDisk(absolute)
+    return new NodeDisk(absolute, spareTime)
   }
 
   async open(name: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {

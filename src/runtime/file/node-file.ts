@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A `DiskFile` on a Node.js file handle.
-import { type promises, writevSync } from 'node:fs'
+import { fdatasyncSync, type promises, writevSync } from 'node:fs'
 import { byteCountOf, withoutPrefix } from '#base/binary/gathered'
 import { PlatformError } from '#base/error'
 import type { DiskFile } from '#base/port/disk'
@@ -26,6 +26,8 @@ export class NodeFile implements DiskFile {
   #inFlight = 0
   /** Deadline for the next inline write. Set only by a sync that overlapped no other operation. */
   #trustEndMs = NO_TRUST
+  /** The sequence number of the last write that was completed inline. */
+  #lastInlineWrite = -1
 
   /** Without `inlineWrites`, every write uses the thread pool. */
   constructor(path: string, full: string, handle: promises.FileHandle, inlineWrites?: InlineWritePolicy) {
@@ -76,11 +78,12 @@ export class NodeFile implements DiskFile {
 
   async write(offset: number, buffers: readonly Buffer[]): Promise<void> {
     const trustEndMs = this.#trustEndMs
-    this.#begin()
+    const number = this.#begin()
     try {
       const bytes = byteCountOf(buffers)
       const taken = buffers.length <= VECTOR_COUNT_MAX ? this.#writeOnLoop(offset, buffers, bytes, trustEndMs) : 0
       if (taken < bytes) await this.#writeInPool(offset + taken, withoutPrefix(buffers, taken))
+      else if (taken > 0) this.#lastInlineWrite = number
     } catch (cause) {
       throw this.#error('write', cause)
     } finally {
@@ -94,7 +97,10 @@ export class NodeFile implements DiskFile {
     const startedMs = this.#inlineWrites?.now() ?? 0
     try {
       // fdatasync also persists the size, which POSIX counts as metadata needed to read the data.
-      await this.#handle.datasync()
+      if (this.#lastInlineWrite === number - 1 && this.#inlineWrites?.claimSync(startedMs) === true) {
+        fdatasyncSync(this.#handle.fd)
+        this.#inlineWrites.noteSync(startedMs)
+      } else await this.#handle.datasync()
       if (this.#started === number && this.#inFlight === 1) this.#trustEndMs = this.#inlineWrites?.trustAfterSync(startedMs) ?? NO_TRUST
     } catch (cause) {
       this.#failure = this.#error('sync', cause)

@@ -32,3 +32,14 @@ test('the loop sleeps once, after all work that the input has caused', async () 
 test('the loop never sleeps when coalescing is turned off', async () => {
   assert.deepEqual(await eventsAfterInput(false), ['commit', 'fan-out', 'write'])
 })
+
+test('the sleep can be claimed once in each turn that has input', async () => {
+  const coalescer = new LoopCoalescer({ isActive: true, noteInput: () => true, endTurn: () => 0 })
+  coalescer.isEnabled = true
+  for (let turn = 0; turn < 2; turn++) {
+    assert.equal(coalescer.claimSleep(), false)
+    coalescer.noteInput(new InputCadence())
+    assert.deepEqual([coalescer.claimSleep(), coalescer.claimSleep()], [true, false])
+    await nextTurn()
+  }
+})

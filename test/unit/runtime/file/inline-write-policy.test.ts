@@ -26,13 +26,23 @@ async function openFile(context: TestContext, flags = 'w+') {
     return time.nowMs
   }
   const inPool = context.mock.method(handle, 'writev').mock
-  const file = new NodeFile('log', path, handle, new InlineWritePolicy(now))
+  const poolSyncs = context.mock.method(handle, 'datasync').mock
+  const loop = { isCoalescing: false, claimSleep: (): boolean => loop.isCoalescing }
+  const file = new NodeFile('log', path, handle, new InlineWritePolicy(now, loop))
+  const placeOfSync = async (durationMs = 0, bytes = 5): Promise<'loop' | 'pool'> => {
+    await file.write(0, [Buffer.alloc(bytes)])
+    const before = poolSyncs.callCount()
+    time.stepMs = durationMs
+    await file.sync()
+    time.stepMs = 0
+    return poolSyncs.callCount() === before ? 'loop' : 'pool'
+  }
   const placeOfWrite = async (offset = 0, ...buffers: Buffer[]): Promise<'loop' | 'pool'> => {
     const before = inPool.callCount()
     await file.write(offset, buffers.length > 0 ? buffers : [Buffer.from('entry')])
     return inPool.callCount() === before ? 'loop' : 'pool'
   }
-  return { file, path, time, placeOfWrite }
+  return { file, path, time, loop, handle, placeOfWrite, placeOfSync }
 }
 
 test('the loop makes one small write after each quick sync, and the file has the bytes of all writes', async (context) => {
@@ -96,4 +106,36 @@ test('a write that fails on the loop is reported with the path of the file', asy
   const { file, path, placeOfWrite } = await openFile(context, 'r')
   await file.sync()
   await assert.rejects(placeOfWrite(), (error: unknown) => isPlatformError(error, ERROR_CODES.diskFailed) && error.message.includes(path))
+})
+
+test('the loop syncs only its own write, and only while it coalesces turns', async (context) => {
+  const { file, loop, placeOfSync } = await openFile(context)
+  await file.sync()
+  assert.equal(await placeOfSync(), 'pool')
+  loop.isCoalescing = true
+  assert.equal(await placeOfSync(), 'loop')
+  assert.equal(await placeOfSync(0, 1024 * 1024), 'pool')
+})
+
+test('syncs that are slow on average move to the pool for some seconds', async (context) => {
+  const { file, time, loop, placeOfSync } = await openFile(context)
+  await file.sync()
+  loop.isCoalescing = true
+  for (let count = 0; count < 60; count++) assert.equal(await placeOfSync(count % 2 === 0 ? 4 : 0), 'loop')
+  for (let count = 0; count < 26; count++) assert.equal(await placeOfSync(4), 'loop')
+  assert.equal(await placeOfSync(), 'pool')
+  time.nowMs += 6_000
+  await file.sync()
+  assert.equal(await placeOfSync(), 'loop')
+})
+
+test('after a sync has failed on the loop, all later syncs fail', async (context) => {
+  const { file, loop, handle, placeOfWrite } = await openFile(context)
+  await file.sync()
+  loop.isCoalescing = true
+  await placeOfWrite()
+  const badDescriptor = context.mock.getter(handle, 'fd', () => 0x7fff_ffff).mock
+  await assert.rejects(file.sync(), /EBADF/)
+  badDescriptor.restore()
+  await assert.rejects(file.sync(), (error: unknown) => isPlatformError(error, ERROR_CODES.diskFailed))
 })
