@@ -18,6 +18,8 @@ const SLOW_GROUPS = ['cluster', 'soak']
 const TIMEOUT_SLOW_MS = 600_000
 /** Tests that run against a cluster of three start it first. */
 const TIMEOUT_MS = process.env['TEST_NODES'] === undefined ? 240_000 : TIMEOUT_SLOW_MS
+/** By area. One upgrade test builds and runs the program of every data format. */
+const TIMEOUTS_MS = { quick: TIMEOUT_MS, upgrade: 2 * TIMEOUT_SLOW_MS }
 
 class UsageError extends Error {}
 
@@ -73,7 +75,7 @@ function select(sources, { all, area, only, parts }) {
 async function runAll(sources, concurrency, onResult) {
   const lane = async (waiting) => {
     for (let source = waiting.shift(); source !== undefined; source = waiting.shift())
-      onResult(await runTestFile(ROOT, source, areaOf(source) === 'quick' ? TIMEOUT_MS : TIMEOUT_SLOW_MS))
+      onResult(await runTestFile(ROOT, source, TIMEOUTS_MS[areaOf(source)] ?? TIMEOUT_SLOW_MS))
   }
   const shared = sources.filter((source) => !isIn(EXCLUSIVE, source))
   await Promise.all(Array.from({ length: concurrency }, () => lane(shared)))

@@ -32,6 +32,8 @@ export const CORE = [
   'cluster/released/',
   'cluster/nodes/rolling-upgrade',
   'cluster/disk/durability',
+  'cluster/kafka/transactions',
+  'cluster/rocketmq/consumer-requests',
   'cluster/amqp/connections',
   'cluster/amqp/queue-failover',
   'cluster/nodes/broker-cluster',
