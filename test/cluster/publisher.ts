@@ -87,13 +87,16 @@ export class Publisher {
     return this.#inFlight.size + this.#owedReleases.size
   }
 
+  /** Sends one message regardless of the window. With a window of 0, the caller sets the pace. */
+  publish(): void {
+    do this.#packetId = (this.#packetId % 65_535) + 1
+    while (this.#inFlight.has(this.#packetId) || this.#owedReleases.has(this.#packetId))
+    this.#inFlight.set(this.#packetId, ++this.sent)
+    this.#send(this.#packetId, this.sent, false)
+  }
+
   #fill(): void {
-    while (!this.stopping && this.outstanding < (this.#options.window ?? WINDOW_DEFAULT)) {
-      do this.#packetId = (this.#packetId % 65_535) + 1
-      while (this.#inFlight.has(this.#packetId) || this.#owedReleases.has(this.#packetId))
-      this.#inFlight.set(this.#packetId, ++this.sent)
-      this.#send(this.#packetId, this.sent, false)
-    }
+    while (!this.stopping && this.outstanding < (this.#options.window ?? WINDOW_DEFAULT)) this.publish()
   }
 
   #send(messageId: number, sequence: number, dup: boolean): void {

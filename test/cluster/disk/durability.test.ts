@@ -2,6 +2,7 @@
 // What an acknowledgement means: the process is killed again and again under load, and nothing that was acknowledged is missing.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { untilMetric } from '../process-figures.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
 import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
@@ -88,3 +89,24 @@ for (const { storage, where, settings } of PLACES) {
     assert.equal(await server.stop(), 0)
   })
 }
+
+// Evenly spaced messages from many connections make the node coalesce its turns and sync on the event loop.
+test('Q1 kill -9 under fleet traffic loses and reorders no acknowledged message', async (context) => {
+  const options = { directory: temporaryDirectory(context), context }
+  const server = await ServerProcess.start(options)
+  await subscribeAndLeave(server.port, 'reader', 1)
+  const devices = Array.from({ length: 500 }, (_, at) => new Publisher(`d${at}`, { qos: 1, window: 0 }))
+  await Promise.all(devices.map((device) => device.connect(server.port)))
+  const [count, gapMs] = [25_000, 0.2]
+  for (let sent = 0, dueMs = performance.now(); sent < count; sent++, dueMs += gapMs) {
+    while (performance.now() < dueMs) await nextTurn()
+    devices[sent % devices.length]?.publish()
+  }
+  await devices[0]?.untilAcknowledged(count / devices.length)
+  await server.kill()
+  for (const device of devices) device.destroy()
+
+  const { port } = await ServerProcess.start(options)
+  await Promise.all(devices.map((device) => device.finish(port)))
+  assertDelivery(devices, await readAll(port, 'reader', lastReached(devices)), { qos: 1 })
+})
