@@ -20,7 +20,7 @@ const save = (file: string, text: string): string => `cat > ${file} <<'END'\n${t
 
 test('README: Kafka, AMQP and RocketMQ clients read one MQTT message', OPTIONS, async (context) => {
   const [config = '', commands = '', script = ''] = codeBlocksAfter('README.md', '## One message, four protocols')
-  const run = await startManualNode(context, save('robustmq.toml', config) + save('rocketmq.cjs', script), START)
+  const run = await startManualNode(context, save('robustmq.toml', config) + save('consumer.cjs', script), START)
   const [background = '', ...others] = commands.split('\n')
   assert.deepEqual([background, ...others].map(printedBy), ['21.5', '', '21.5', '21.5'])
   const consumed = run(background)

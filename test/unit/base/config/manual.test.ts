@@ -7,6 +7,7 @@ import { parse } from 'smol-toml'
 import { loadConfig } from '#base/config/load'
 import { listEffective } from '#base/config/text/render'
 import { PROPERTY_HEADER } from '#contract/record/property-headers'
+import { PROPERTY as ROCKETMQ_PROPERTY } from '../../../../src/protocol/rocketmq/message.ts'
 
 const root = new URL('../../../../../', import.meta.url)
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8')
@@ -18,7 +19,14 @@ const defaults = new Map(listEffective(settings).map(({ path, value }) => [path,
 const sections = new Set([...defaults.keys()].filter((path) => path.includes('.')).map((path) => path.slice(0, path.indexOf('.'))))
 
 /** Names of headers and user properties, which look like keys. */
-const HEADERS: readonly string[] = [...Object.values(PROPERTY_HEADER), 'mqtt.topic', 'kafka.key', 'kafka.partition', 'kafka.offset']
+const HEADERS: readonly string[] = [
+  ...Object.values(PROPERTY_HEADER),
+  ...Object.values(ROCKETMQ_PROPERTY),
+  'mqtt.topic',
+  'kafka.key',
+  'kafka.partition',
+  'kafka.offset',
+]
 
 /** Fields of the answers of searches, which look like keys too. */
 const FIELDS: readonly string[] = ['meta.next', 'meta.reason', 'meta.scanned', 'meta.skipped']
