@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Simulated idempotent and transactional producers.
+
 import type { Shape } from '../../../src/protocol/kafka/codec/field.ts'
 import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { INIT_PRODUCER_ID, PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
@@ -13,7 +14,7 @@ import {
 import { changed, type Sender, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { MEMBERSHIP_ERRORS, type Membership } from './consumer.ts'
 import { type Call, type KafkaClient, type Outcome, onlyPartition, pause } from './kafka-client.ts'
-import type { Partition, SentRecord } from './kafka-ledger.ts'
+import { KafkaViolation, type Partition, type SentRecord } from './kafka-ledger.ts'
 
 const BURST = { everyMs: 500, batchesMax: 3, recordsMax: 3 } as const
 const FENCING_ERRORS = [KAFKA_ERROR.producerFenced, KAFKA_ERROR.invalidProducerEpoch]
@@ -75,6 +76,11 @@ export class TransactionalProducer {
    * While such a request may be under way, the producer takes a new epoch before it continues (KIP-360).
    */
   #needsEpoch = false
+  /**
+   * A late batch that arrives only after its marker, and must be refused. Readers would rarely notice if it were accepted, because the
+   * producer's next transaction on the partition aborts it.
+   */
+  #heldBatch: ReturnType<typeof produceCall> | undefined
   readonly #onStray = (): void => {
     this.#needsEpoch = true
   }
@@ -102,7 +108,8 @@ export class TransactionalProducer {
     this.#sequences.set(partition.index, sequence + records.length)
     const call = produceCall(this.#client, partition, records, { producer, epoch, sequence }, transactionalId)
     if (this.#isKip890) call.version = 12
-    if (isLate) this.#client.sendLate({ ...call, onStray: this.#onStray })
+    if (isLate && !this.#isKip890 && partition.index === 0) this.#heldBatch = call
+    else if (isLate) this.#client.sendLate({ ...call, onStray: this.#onStray })
     // A batch gets INVALID_TXN_STATE while the marker that fences its producer is being written.
     else await this.#call({ ...call, handles: [KAFKA_ERROR.invalidTxnState] })
   }
@@ -122,7 +129,14 @@ export class TransactionalProducer {
   }
 
   async begin(): Promise<void> {
-    if (this.#needsEpoch) await this.initialize()
+    const held = this.#heldBatch
+    this.#heldBatch = undefined
+    // A new epoch is granted only once the markers are written.
+    if (this.#needsEpoch || held !== undefined) await this.initialize()
+    if (held === undefined) return
+    const { error } = await this.#client.call({ ...held, handles: [...FENCING_ERRORS, KAFKA_ERROR.invalidTxnState] })
+    if (error === KAFKA_ERROR.none) throw new KafkaViolation('aborted', `a batch of ${this.#client.name} was accepted after its marker`)
+    this.#client.context.probe.reached('kafka.refused-after-marker')
   }
 
   async end(isCommit: boolean): Promise<void> {

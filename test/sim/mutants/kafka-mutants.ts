@@ -19,7 +19,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'check({ producer, producerEpoch, transaction }) {',
     to: 'check({ producer, producerEpoch, transaction }) { return undefined;',
     expected: ['aborted', 'liveness'],
-    seedFirst: 21,
+    seedFirst: 1,
   },
   {
     name: 'kafka-stable-offset-ignores-open-transactions',
@@ -55,7 +55,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'requested.requiresStable ?',
     to: 'false ?',
     expected: ['duplicate'],
-    seedFirst: 5,
+    seedFirst: 53,
   },
   {
     name: 'kafka-zombie-stages-offsets-in-an-old-generation',
