@@ -137,7 +137,7 @@ function startReaper(pid: number, directory: string, logger: Logger): ChildProce
   )
 }
 
-/** The directory has mode 0700: whoever reaches the socket can claim any address and certificate. */
+/** The directory has mode 0700: any process that reaches the socket can claim any address and certificate. */
 function createSocketPath(): string {
   try {
     if (Buffer.byteLength(tmpdir()) > TMPDIR_BYTES_MAX) throw new Error(`its path is longer than ${TMPDIR_BYTES_MAX} bytes`)

@@ -55,7 +55,7 @@ export class WebIdentityCredentials {
     if (session === undefined || nowMs >= session.expiresAtMs - EXPIRY_MARGIN_MS) return await this.#renew()
     if (nowMs >= session.renewAtMs) {
       session.renewAtMs = nowMs + RENEWAL_RETRY_MS
-      // A lasting failure reaches the caller once the session has expired.
+      // A persistent failure reaches the caller once the session has expired.
       this.#renew().catch(() => undefined)
     }
     return session.key

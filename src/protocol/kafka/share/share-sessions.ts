@@ -32,7 +32,7 @@ export interface SessionPartition extends PartitionId {
   isBusy: boolean
   /** Its last records came too late for their response. The next call is awaited in full, so that the partition does not starve. */
   isSlow: boolean
-  /** Of the last call, until a response reports it. */
+  /** The failure of the last call, until a response reports it. */
   failure: Refusal | undefined
 }
 

@@ -34,7 +34,7 @@ const CACHED_LOGINS_MAX = 256
 const RESERVED_BYTES = 64 * 1024
 
 export class RocketmqConnection implements ClientConnection, ChannelHandler, GrpcHandler, PoolUser {
-  /** Of the latest authenticated call, like `userName`. */
+  /** Taken from the latest authenticated call, like `userName`. */
   clientId: string | undefined
   userName: string | undefined
   stalledSinceMs = Number.POSITIVE_INFINITY

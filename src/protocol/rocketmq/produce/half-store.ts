@@ -19,7 +19,7 @@ export interface Transaction {
   readonly storedTopic: string
   readonly author: MessageAuthor
   readonly headerBytes: number
-  /** Of headers and payload. */
+  /** The size of headers and payload. */
   readonly bytes: number
 }
 
