@@ -35,7 +35,8 @@ export interface ShareSnapshot {
   readonly generation: number
   readonly members: readonly ShareMember[]
   readonly topics: readonly ShareTopic[]
-  readonly viewIds: readonly string[]
+  /** Absent in data of format 7. */
+  readonly viewIds?: readonly string[]
 }
 
 const TOPIC_BYTES = 128
@@ -69,7 +70,7 @@ export class ShareGroup implements Membership {
     const group = new ShareGroup(catalogue, generation)
     for (const member of members) group.#put(member, nowMs)
     for (const topic of topics) group.#topics.set(topic.name, topic)
-    for (const id of viewIds) group.#viewIds.add(id)
+    for (const id of viewIds ?? []) group.#viewIds.add(id)
     return group
   }
 
