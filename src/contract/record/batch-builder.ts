@@ -22,6 +22,8 @@ import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
 const EMPTY = Buffer.alloc(0)
 /** A larger buffer is released after a small batch, so that one large batch does not pin memory. */
 const BUFFER_KEPT_BYTES_MAX = 128 * 1024
+/** Scanning this many topics costs less than building a Map of them. */
+const SCANNED_TOPICS_MAX = 8
 
 /** A reusable builder. It copies its input, so callers may reuse their buffers immediately. */
 export class RecordBatchBuilder {
@@ -35,8 +37,8 @@ export class RecordBatchBuilder {
   /** Union of the records' attributes. */
   #attributes = 0
   #topics: string[] = []
-  /** Omits the first topic, since most small batches have only one. */
-  readonly #topicIndex = new Map<string, number>()
+  /** Built once a batch has more than SCANNED_TOPICS_MAX topics. */
+  #topicIndex: Map<string, number> | undefined
   /** Caches the last lookup: consecutive messages usually share a topic. */
   #lastTopic = 0
   readonly #source = new CachedView()
@@ -58,17 +60,16 @@ export class RecordBatchBuilder {
   /** Index of a topic in the batch being built; -1 when no further topic fits. */
   topic(name: string): number {
     if (this.#lastTopic < this.#topics.length && this.#topics[this.#lastTopic] === name) return this.#lastTopic
-    const count = this.#topics.length
-    const known = count > 0 && this.#topics[0] === name ? 0 : this.#topicIndex.get(name)
-    if (known !== undefined) {
-      this.#lastTopic = known
-      return known
+    const topics = this.#topics
+    let index = this.#topicIndex === undefined ? topics.indexOf(name) : (this.#topicIndex.get(name) ?? -1)
+    if (index < 0) {
+      if (topics.length === BATCH_TOPICS_MAX) return -1
+      index = topics.push(name) - 1
+      if (index === SCANNED_TOPICS_MAX) this.#topicIndex = new Map(topics.map((topic, at) => [topic, at]))
+      else this.#topicIndex?.set(name, index)
     }
-    if (count === BATCH_TOPICS_MAX) return -1
-    if (count > 0) this.#topicIndex.set(name, count)
-    this.#topics.push(name)
-    this.#lastTopic = count
-    return count
+    this.#lastTopic = index
+    return index
   }
 
   /**
@@ -228,7 +229,7 @@ export class RecordBatchBuilder {
     this.#attributes = 0
     this.followsForwarded = false
     this.#topics = []
-    if (this.#topicIndex.size > 0) this.#topicIndex.clear()
+    this.#topicIndex = undefined
     this.#source.forget()
   }
 

@@ -7,14 +7,15 @@ import { Heap } from '#base/collection/heap'
 import { Ring } from '#base/collection/ring'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Position } from '#contract/client/engine-client'
-import type { RecordBatch } from '#contract/record/record-batch'
+import { batchLengthOf, RecordBatch } from '#contract/record/record-batch'
 
 /** The estimated memory overhead of a batch's objects and topic names. */
 const BATCH_OVERHEAD_BYTES = 256
 const TOPIC_OVERHEAD_BYTES = 64
+/** Stored batches up to this size are compacted, if one write has stored at least `countMin` of them. */
+const COMPACTION = { batchBytesMax: 4096, countMin: 8 } as const
 
-export interface TailEntry {
-  readonly batch: RecordBatch
+export class TailEntry {
   readonly base: Position
   /** Position after its last record. */
   readonly end: Position
@@ -23,6 +24,41 @@ export interface TailEntry {
   readonly sizeBytes: number
   /** The insertion order among all entries of the budget. */
   readonly order: number
+  /** The batch, or the block that holds its bytes at `#offset`. */
+  #content: RecordBatch | Buffer
+  #offset = 0
+
+  constructor(batch: RecordBatch, base: Position, end: Position, writer: NodeId | undefined, sizeBytes: number, order: number) {
+    this.#content = batch
+    this.base = base
+    this.end = end
+    this.writer = writer
+    this.sizeBytes = sizeBytes
+    this.order = order
+  }
+
+  get batch(): RecordBatch {
+    if (this.#content instanceof RecordBatch) return this.#content
+    const rest = this.#content.subarray(this.#offset)
+    this.#content = RecordBatch.parseVerified(rest.subarray(0, batchLengthOf(rest)))
+    return this.#content
+  }
+
+  /**
+   * Copies the batches into one block, from which each is parsed again if it is ever read. Thousands of small batches per second would
+   * otherwise reach the old generation with eight objects each, and cause frequent full collections (D-1404).
+   */
+  static compact(entries: readonly TailEntry[]): void {
+    const block = Buffer.allocUnsafeSlow(entries.reduce((size, { batch }) => size + batch.bytes.length, 0))
+    let offset = 0
+    for (const entry of entries) {
+      const { bytes } = entry.batch.seal()
+      block.set(bytes, offset)
+      entry.#content = block
+      entry.#offset = offset
+      offset += bytes.length
+    }
+  }
 }
 
 /** A tail's place in the eviction queue. It is stale once the tail has dropped the batch by itself. */
@@ -137,7 +173,7 @@ export class Tail {
     assert(base === this.#end, 'batches enter the tail without a gap')
     const sizeBytes = batch.bytes.length + BATCH_OVERHEAD_BYTES + TOPIC_OVERHEAD_BYTES * batch.topics.length
     const order = this.#budget.add(sizeBytes)
-    this.#entries.push({ batch, base, end, writer, sizeBytes, order })
+    this.#entries.push(new TailEntry(batch, base, end, writer, sizeBytes, order))
     this.#sizeBytes += sizeBytes
     this.#end = end
     this.#budget.offer(this.#candidate)
@@ -152,9 +188,20 @@ export class Tail {
 
   /** Batches that end at or below `position` may be evicted from now on. */
   storedTo(position: Position): void {
+    this.#compact(this.#storedEnd, position)
     this.#storedEnd = position
     this.#budget.offer(this.#candidate)
     this.#budget.trim()
+  }
+
+  /** Packed batches are left alone, because their consumers read them from the tail. */
+  #compact(from: Position, to: Position): void {
+    const small: TailEntry[] = []
+    for (let at = this.locate(from), end = this.locate(to); at < end; at++) {
+      const entry = this.#entries.at(at) as TailEntry
+      if (entry.batch.bytes.length <= COMPACTION.batchBytesMax && !entry.batch.hasPacked) small.push(entry)
+    }
+    if (small.length >= COMPACTION.countMin) TailEntry.compact(small)
   }
 
   oldestEvictable(): TailEntry | undefined {

@@ -52,7 +52,7 @@ export class CursorSaver {
   readonly #meta: Pick<MetaClient, 'saveCursors'>
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #dirty = new Set<CursorSource>()
+  #dirty = new Set<CursorSource>()
   /** Serializes the saves of each source with dependencies, so that a later save never writes older cursors. */
   readonly #lastSaves = new Map<CursorSource, Promise<void>>()
   /** Coalesced saves that start in the next microtask. */
@@ -172,7 +172,7 @@ export class CursorSaver {
 
   async #saveDirty(): Promise<void> {
     const sources = [...this.#dirty]
-    this.#dirty.clear()
+    this.#dirty = new Set()
     try {
       const dependents = sources.filter(({ before }) => before.length > 0)
       const dependencies = new Set(dependents.flatMap(({ before }) => before))

@@ -35,6 +35,7 @@ export class DirtyLogs {
   /** Clears changes up to version `count` once they are committed. Until then every save includes them, so a failed save loses nothing. */
   saved(count: number): void {
     if (this.#all <= count) this.#all = 0
-    for (const [log, version] of this.#versions) if (version <= count) this.#versions.delete(log)
+    if (count >= this.#count) this.#versions.clear()
+    else for (const [log, version] of this.#versions) if (version <= count) this.#versions.delete(log)
   }
 }

@@ -22,8 +22,9 @@ interface Envelope {
 
 export class Outbox {
   readonly #transport: PeerTransport
-  readonly #control = new Map<NodeId, Envelope>()
-  readonly #append = new Map<NodeId, Envelope>()
+  // Replaced by each flush: a cleared Map would keep the sent entries alive until a full collection (D-1404).
+  #control = new Map<NodeId, Envelope>()
+  #append = new Map<NodeId, Envelope>()
   readonly #clock: Clock
   readonly #held = new Map<NodeId, FrameMessage[]>()
   #timer: Timer | undefined
@@ -70,8 +71,8 @@ export class Outbox {
 
   /** Sends everything pushed since the last call. */
   flush(): void {
-    this.#flush('control', this.#control)
-    this.#flush('append', this.#append)
+    this.#control = this.#flush('control', this.#control)
+    this.#append = this.#flush('append', this.#append)
   }
 
   #takeHeld(to: NodeId): FrameMessage[] {
@@ -85,9 +86,10 @@ export class Outbox {
     for (const to of this.#held.keys()) this.#send(to, 'control', { messages: this.#takeHeld(to), bytes: 0 })
   }
 
-  #flush(traffic: TrafficClass, envelopes: Map<NodeId, Envelope>): void {
+  /** Returns an empty map for the next messages. */
+  #flush(traffic: TrafficClass, envelopes: Map<NodeId, Envelope>): Map<NodeId, Envelope> {
     for (const [to, envelope] of envelopes) this.#send(to, traffic, envelope)
-    envelopes.clear()
+    return envelopes.size === 0 ? envelopes : new Map()
   }
 
   #send(to: NodeId, traffic: TrafficClass, { messages }: Envelope): void {

@@ -34,7 +34,7 @@ export class ChunkBuilder implements ChunkWriter {
   #end: Position = 0
   readonly #cursor = new RecordCursor()
   /** The index of each topic in `#slotTopics`, by id. */
-  readonly #slots = new Map<number, number>()
+  #slots = new Map<number, number>()
   readonly #slotTopics: Topic[] = []
   readonly #builders: RecordBatchBuilder[] = []
   /** The slot of each topic of the current batch. */
@@ -123,7 +123,8 @@ export class ChunkBuilder implements ChunkWriter {
     this.#batches.length = 0
     this.#topics.length = 0
     this.#slotTopics.length = 0
-    this.#slots.clear()
+    // A cleared Map would regrow in the old generation (D-1404).
+    this.#slots = new Map()
     this.#bytes = 0
     if (this.#builders.length > BUILDERS_KEPT) this.#builders.length = BUILDERS_KEPT
   }

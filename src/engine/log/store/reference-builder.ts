@@ -37,7 +37,7 @@ export class ReferenceBuilder implements ChunkWriter {
   readonly #entries: number[] = []
   #bytes = 0
   #end: Position = 0
-  readonly #slots = new Map<Topic, Slot>()
+  #slots = new Map<Topic, Slot>()
   /** The slot of each topic of the current batch. */
   readonly #slotOf: (Slot | undefined)[] = []
   readonly #cursor = new SpanCursor()
@@ -141,7 +141,8 @@ export class ReferenceBuilder implements ChunkWriter {
   #reset(): void {
     this.#batches.length = 0
     this.#entries.length = 0
-    this.#slots.clear()
+    // A cleared Map would regrow in the old generation (D-1404).
+    this.#slots = new Map()
     this.#slotOf.length = 0
     this.#bytes = 0
     this.#spanCount = 0

@@ -30,7 +30,8 @@ export class KeepAlive implements Expiring {
   #receivedBytes = 0
   /** `takenBytes` at the last deadline; -1 if the client has been active since. */
   #takenBytes = -1
-  deadlineMs: number
+  /** With a numeric initializer, V8 updates the value in place instead of allocating one per chunk. */
+  deadlineMs = 0
 
   constructor(clock: Clock, deadlines: DeadlineWheel, connectTimeoutMs: number, client: KeepAliveClient) {
     this.#clock = clock

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import { Tail, TailBudget } from '../../../../src/engine/log/tail.ts'
 import { packedBatch } from '../packed-samples.ts'
 
@@ -37,4 +38,25 @@ test('an eviction does not visit every tail', (context) => {
   const visits = context.mock.method(Tail.prototype, 'oldestEvictable')
   appendStored(tails[500] as Tail)
   assert.deepEqual([tails[0]?.count, visits.mock.callCount()], [0, 2])
+})
+
+test('small stored batches share one block and read back unchanged', () => {
+  const [tail] = tailsOf(1, 1000) as [Tail]
+  const builder = new RecordBatchBuilder()
+  const batches = Array.from({ length: 12 }, (_, at) => {
+    const payload = Buffer.alloc(at === 3 ? 5000 : at, at)
+    for (const topic of [`a/${at}`, 'grüße']) builder.append(builder.topic(topic), 1, at, 0, 0, payload, payload, 0, payload.length)
+    const batch = builder.build()
+    batch.stamp(2 * at, 1000 + at, 1)
+    tail.append(batch, 2 * at, 2 * at + 2)
+    return batch
+  })
+  tail.storedTo(20)
+  const found = batches.map((_, at) => tail.entry(at)?.batch)
+  assert.deepEqual(
+    found.map((batch) => [batch?.bytes, batch?.topics]),
+    batches.map(({ bytes, topics }) => [bytes, topics]),
+  )
+  const inBlock = [...found.keys()].filter((at) => found[at]?.bytes.buffer === found[0]?.bytes.buffer)
+  assert.deepEqual(inBlock, [0, 1, 2, 4, 5, 6, 7, 8, 9])
 })
