@@ -40,12 +40,21 @@ declare module 'level-rocksdb' {
       readonly value: Buffer | undefined
     }
 
+    /** A native write batch, through the methods that allow its reuse. `_put` and `_del` copy their arguments. */
+    export interface ChainedBatch {
+      _put(key: Buffer, value: Buffer): void
+      _del(key: Buffer): void
+      _clear(): void
+      _write(options: { readonly sync: boolean }, callback: Done): void
+    }
+
     /** The binding itself, without encodings. */
     export interface Handle {
       get(key: Buffer, callback: (error: Error | null | undefined, value: Buffer) => void): void
       getMany(keys: readonly Buffer[], callback: (error: Error | null | undefined, values: (Buffer | null | undefined)[]) => void): void
       /** The batch without the copy that `batch` makes of every operation. */
       _batch(operations: readonly Operation[], options: { readonly sync: boolean }, callback: Done): void
+      batch(): ChainedBatch
       iterator(options: RangeOptions): HandleIterator
       compactRange(start: Buffer, end: Buffer, callback: Done): void
       getProperty(name: string): string

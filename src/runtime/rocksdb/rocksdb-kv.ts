@@ -18,6 +18,7 @@ import { requireFiles, restoreChain } from './rocksdb-format.ts'
 import { StoreGuard, type StoreGuardOptions } from './rocksdb-guard.ts'
 import { type PairValidator, RocksdbIterator } from './rocksdb-iterator.ts'
 import { checkTables, listTables } from './rocksdb-table.ts'
+import { deprioritizeBackgroundThreads } from './rocksdb-threads.ts'
 import { PairVerifier } from './rocksdb-verifier.ts'
 import { RocksdbWriter } from './rocksdb-writer.ts'
 
@@ -96,7 +97,9 @@ export class RocksdbKv implements Kv {
   static async open(directory: string, given: RocksdbOptions): Promise<RocksdbKv> {
     await requireFiles(directory)
     const options = { ...given, openLevel: await loadRocksdb(path.dirname(directory)) }
-    return new RocksdbKv(directory, options, await openWhenSpace(directory, options, await listTables(directory)))
+    const opened = await openWhenSpace(directory, options, await listTables(directory))
+    deprioritizeBackgroundThreads()
+    return new RocksdbKv(directory, options, opened)
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {

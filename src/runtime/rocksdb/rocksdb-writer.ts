@@ -44,6 +44,7 @@ export type Reopen = (chainNumber: number) => Promise<level.Handle>
 
 export class RocksdbWriter {
   #handle: level.Handle
+  #chained: level.ChainedBatch
   readonly #reopen: Reopen | undefined
   readonly #guard: StoreGuard
   /** FIFO queue, bounded by the callers' in-flight limits. */
@@ -63,6 +64,7 @@ export class RocksdbWriter {
   constructor(handle: level.Handle, guard: StoreGuard, chainNumber: number, reopen?: Reopen) {
     this.#reopen = reopen
     this.#handle = handle
+    this.#chained = handle.batch()
     this.#guard = guard
     this.#chainNumber = chainNumber
     this.#chainKey = chainKey(chainNumber)
@@ -113,13 +115,32 @@ export class RocksdbWriter {
 
   #submit(batches: readonly WaitingBatch[], operations: readonly level.Operation[]): void {
     const slot = this.#guard.begin()
-    this.#handle._batch(operations, { sync: batches.some(({ sync }) => sync) }, (error) => {
+    this.#send(batches, operations, (error) => {
       this.#guard.end(slot)
       if (error) return this.#retryOrFail(batches, operations, this.#guard.error('write', error))
       this.#isWriting = false
       for (const batch of batches) batch.resolve()
       if (this.#waiting.length > 0) this.#writeNext()
     })
+  }
+
+  /**
+   * The binding takes an operation several times faster from a chained batch than from an array. A chained batch keeps the memory of
+   * its largest write, however, so large writes use an array.
+   */
+  #send(batches: readonly WaitingBatch[], operations: readonly level.Operation[], done: level.Done): void {
+    const options = { sync: batches.some(({ sync }) => sync) }
+    if (batches.some(({ bytes }) => bytes > WRITE_BYTES_MAX)) {
+      this.#handle._batch(operations, options, done)
+      return
+    }
+    const chained = this.#chained
+    chained._clear()
+    for (const { key, value } of operations) {
+      if (value === undefined) chained._del(key)
+      else chained._put(key, value)
+    }
+    chained._write(options, done)
   }
 
   /** A write that hit a full disk may have left a torn record, which reopening discards. If the record is whole, writing it again changes nothing. */
@@ -131,6 +152,7 @@ export class RocksdbWriter {
     this.#reopen(this.#chainNumber - 1).then(
       (handle) => {
         this.#handle = handle
+        this.#chained = handle.batch()
         this.#submit(batches, operations)
       },
       (error: PlatformError) => this.#fail(batches, error),

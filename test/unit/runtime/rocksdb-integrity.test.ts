@@ -162,7 +162,8 @@ it('a key stands before the chain, at which scans of the last keys of owners end
 describe('R48 a write that fails', () => {
   it('takes all with it that were given after it: nothing is stored behind a gap', async () => {
     const calls: level.Done[] = []
-    const handle = { _batch: (_operations: unknown, _options: unknown, done: level.Done) => calls.push(done) } as unknown as level.Handle
+    const chained = { _put() {}, _del() {}, _clear() {}, _write: (_options: unknown, done: level.Done) => calls.push(done) }
+    const handle = { batch: () => chained } as unknown as level.Handle
     const crashes = new Crashes()
     const writer = new RocksdbWriter(handle, new StoreGuard('/d/kv', crashes.options), 1)
     const outcomes = Promise.allSettled([1, 2, 3].map((at) => writer.write([put(`k${at}`, 'x')], false)))
