@@ -2,10 +2,10 @@
 // A pool of output buffers. A new buffer per write becomes garbage at once, and V8 runs a full collection for every few megabytes of
 // it.
 
-/** Node cuts smaller buffers from a slab of its own, which is cheap. */
-const SPARE_SIZE_MIN = 4096
+/** Node cuts smaller buffers from shared slabs. Each pins its slab, so their number is bounded instead of their size. */
+const SLAB_CUT = { sizeBelow: 4096, keptPerSize: 128 } as const
 const SPARE_SIZE_MAX = 128 * 1024
-/** Total size of the pooled buffers. */
+/** Total size of the other pooled buffers. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
 
 export class BufferPool {
@@ -15,9 +15,10 @@ export class BufferPool {
 
   /** At least `size` bytes and less than twice as many, with any content. */
   take(size: number): Buffer {
-    if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX) return Buffer.allocUnsafe(size)
+    if (size === 0 || size > SPARE_SIZE_MAX) return Buffer.allocUnsafe(size)
     const power = powerFor(size)
     const spare = this.#free[power]?.pop()
+    if (1 << power < SLAB_CUT.sizeBelow) return spare ?? Buffer.allocUnsafe(1 << power)
     if (spare === undefined) return Buffer.allocUnsafeSlow(1 << power)
     this.#freeBytes -= spare.length
     return spare
@@ -26,9 +27,14 @@ export class BufferPool {
   /** Returns a buffer from `take` that is no longer in use. */
   release(buffer: Buffer): void {
     const size = buffer.length
-    if (size < SPARE_SIZE_MIN || size > SPARE_SIZE_MAX || this.#freeBytes + size > KEPT_BYTES_MAX) return
-    this.#free[powerFor(size)]?.push(buffer)
-    this.#freeBytes += size
+    if (size === 0 || size > SPARE_SIZE_MAX) return
+    const free = this.#free[powerFor(size)] as Buffer[]
+    if (size < SLAB_CUT.sizeBelow) {
+      if (free.length < SLAB_CUT.keptPerSize) free.push(buffer)
+    } else if (this.#freeBytes + size <= KEPT_BYTES_MAX) {
+      free.push(buffer)
+      this.#freeBytes += size
+    }
   }
 }
 

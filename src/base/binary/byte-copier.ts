@@ -2,12 +2,12 @@
 // Fast copies of small ranges, such as topics and payloads, that recur between the same two buffers. `Buffer.copy` allocates a typed
 // array per call, and a DataView moves eight bytes for the cost of one Buffer access (D-158).
 
-/** Up to this size, copying byte by byte beats `Buffer.copy`. */
-const BY_BYTE_MAX = 32
+/** Up to this size, copying byte by byte beats `Buffer.copy`, whose code is rarely in the CPU cache. */
+const BY_BYTE_MAX = 96
 /** Up to this size, views beat `Buffer.copy`. */
 export const BY_VIEW_MAX = 288
 /** A view only pays off for a buffer that is used repeatedly. */
-const USES_BEFORE_VIEW = 3
+const USES_BEFORE_VIEW = 6
 
 const EMPTY: Buffer = Buffer.alloc(0)
 

@@ -42,8 +42,8 @@ export interface Channel {
   readonly certificate: ClientCertificate | undefined
   /** Queues bytes, which must not change afterwards. */
   write(bytes: Buffer): void
-  /** Like `write`, but returns true if everything was written and the buffer may be reused. TCP and TLS only. */
-  lend?(bytes: Buffer): boolean
+  /** Writes the first `length` bytes, by default all. Returns true if none is queued, so the buffer may be reused. TCP and TLS only. */
+  lend?(bytes: Buffer, length?: number): boolean
   /** Vectored `write`. TCP and TLS only. */
   writeAll?(pieces: readonly Buffer[]): void
   /** Writes `head` and `body` as a unit without copying `body`, which many channels may share. */

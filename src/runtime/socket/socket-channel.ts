@@ -61,15 +61,15 @@ export class SocketChannel implements Channel {
 
   /** Writes after close or `end` are dropped. */
   write(bytes: Buffer): void {
-    const socket = this.#socket
-    if (!socket.writable) return
-    this.#output.write(bytes)
-    if (this.#output.queuedBytes > 0) this.#drainOwed = true
+    this.lend(bytes)
   }
 
-  lend(bytes: Buffer): boolean {
-    this.write(bytes)
-    return this.#output.queuedBytes === 0
+  lend(bytes: Buffer, length = bytes.length): boolean {
+    if (!this.#socket.writable) return true
+    this.#output.write(bytes, length)
+    if (this.#output.queuedBytes === 0) return true
+    this.#drainOwed = true
+    return false
   }
 
   writeAll(pieces: readonly Buffer[]): void {

@@ -14,12 +14,12 @@ export function descriptorOf(socket: Socket): number {
 
 /**
  * Returns the bytes written; the caller queues the rest on the stream. The socket must be writable with an empty stream buffer, since
- * a closed socket's descriptor may have been reused.
+ * a closed socket's descriptor may have been reused. `length` limits a single buffer.
  */
-export function writeAtOnce(descriptor: number, bytes: Gathered): number {
+export function writeAtOnce(descriptor: number, bytes: Gathered, length?: number): number {
   if (descriptor === NO_DESCRIPTOR) return 0
   try {
-    return isOnePiece(bytes) ? writeSync(descriptor, bytes, 0, bytes.length, null) : writevSync(descriptor, bytes)
+    return isOnePiece(bytes) ? writeSync(descriptor, bytes, 0, length ?? bytes.length, null) : writevSync(descriptor, bytes)
   } catch {
     // The send buffer is full or the peer is gone. The stream handles both.
     return 0

@@ -29,14 +29,14 @@ export class SocketOutput {
   }
 
   /** The socket must be writable: a closed socket's descriptor may have been reused. */
-  write(bytes: Buffer): void {
-    if (this.#waitingBytes === 0 && bytes.length <= PIECE_BYTES && this.#socket.writableLength === 0) {
-      const taken = writeAtOnce(this.#descriptor, bytes)
-      if (taken < bytes.length) this.#socket.write(taken === 0 ? bytes : bytes.subarray(taken))
+  write(bytes: Buffer, length = bytes.length): void {
+    if (this.#waitingBytes === 0 && length <= PIECE_BYTES && this.#socket.writableLength === 0) {
+      const taken = writeAtOnce(this.#descriptor, bytes, length)
+      if (taken < length) this.#socket.write(bytes.subarray(taken, length))
       return
     }
-    this.#waiting.push(bytes)
-    this.#waitingBytes += bytes.length
+    this.#waiting.push(bytes.subarray(0, length))
+    this.#waitingBytes += length
     this.pump()
   }
 

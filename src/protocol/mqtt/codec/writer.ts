@@ -80,11 +80,6 @@ export class PacketWriter {
     this.#pool = pool
   }
 
-  /** The backing buffer of the next `take`, to be returned to the pool once sent. */
-  get memory(): Buffer {
-    return this.#bytes
-  }
-
   /** Bytes written since the last `take`. */
   get size(): number {
     return this.#at
@@ -140,8 +135,13 @@ export class PacketWriter {
 
   /** Returns the written bytes and transfers their ownership to the caller. */
   take(): Buffer {
-    if (this.#at === 0) return EMPTY
-    const taken = this.#bytes.subarray(0, this.#at)
+    const size = this.#at
+    return size === 0 ? EMPTY : this.takeBuffer().subarray(0, size)
+  }
+
+  /** Like `take`, but returns the whole pooled buffer. Read `size` first to learn how much of it is written. */
+  takeBuffer(): Buffer {
+    const taken = this.#bytes
     // The prediction only halves, because the small tail of a burst says little about the next burst.
     this.#expected = Math.min(TURN_SIZE_EXPECTED_MAX, Math.max(TURN_SIZE_MIN, this.#at, this.#expected >>> 1))
     this.#bytes = EMPTY

@@ -359,13 +359,13 @@ export class Outgoing implements Link, Flushable, Congestible, Stallable {
   }
 
   #write(): void {
-    if (this.#writer.size === 0 || this.#finished) return
-    const { memory } = this.#writer
-    const bytes = this.#writer.take()
-    if (this.tap !== undefined) this.tap(bytes)
-    if (this.#channel.lend === undefined) this.#channel.write(bytes)
-    else if (this.#channel.lend(bytes)) this.#context.bufferPool.release(memory)
-    this.#onWritten(bytes.length)
+    const { size } = this.#writer
+    if (size === 0 || this.#finished) return
+    const buffer = this.#writer.takeBuffer()
+    this.tap?.(buffer.subarray(0, size))
+    if (this.#channel.lend === undefined) this.#channel.write(buffer.subarray(0, size))
+    else if (this.#channel.lend(buffer, size)) this.#context.bufferPool.release(buffer)
+    this.#onWritten(size)
   }
 
   /** Accounts for bytes passed to the transport. */

@@ -201,6 +201,16 @@ describe('bare sockets', () => {
     assert.ok(Buffer.concat(await stream.toArray()).equals(Buffer.concat(expected)))
   })
 
+  it('only the given length of a lent buffer is sent, whether at once, in part or from the queue', async (context) => {
+    const { stream, peer } = await (await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })).pair()
+    stream.pause()
+    let count = 0
+    for (let queued = 0; queued < 3; count++) if (peer.channel.lend?.(Buffer.alloc(16_384, count), 9_999) === false) queued++
+    peer.channel.end(60_000)
+    const expected = Array.from({ length: count }, (_, at) => Buffer.alloc(9_999, at))
+    assert.ok(Buffer.concat(await stream.toArray()).equals(Buffer.concat(expected)))
+  })
+
   it('a write that the system takes at once owes no drain', async (context) => {
     const bench = await Bench.open(context, { ...ANYWHERE, transport: 'tcp' })
     const { stream, peer } = await bench.pair()

@@ -24,6 +24,13 @@ suite('spare buffers', () => {
     assert.equal(next.filter((buffer) => burst.has(buffer)).length, 64)
   })
 
+  test('small buffers are reused too, up to a count', () => {
+    const spares = new BufferPool()
+    const burst = new Set(Array.from({ length: 200 }, () => spares.take(100)))
+    for (const buffer of burst) spares.release(buffer)
+    assert.equal(Array.from({ length: 200 }, () => spares.take(128)).filter((buffer) => burst.has(buffer)).length, 128)
+  })
+
   test('writers that grow in turns do not write into the output of each other', () => {
     const spares = new BufferPool()
     const writers = [1, 2, 3].map((mark) => ({ mark, writer: new PacketWriter(spares) }))
