@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Maps topics to this broker's subscribers. Routes are cached per topic, and any subscription change clears the cache.
+// Maps topics to this broker's subscribers. Routes are cached per topic.
 import { assert } from '#base/assert'
 import { FilterTrie } from '#base/collection/filter-trie'
+import { hasWildcard } from '#base/topic-filter'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { positionIn } from '#contract/record/positions'
 import type { RecordBatch, RecordCursor } from '#contract/record/record-batch'
@@ -36,6 +37,7 @@ export interface Target extends DeliveryGrant {
 export type Route = readonly Target[]
 
 const EMPTY_ROUTE: Route = Object.freeze([])
+const NO_IDENTIFIERS: readonly number[] = []
 /** Maximum cached routes. */
 const ROUTES_MAX = 100_000
 
@@ -70,16 +72,22 @@ export class SubscriptionTable {
     if (replaced === undefined) this.#size++
     else this.#inheritedStarts.set(subscription, this.#startOf(replaced))
     subscribers.set(subscriber, subscription)
-    this.#routes.clear()
+    this.#invalidate(subscription.filter)
   }
 
   remove(subscriber: Subscriber, filter: string): void {
     this.#filters.update(filter, (subscribers) => {
       if (!subscribers?.delete(subscriber)) return subscribers
       this.#size--
-      this.#routes.clear()
+      this.#invalidate(filter)
       return subscribers.size > 0 ? subscribers : undefined
     })
+  }
+
+  /** In a fleet, some device is always subscribing to its own topic. That must not cost the others their routes. */
+  #invalidate(filter: string): void {
+    if (hasWildcard(filter)) this.#routes.clear()
+    else this.#routes.delete(filter)
   }
 
   /** The targets of a topic, one per subscriber. */
@@ -136,5 +144,5 @@ function grantOf(subscriptions: readonly Subscription[]): DeliveryGrant | undefi
     retainAsPublished ||= subscription.retainAsPublished
     if (subscription.identifier !== 0) identifiers.push(subscription.identifier)
   }
-  return { qos, retainAsPublished, identifiers }
+  return { qos, retainAsPublished, identifiers: identifiers.length === 0 ? NO_IDENTIFIERS : identifiers }
 }

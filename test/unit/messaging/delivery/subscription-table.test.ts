@@ -79,3 +79,17 @@ test('all subscribers are found when a level has a filter for each of 200,000 de
   for (let device = 0; device < 200_000; device++) table.add(device % 2 === 0 ? even : odd, subscription(`device/${device}`))
   assert.deepEqual(table.subscribers(), new Set([even, odd]))
 })
+
+test('a change to an exact filter updates the route of its topic and keeps the others cached', () => {
+  const table = new SubscriptionTable()
+  const uidsOf = (topic: string): number[] => table.route(topic).map((target) => target.subscriber.uid)
+  const device = subscriber(2)
+  table.add(subscriber(1), subscription('up/#'))
+  const cached = table.route('up/1')
+  assert.deepEqual(uidsOf('down/2'), [])
+  table.add(device, subscription('down/2'))
+  assert.deepEqual(uidsOf('down/2'), [2])
+  table.remove(device, 'down/2')
+  assert.deepEqual(uidsOf('down/2'), [])
+  assert.equal(table.route('up/1'), cached)
+})
