@@ -7,6 +7,10 @@ import { pathToFileURL } from 'node:url'
 const OUTPUT_DIRECTORY = 'dist/program'
 /** What modules take for their own place: that of the files of the program (src/runtime/program/program-files.ts). */
 const PLACE = 'dist/src/runtime/program/program-files.js'
+const PREAMBLE = `import { createRequire as requireFrom } from 'node:module';
+const require = requireFrom(import.meta.url);
+const PLACE_OF_MODULES = new URL('${path.posix.relative(OUTPUT_DIRECTORY, PLACE)}', import.meta.url).href;
+`
 
 export const PROGRAM_OUTPUT = `${OUTPUT_DIRECTORY}/main.js`
 
@@ -29,17 +33,18 @@ export async function bundleProgram(root) {
     external: ['rocksdb', 'level-rocksdb', 'bufferutil', 'utf-8-validate', ...Object.keys(optionalDependencies)],
     plugins: [lazyProtobuf()],
     define: { 'import.meta.url': 'PLACE_OF_MODULES' },
-    banner: {
-      js: [
-        "import { createRequire as requireFrom } from 'node:module'",
-        'const require = requireFrom(import.meta.url)',
-        `const PLACE_OF_MODULES = new URL('${path.posix.relative(OUTPUT_DIRECTORY, PLACE)}', import.meta.url).href`,
-      ].join('\n'),
-    },
     legalComments: 'none',
     logLevel: 'warning',
     metafile: true,
   })
+  const { inFunctionScope } = await import('./function-scope.mjs')
+  for (const [name, { imports }] of Object.entries(metafile.outputs)) {
+    const file = path.join(root, name)
+    const importCount = imports.filter(({ kind }) => kind === 'import-statement').length
+    const code = readFileSync(file, 'utf8')
+    // The entry point may await at the top level.
+    writeFileSync(file, PREAMBLE + (name === PROGRAM_OUTPUT ? code : inFunctionScope(code, importCount)))
+  }
   // The package's entry point is CommonJS, which `import`, `require` and Jest can all load.
   const entry = { entryPoints: ['dist/roles/embed/start-node.js'], outfile: `${OUTPUT_DIRECTORY}/index.cjs` }
   await build({ absWorkingDir: root, ...entry, bundle: true, platform: 'node', format: 'cjs', target: 'node20' })
