@@ -12,6 +12,8 @@ const DEVICES = 2000
 /** Messages per second of each device. */
 const RATE = 5
 const WARM_UP_SECONDS = 5
+/** Longer, because a first step that fails for JIT compilation would cap the whole search. */
+const SEARCH_WARM_UP_SECONDS = 12
 const SUSTAINED_P99_MS = 20
 /** The search for the highest rate ends when its bounds are within this factor, or below one message per device in two seconds. */
 const SEARCH = { precision: 1.1, rateMin: 0.5 } as const
@@ -80,7 +82,7 @@ const steadyRow = (variant: Variant, shape: Shape, qos: 0 | 1): Row => ({
 
 /** Doubles the rate until the broker falls behind, then bisects. */
 async function highestRate(run: TrafficRun, seconds: number): Promise<Figures> {
-  await run(WARM_UP_SECONDS, RATE / 2)
+  await run(SEARCH_WARM_UP_SECONDS, RATE / 2)
   let best = { rate: 0, generatorLoad: 0 }
   let failedRate = Number.POSITIVE_INFINITY
   for (let rate = RATE; failedRate > best.rate * SEARCH.precision && rate >= SEARCH.rateMin; ) {
