@@ -6,14 +6,14 @@ import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import { waitForDiskSpace } from '#raft'
-import { NodeDisk, type SpareTime } from '#runtime'
+import { type BlockingBudget, NodeDisk } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './wiring/admin-port.ts'
 
 const CHECKS_PER_LOG_LINE = 30
 
-export async function openDisk(clock: Clock, logger: Logger, config: Config, spareTime?: SpareTime): Promise<NodeDisk> {
-  const disk = await NodeDisk.open(config.dataPath, spareTime)
+export async function openDisk(clock: Clock, logger: Logger, config: Config, blockingBudget?: BlockingBudget): Promise<NodeDisk> {
+  const disk = await NodeDisk.open(config.dataPath, blockingBudget)
   let checks = 0
   let reason = ''
   let health: HttpServer | undefined

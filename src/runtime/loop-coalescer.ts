@@ -3,20 +3,23 @@
 // would let every packet wake the loop (D-1400).
 import { performance } from 'node:perf_hooks'
 import { type Coalescer, CoalescingPolicy, type InputCadence } from '#base/async/coalescing'
-import type { SpareTime } from './file/inline-write-policy.ts'
+import type { BlockingBudget } from './file/inline-write-policy.ts'
 
 type Policy = Pick<CoalescingPolicy, 'isActive' | 'noteInput' | 'endTurn'>
 
+/** One sync of the message logs, and one of the metadata log for cursors. */
+const BLOCKING_CALLS_MAX = 2
 const NEVER_NOTIFIED = new Int32Array(new SharedArrayBuffer(4))
 
 const blockThread = (durationMs: number): void => void Atomics.wait(NEVER_NOTIFIED, 0, 0, durationMs)
 
-export class LoopCoalescer implements Coalescer, SpareTime {
+export class LoopCoalescer implements Coalescer, BlockingBudget {
   isEnabled = false
   readonly #policy: Policy
   readonly #sleep: (durationMs: number) => void
   #turnStartMs = 0
-  #isSleepClaimed = false
+  /** Since the loop last polled for input. */
+  #blockingCalls = 0
   #turnEnd: NodeJS.Immediate | undefined
 
   constructor(policy: Policy = new CoalescingPolicy(), sleep = blockThread) {
@@ -34,11 +37,15 @@ export class LoopCoalescer implements Coalescer, SpareTime {
     this.#turnEnd = setImmediate(this.#endTurn)
   }
 
-  /** The blocked time counts as part of the turn, and so shortens the sleep. */
-  claimSleep(): boolean {
-    if (this.#turnEnd === undefined || this.#isSleepClaimed || !this.isActive) return false
-    this.#isSleepClaimed = true
+  /** Allowed under fleet traffic, also while the loop does not sleep. The blocked time counts as part of the turn. */
+  tryBlock(): boolean {
+    if (this.#turnEnd === undefined || this.#blockingCalls === BLOCKING_CALLS_MAX) return false
+    if (this.#blockingCalls++ === 0) setImmediate(this.#renewBudget)
     return true
+  }
+
+  readonly #renewBudget = (): void => {
+    this.#blockingCalls = 0
   }
 
   /** Call after scheduling an immediate. The sleep moves behind it, so the loop never sleeps while it has work. */
@@ -50,7 +57,6 @@ export class LoopCoalescer implements Coalescer, SpareTime {
 
   readonly #endTurn = (): void => {
     this.#turnEnd = undefined
-    this.#isSleepClaimed = false
     const sleepMs = this.#policy.endTurn(performance.now() - this.#turnStartMs)
     if (sleepMs > 0) this.#sleep(sleepMs)
   }

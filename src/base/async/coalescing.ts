@@ -44,7 +44,7 @@ export class CoalescingPolicy {
     return this.#state === 'active'
   }
 
-  /** Returns whether `endTurn` must be called for the current turn. */
+  /** Returns whether this is fleet traffic. If so, `endTurn` must be called for the current turn. */
   noteInput(kind: InputKind, nowMs: number): boolean {
     if (nowMs - this.#periodStartMs >= PERIOD_MS) this.#startPeriod(nowMs)
     if (kind === 'sporadic') this.#sporadic++

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decides when to write synchronously on the event loop. A small write to the page cache is faster than a round trip through the
-// thread pool, but a stalled write blocks the loop. It is therefore allowed only shortly after a fast sync (D-157). While the loop
-// coalesces turns, it may also sync such a write itself, in the time that it would otherwise sleep (D-1402).
+// thread pool, but a stalled write blocks the loop. It is therefore allowed only shortly after a fast sync (D-157). Under fleet
+// traffic, the loop may also sync such a write itself (D-1402).
 
 /** Above this size, the copy costs as much as the round trip. */
 const BYTES_MAX = 128 * 1024
@@ -16,24 +16,24 @@ const SYNC_BUDGET = { meanMs: 2, debtMsMax: 50, cooldownFactor: 100 } as const
 
 export const NO_TRUST = Number.NEGATIVE_INFINITY
 
-/** The time for which the event loop is about to sleep. */
-export interface SpareTime {
-  /** Returns whether the caller may block the loop briefly. True at most once per turn. */
-  claimSleep(): boolean
+/** Bounds the blocking calls in one iteration of the event loop. */
+export interface BlockingBudget {
+  /** Returns whether the caller may block the loop briefly. */
+  tryBlock(): boolean
 }
 
 /** Shared by all files on a disk. */
 export class InlineWritePolicy {
   readonly now: () => number
-  readonly #spareTime: SpareTime | undefined
+  readonly #blockingBudget: BlockingBudget | undefined
   #distrustEndMs = Number.NEGATIVE_INFINITY
   #syncDebtMs = 0
   #syncCooldownEndMs = Number.NEGATIVE_INFINITY
 
-  /** `now`: a monotonic clock in milliseconds. Without `spareTime`, every sync uses the thread pool. */
-  constructor(now: () => number, spareTime?: SpareTime) {
+  /** `now`: a monotonic clock in milliseconds. Without `blockingBudget`, every sync uses the thread pool. */
+  constructor(now: () => number, blockingBudget?: BlockingBudget) {
     this.now = now
-    this.#spareTime = spareTime
+    this.#blockingBudget = blockingBudget
   }
 
   /** Call after a sync. Returns the time until which the file's next write may be inline. */
@@ -56,7 +56,7 @@ export class InlineWritePolicy {
 
   /** Whether a sync that covers only one inline write may be inline too. */
   claimSync(nowMs: number): boolean {
-    return nowMs >= this.#syncCooldownEndMs && nowMs >= this.#distrustEndMs && this.#spareTime?.claimSleep() === true
+    return nowMs >= this.#syncCooldownEndMs && nowMs >= this.#distrustEndMs && this.#blockingBudget?.tryBlock() === true
   }
 
   /** Call after an inline sync. */

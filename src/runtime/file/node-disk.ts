@@ -7,7 +7,7 @@ import { assert } from '#base/assert'
 import type { Disk, DiskFile, DiskSpace } from '#base/port/disk'
 import { fileError } from './file-error.ts'
 import { FileSystemSpace } from './file-system-space.ts'
-import { InlineWritePolicy, type SpareTime } from './inline-write-policy.ts'
+import { type BlockingBudget, InlineWritePolicy } from './inline-write-policy.ts'
 import { NodeFile } from './node-file.ts'
 
 const OPEN_FLAGS = {
@@ -24,17 +24,17 @@ export class NodeDisk implements Disk {
   readonly #space: FileSystemSpace
   readonly #inlineWrites: InlineWritePolicy
 
-  private constructor(root: string, spareTime: SpareTime | undefined) {
-    this.#inlineWrites = new InlineWritePolicy(() => performance.now(), spareTime)
+  private constructor(root: string, blockingBudget: BlockingBudget | undefined) {
+    this.#inlineWrites = new InlineWritePolicy(() => performance.now(), blockingBudget)
     this.#root = root
     this.#space = new FileSystemSpace(root)
   }
 
   /** Opens the data directory, creating it durably when it is not there. Rejects with diskFull or diskFailed. */
-  static async open(root: string, spareTime?: SpareTime): Promise<NodeDisk> {
+  static async open(root: string, blockingBudget?: BlockingBudget): Promise<NodeDisk> {
     const absolute = path.resolve(root)
     await createDirectory(absolute)
-    return new NodeDisk(absolute, spareTime)
+    return new NodeDisk(absolute, blockingBudget)
   }
 
   async open(name: string, mode: 'create' | 'open' | 'read'): Promise<DiskFile> {

@@ -33,13 +33,22 @@ test('the loop never sleeps when coalescing is turned off', async () => {
   assert.deepEqual(await eventsAfterInput(false), ['commit', 'fan-out', 'write'])
 })
 
-test('the sleep can be claimed once in each turn that has input', async () => {
-  const coalescer = new LoopCoalescer({ isActive: true, noteInput: () => true, endTurn: () => 0 })
+test('under fleet traffic the loop may block twice per turn, even if it does not sleep', async () => {
+  const coalescer = new LoopCoalescer({ isActive: false, noteInput: () => true, endTurn: () => 0 })
   coalescer.isEnabled = true
   for (let turn = 0; turn < 2; turn++) {
-    assert.equal(coalescer.claimSleep(), false)
+    assert.equal(coalescer.tryBlock(), false)
     coalescer.noteInput(new InputCadence())
-    assert.deepEqual([coalescer.claimSleep(), coalescer.claimSleep()], [true, false])
+    assert.deepEqual([coalescer.tryBlock(), coalescer.tryBlock(), coalescer.tryBlock()], [true, true, false])
     await nextTurn()
+  }
+})
+
+test('the loop never blocks under other traffic, or when coalescing is turned off', () => {
+  for (const isFleet of [false, true]) {
+    const coalescer = new LoopCoalescer({ isActive: false, noteInput: () => isFleet, endTurn: () => 0 })
+    coalescer.isEnabled = !isFleet
+    coalescer.noteInput(new InputCadence())
+    assert.equal(coalescer.tryBlock(), false)
   }
 })

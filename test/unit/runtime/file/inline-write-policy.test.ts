@@ -27,7 +27,7 @@ async function openFile(context: TestContext, flags = 'w+') {
   }
   const inPool = context.mock.method(handle, 'writev').mock
   const poolSyncs = context.mock.method(handle, 'datasync').mock
-  const loop = { isCoalescing: false, claimSleep: (): boolean => loop.isCoalescing }
+  const loop = { isCoalescing: false, tryBlock: (): boolean => loop.isCoalescing }
   const file = new NodeFile('log', path, handle, new InlineWritePolicy(now, loop))
   const placeOfSync = async (durationMs = 0, bytes = 5): Promise<'loop' | 'pool'> => {
     await file.write(0, [Buffer.alloc(bytes)])
