@@ -15,6 +15,7 @@ test('copies of every size change the bytes that they name and no others, whethe
     [1000, 1000],
     [1, 1000],
     [9, 13],
+    [19, 29],
   ] as const) {
     for (let size = 0; size <= 300; size++) {
       const source = sources[Math.floor(size / sourceRun) % 2] as Buffer
