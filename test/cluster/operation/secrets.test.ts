@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
+import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { stringify } from 'smol-toml'
@@ -19,9 +19,8 @@ const LEAK = new RegExp(`.{0,200}(${MARKER.slice(0, 10)}|${btoa(`ann:${MARKER}`)
 const ASKED_SOURCES = ['jwks', 'http', 'sql', 'redis', 'ldap']
 
 /** Answers HTTP and Redis requests with an error that quotes them, and hangs up on other protocols. Returns its host and port. */
-async function startQuotingServer(context: TestContext): Promise<string> {
-  const server = createServer((socket) => {
-    socket.on('error', () => undefined).setTimeout(500, () => socket.destroy())
+function startQuotingServer(context: TestContext): Promise<string> {
+  return startServer(context, (socket) => {
     socket.once('data', (chunk) => {
       const request = chunk.toString().replaceAll('\r\n', ' ')
       const status = request.includes('/rejects') ? 400 : 403
@@ -29,13 +28,17 @@ async function startQuotingServer(context: TestContext): Promise<string> {
       else socket.end(request.startsWith('*') ? `-ERR ${request}\r\n` : '')
     })
   })
+}
+
+async function startServer(context: TestContext, serve: (socket: Socket) => void): Promise<string> {
+  const server = createServer((socket) => serve(socket.on('error', () => undefined)))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   context.after(() => server.close())
   return `127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
 /** A connector of each type that has a URL or a secret key, with `secret` in all of them. */
-function connectorsWith(host: string, secret: string): readonly (Record<string, unknown> & { readonly name: string })[] {
+function connectorsWith(host: string, mysqlHost: string, secret: string): readonly (Record<string, unknown> & { readonly name: string })[] {
   const url = (scheme: string, rest = ''): string => `${scheme}://ann:${secret}@${host}${rest}`
   const sql = 'insert into t values (${id})'
   const kafka = { brokers: host, mechanism: 'plain', username: 'ann', client_cert: '-----BEGIN' }
@@ -46,7 +49,7 @@ function connectorsWith(host: string, secret: string): readonly (Record<string, 
     elasticsearch: { url: url('http'), index: 't' },
     s3: { url: `http://${host}/bucket`, access_key: 'ann', batch_records: 1 },
     postgresql: { url: url('postgresql', '/db'), sql },
-    mysql: { url: url('mysql', '/db'), sql },
+    mysql: { url: `mysql://ann:${secret}@${mysqlHost}/db`, sql },
     mongodb: { url: url('mongodb', '/db'), collection: 't', timeout: '1s' },
     redis: { url: url('redis'), stream: 't' },
     rabbitmq: { url: url('amqp'), queue: 't' },
@@ -101,7 +104,9 @@ for (const form of ['literal', 'referenced']) {
     const { table } = plantSecrets(host, (value) => value.replaceAll(MARKER, () => secret))
     const listener = []
     for (const name of ASKED_SOURCES) listener.push({ name, transport: 'tcp', port: await freePort(), sources: [name] })
-    const connector = connectorsWith(host, secret)
+    // A MySQL client sends nothing until it is greeted, so its server hangs up at once.
+    const mysqlHost = await startServer(context, (socket) => socket.end())
+    const connector = connectorsWith(host, mysqlHost, secret)
     const topic = table.archive.map(({ name }) => ({ filter: `${name}/#`, archive: name }))
     const config = stringify({ ...table, topic, listener, connector, log: { level: 'debug' } })
     const node = await ServerProcess.start({
