@@ -19,7 +19,7 @@ import { type ClusterProtection, serverCredentials, serverOptions, WINDOW_BYTES 
 import { http2ServersOf, widenWindows } from './http2-servers.ts'
 import type { Certificates, ClusterTls } from './trust/certificates.ts'
 import { binaryHeader, isNode, type PeerAuthenticator, type Session } from './trust/peer-authenticator.ts'
-import { type PeerRegistry, refusalReasonOf } from './trust/peer-registry.ts'
+import { isStaleAddress, type PeerRegistry, refusalReasonOf } from './trust/peer-registry.ts'
 import { GrpcServerWire } from './wire/grpc-wire.ts'
 import { type Preface, SocketAcceptor } from './wire/socket-handshake.ts'
 import { SocketWire, type SocketWireOptions } from './wire/socket-wire.ts'
@@ -217,7 +217,9 @@ export class GrpcServer implements Component, RpcServer {
       try {
         reply(call, this.#authenticator.exchangeHellos(call))
       } catch (error) {
-        refuse(call, error)
+        // Peers redial a dead broker until it is removed, and log the failure themselves.
+        if (isPlatformError(error) && isStaleAddress(error)) this.fail(call, error)
+        else refuse(call, error)
       }
     })
     this.#register('Peer/Prove', (call) => {

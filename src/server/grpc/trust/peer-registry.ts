@@ -5,7 +5,7 @@ import { must } from '#base/assert'
 import { type ClusterGroupCounts, findCountMismatch } from '#base/config/group-counts'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { isBrokerNode } from '#base/node-kind'
+import { hasAssignedId, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { lostNodeAdvice } from '#base/recovery-advice'
 import type { Hello } from '../wire/peer-codec.ts'
@@ -46,6 +46,9 @@ export const refusal = (reason: RefusalReason, text: string, node: NodeId = 0): 
 /** Whether an authenticated peer refused this node because of its disk. */
 export const isDiskLost = (error: PlatformError, self: NodeId): boolean =>
   refusalReasonOf(error) === 'disk' && error.detail['node'] === self
+
+/** Whether the caller dialled the last address of a node that is down or has moved. That is routine for nodes with an assigned id. */
+export const isStaleAddress = ({ detail }: PlatformError): boolean => detail['isStaleAddress'] === true
 
 /** Undefined for any other failure. */
 export const refusalReasonOf = ({ code, detail }: PlatformError): RefusalReason | undefined =>
@@ -105,6 +108,10 @@ export class PeerRegistry {
         'cluster',
         `${who} belongs to cluster "${peer.cluster}", node ${nodeId} to "${clusterName}": correct cluster_name, or the address in meta_addrs`,
       )
+    if (peer.peer !== nodeId && hasAssignedId(peer.peer))
+      return new PlatformError(ERROR_CODES.refusedByPeer, `${who} expected node ${peer.peer}, whose last address node ${nodeId} now has`, {
+        detail: { reason: 'node', node: 0, isStaleAddress: true },
+      })
     if (peer.node === nodeId && !peer.isOperator && !isOperator)
       return refusal('node', `${who} has the same node_id as its peer: give each node its own`)
     if (peer.peer !== nodeId)

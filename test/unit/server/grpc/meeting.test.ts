@@ -47,6 +47,17 @@ describe('meeting of nodes', () => {
     assert.match(one.reasons()[0] ?? '', /expected node 3 but reached node 2: correct the addresses in meta_addrs/)
   })
 
+  it('a broker that took over the address of a dead one reports no misconfiguration', async (context) => {
+    const one = await BenchNode.start(context, { nodeId: 1 })
+    const successor = await BenchNode.start(context, { nodeId: 65_538 })
+    for (const caller of [one, successor]) {
+      caller.knows({ nodeId: 65_537, address: successor.address })
+      await caller.until(() => caller.lines.length > 0)
+      assert.deepEqual(caller.reasons(), [`cannot reach node 65537: another node now has its last address, ${successor.address}`])
+    }
+    assert.equal(successor.counts.get('robustmq_grpc_refused_total node') ?? 0, 0)
+  })
+
   it('two nodes of one id refuse each other', async (context) => {
     const one = await BenchNode.start(context, { nodeId: 1 })
     const two = await BenchNode.start(context, { nodeId: 1, diskId: 'another' })
