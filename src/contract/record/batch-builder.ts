@@ -20,6 +20,7 @@ import {
 import { ATTRIBUTE, optionalBytes, writeOptional } from './record-fields.ts'
 
 const EMPTY = Buffer.alloc(0)
+const EMPTY_VIEW = viewOf(EMPTY)
 /** A larger buffer is released after a small batch, so that one large batch does not pin memory. */
 const BUFFER_KEPT_BYTES_MAX = 128 * 1024
 /** Scanning this many topics costs less than building a Map of them. */
@@ -29,8 +30,10 @@ const SCANNED_TOPICS_MAX = 8
 export class RecordBatchBuilder {
   /** Sets the flag of the same name on the current batch. */
   followsForwarded = false
-  #bytes: Buffer
-  #view: DataView
+  readonly #initialBytes: number
+  /** Allocated by the first write, because every log owns several builders and may never use them. */
+  #bytes: Buffer = EMPTY
+  #view = EMPTY_VIEW
   #at = BATCH_HEADER_BYTES
   #recordCount = 0
   #qosMax = 0
@@ -44,8 +47,7 @@ export class RecordBatchBuilder {
   readonly #source = new CachedView()
 
   constructor(initialBytes = 4096) {
-    this.#bytes = Buffer.allocUnsafe(initialBytes)
-    this.#view = viewOf(this.#bytes)
+    this.#initialBytes = initialBytes
   }
 
   get recordCount(): number {
@@ -239,7 +241,8 @@ export class RecordBatchBuilder {
   }
 
   #grow(length: number): void {
-    const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, this.#at + length + 1024))
+    const needed = this.#at + length
+    const larger = Buffer.allocUnsafe(needed <= this.#initialBytes ? this.#initialBytes : Math.max(this.#bytes.length * 2, needed + 1024))
     this.#bytes.copy(larger, 0, 0, this.#at)
     this.#use(larger)
   }

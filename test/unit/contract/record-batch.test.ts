@@ -195,3 +195,11 @@ test('a cursor reports as damage the few bytes that a wrong length leaves at the
     )
   }
 })
+
+test('a builder allocates no buffer until it is used', (context) => {
+  const allocate = context.mock.method(Buffer, 'allocUnsafe')
+  const builder = new RecordBatchBuilder(512)
+  assert.equal(allocate.mock.callCount(), 0)
+  builder.append(builder.topic('a'), 0, 0, 0, -1, NO_HEADERS, Buffer.alloc(1), 0, 1)
+  assert.deepEqual(allocate.mock.calls[0].arguments, [512])
+})

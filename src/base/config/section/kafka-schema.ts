@@ -48,7 +48,7 @@ export const KAFKA = section('Kafka protocol access to the stored messages. Off 
     min: 1,
     max: 100_000,
     reload: true,
-    text: 'Maximum partitions in the cluster, excluding views. Each replica of a partition with messages takes about 60 KiB of memory and a few milliseconds at startup and shutdown.',
+    text: 'Maximum partitions in the cluster, excluding views. Each replica of a partition with messages takes about 45 KiB of memory and a few milliseconds at startup and shutdown.',
   }),
   batchBytesMax: size({
     default: '1025KiB',
