@@ -18,6 +18,7 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
   'kafka',
   'publish',
   'retained',
+  'rocketmq',
   'rules',
   'session-backlogs',
   'sessions',
