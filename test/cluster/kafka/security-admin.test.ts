@@ -115,14 +115,14 @@ test('users, ACLs and quotas through the Kafka protocol', async (context) => {
     await admin.createAcls({ acl })
     await restart(2)
     const filter = aclOf(TYPE.TOPIC, OPERATION.ANY, { resourceName: 'shop.orders', resourcePatternType: PATTERN.MATCH })
-    const { resources } = await eventually(() => admin.describeAcls(filter))
+    const { resources } = await admin.describeAcls(filter)
     assert.deepEqual(
       resources.map(({ resourceName, acls }) => [resourceName, acls.length]),
       [['shop.', 2]],
     )
     const producer = await connected(kafkaOf('ann', 'scram-sha-512').producer())
     const send = (topic: string) => producer.send({ topic, messages: [{ value: 'one' }] })
-    await eventually(() => send('shop.orders'))
+    await eventually(() => assert.doesNotReject(send('shop.orders')))
     const ann = await connected(kafkaOf('ann').admin())
     await assert.rejects(ann.deleteTopics({ topics: ['shop.orders'] }), /Topic authorization failed/)
     await assert.rejects(ann.fetchTopicMetadata({ topics: ['other'] }), /Topic authorization failed/)
@@ -130,7 +130,7 @@ test('users, ACLs and quotas through the Kafka protocol', async (context) => {
     const transactional = await connected(kafkaOf('ann').producer({ transactionalId: 'shop.1', retry: { retries: 1 } }))
     await assert.rejects(transactional.transaction(), /coordinator|authorization/i)
     await admin.createAcls({ acl: [aclOf(TYPE.TRANSACTIONAL_ID, OPERATION.WRITE)] })
-    await (await eventually(() => transactional.transaction())).abort()
+    await eventually(() => assert.doesNotReject(async () => (await transactional.transaction()).abort()))
     await admin.deleteAcls({ filters: [aclOf(TYPE.TOPIC, OPERATION.WRITE)] })
     await eventually(() => assert.rejects(send('shop.orders'), /Topic authorization failed/))
   })

@@ -81,7 +81,7 @@ test('a broker-only node serves sessions and retained messages without storing t
   await context.test('the retained quota is not exceeded between two updates of the totals', async () => {
     const client = await connect(late, 'filler')
     const retain = (at: number) => client.publishAsync(`extra/${at}`, 'x', { qos: 1, retain: true })
-    for (let at = DEVICES; at < RETAINED_MAX; at++) await eventually(() => retain(at))
+    for (let at = DEVICES; at < RETAINED_MAX; at++) await eventually(() => assert.doesNotReject(retain(at)))
     await assert.rejects(retain(RETAINED_MAX), { code: QUOTA_EXCEEDED })
   })
 
@@ -90,7 +90,7 @@ test('a broker-only node serves sessions and retained messages without storing t
     await holder.subscribeAsync('$exclusive/lock')
     await assert.rejects(rival.subscribeAsync('$exclusive/lock'))
     await holder.unsubscribeAsync('$exclusive/lock')
-    await eventually(() => rival.subscribeAsync('$exclusive/lock'))
+    await eventually(() => assert.doesNotReject(rival.subscribeAsync('$exclusive/lock')))
   })
 
   await context.test('sessions resume after the leader of their group is killed', async () => {

@@ -104,7 +104,7 @@ test('partitions are described and moved with Kafka requests', async (context) =
     await move('orders', [2, 1, 3])
     await untilOn('orders', [2, 1, 3])
     await cluster.process(4).stop()
-    await eventually(() => move('orders', [4, 2, 1]))
+    await eventually(() => assert.doesNotReject(move('orders', [4, 2, 1])))
     assert.deepEqual((await admin.listPartitionReassignments({})).topics, [
       { name: 'orders', partitions: [{ partition: 0, replicas: [4, 2, 1, 3], addingReplicas: [4], removingReplicas: [3] }] },
     ])
