@@ -201,5 +201,5 @@ test('a builder allocates no buffer until it is used', (context) => {
   const builder = new RecordBatchBuilder(512)
   assert.equal(allocate.mock.callCount(), 0)
   builder.append(builder.topic('a'), 0, 0, 0, -1, NO_HEADERS, Buffer.alloc(1), 0, 1)
-  assert.deepEqual(allocate.mock.calls[0].arguments, [512])
+  assert.deepEqual(allocate.mock.calls[0]?.arguments, [512])
 })
