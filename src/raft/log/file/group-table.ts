@@ -129,8 +129,12 @@ export class GroupTable {
   adopt(segment: Segment, index: Buffer, chain: number): boolean {
     const { base, size, headerCrc } = segment
     const groups = decodeIndex(index, { base, size, headerCrc, chain })
-    if (groups !== undefined) this.#load(segment, groups, chain)
-    return groups !== undefined
+    if (groups === undefined) return false
+    // A group that the index omits was dropped or empty. If its id is in use again, it must not inherit entries of earlier segments.
+    const listed = new Set(groups.map(({ group }) => group))
+    for (const { group, entries } of this.#groups.values()) if (entries.last > 0 && !listed.has(group)) entries.reset(0)
+    this.#load(segment, groups, chain)
+    return true
   }
 
   /** Loads an index that was just encoded, without verifying its pages. */

@@ -10,7 +10,7 @@
 //
 // `base`, `size` and `header crc` identify the segment. `chain` is the crc of its last frame, which the next segment repeats. `last`
 // is the group's last index when the segment was closed, even if that entry is elsewhere; higher entries in earlier segments were
-// truncated. `pages` is the offset of the group's first page.
+// truncated. `pages` is the offset of the group's first page. Every group whose last index is above 0 is listed.
 import { must } from '#base/assert'
 import { readUint64, writeUint64 } from '#base/binary/bytes'
 import { crc32c } from '#base/binary/crc32c'

@@ -27,6 +27,12 @@ interface Group {
 
 function nextWrite(random: SimRandom, group: Group): GroupWrite {
   const choice = random.range(0, 99)
+  if (group.last === 0 && choice >= 22 && choice < 70) {
+    // A new replica stays empty until its leader sends entries or a snapshot.
+    if (choice < 60) return { group: group.id, entries: [], hardState: hardState(group.term, 1, 0) }
+    group.start = group.last = random.range(1, 20)
+    return { group: group.id, entries: [], start: start(group.start, group.term) }
+  }
   if (choice < 5 && group.last > group.start) {
     group.start = random.range(group.start, group.last)
     return { group: group.id, entries: [], start: start(group.start, COMPACTION) }
@@ -39,11 +45,10 @@ function nextWrite(random: SimRandom, group: Group): GroupWrite {
   if (choice < 16 && group.last > group.start) {
     group.term++
     group.last -= random.range(1, group.last - group.start)
-  }
-  if (choice < 19) {
-    // Another group comes in its place: ids are not used again.
+  } else if (choice < 22) {
+    // Either another group takes its place, or the same one returns, as when a replica is assigned to the node again.
     const dropped = group.id
-    Object.assign(group, { id: dropped + GROUPS, term: 1, start: 0, last: 0 })
+    Object.assign(group, { id: dropped + GROUPS * random.range(0, 1), term: 1, start: 0, last: 0 })
     return { group: dropped, entries: [], dropped: true }
   }
   const count = random.range(1, 6)
