@@ -4,7 +4,10 @@
 import { COMMAND } from './command/command.ts'
 
 /** Increment once per release that adds a command or snapshot format. */
-export const PROGRAM_VERSION = 9
+export const PROGRAM_VERSION = 10
+
+/** Earlier versions would stop at, or apply differently, the entries and rows that data format 9 adds. */
+export const FORMAT_9_SINCE = 10
 
 /** Earlier versions would ignore Kafka ACL bindings, client quotas, and users with two SCRAM credentials. */
 export const KAFKA_SECURITY_SINCE = 9

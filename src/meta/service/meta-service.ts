@@ -33,6 +33,7 @@ import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import type { CursorSave } from '../command/cursor-command.ts'
 import {
   ARCHIVES_SINCE,
+  FORMAT_9_SINCE,
   FORWARDING_PROBES_SINCE,
   KAFKA_SECURITY_SINCE,
   LOG_FENCES_SINCE,
@@ -234,6 +235,10 @@ export class MetaService implements MetaClient, Component {
 
   get supportsForwardingProbes(): boolean {
     return this.#gate.clusterVersion >= FORWARDING_PROBES_SINCE
+  }
+
+  get supportsFormat9(): boolean {
+    return this.#gate.clusterVersion >= FORMAT_9_SINCE
   }
 
   get kv(): KvClient {
