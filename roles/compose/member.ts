@@ -181,6 +181,7 @@ const brokerDepsOf = (
 
 /** The engine's features that depend on the cluster version. */
 const featuresOf = (service: MetaService) => ({
+  supportsFormat9: () => service.supportsFormat9,
   supportsForwardingProbes: () => service.supportsForwardingProbes,
   supportsPartitions: () => service.supportsPartitions,
   supportsQueues: () => service.supportsQueues,

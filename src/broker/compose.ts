@@ -57,6 +57,7 @@ export interface BrokerDeps {
     readonly tables: ClusterTables
     readonly kv: KvClient
     readonly kvShards: KvShards
+    readonly supportsFormat9: boolean
     readonly supportsKafkaSecurity: boolean
     readonly supportsTransactions: boolean
   }

@@ -61,6 +61,8 @@ export interface EngineClusterOptions {
   readonly supportsRangeQueues: () => boolean
   /** Whether every member's version supports probes on forwarding streams. */
   readonly supportsForwardingProbes: () => boolean
+  /** Whether every member's version supports data format 9. */
+  readonly supportsFormat9: () => boolean
 }
 
 /** The local logs, as exposed to other nodes. */

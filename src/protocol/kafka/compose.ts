@@ -49,6 +49,7 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
     nodes,
     supportsTransactions: () => meta.supportsTransactions,
     supportsKafkaSecurity: () => meta.supportsKafkaSecurity,
+    supportsFormat9: () => meta.supportsFormat9,
     liveness: cluster?.liveness,
     roster: cluster?.roster,
     placement: cluster?.placement,

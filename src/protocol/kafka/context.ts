@@ -29,6 +29,8 @@ export interface KafkaContext {
   readonly supportsTransactions: () => boolean
   /** False until every node enforces ACL bindings and client quotas. */
   readonly supportsKafkaSecurity: () => boolean
+  /** False until every node supports data format 9. */
+  readonly supportsFormat9: () => boolean
   /** Undefined on a standalone node. */
   readonly liveness: ClusterLiveness | undefined
   /** Undefined on a standalone node. */

@@ -20,6 +20,7 @@ const CURRENT_VERSION = {
   supportsQueues: () => true,
   supportsRangeQueues: () => true,
   supportsForwardingProbes: () => true,
+  supportsFormat9: () => true,
 }
 const HOST = 1
 const CLIENT = 2

@@ -72,6 +72,7 @@ const startNode = (
       supportsQueues: () => directory.knowsQueues,
       supportsRangeQueues: () => true,
       supportsForwardingProbes: () => true,
+      supportsFormat9: () => true,
     },
   })
 
