@@ -6,6 +6,7 @@
 // a promise rejects with notReady (no effect) or outcomeUnknown if the log stays without a leader. Callbacks never run inside a call.
 // So that consumers never wait for publishers, the order has exceptions: settlements and credit may overtake other calls, any call
 // overtakes enqueues that wait for disk space, and `acquire`, `peek` and `stats` may see the effect of later calls.
+import type { LogFields } from '#base/port/logger'
 import type { LogId, Position } from './engine-client.ts'
 
 export interface QueueId {
@@ -20,7 +21,7 @@ export interface QueueSettings {
   readonly owner: string
   /** The highest priority, up to 255. Higher priorities are dispatched first. */
   readonly priorityMax?: number | undefined
-  /** Messages expire at the head of the queue, even without consumers. With 0, a message is delivered at once or expires. */
+  /** Messages expire at the head of the queue, even without consumers. With 0, a message expires unless a consumer has credit for it. */
   readonly messageTtlMs?: number | undefined
   /** Limits on the ready messages and their payload bytes. */
   readonly lengthMax?: number | undefined
@@ -143,6 +144,8 @@ export interface QueueOwner {
   forward(queue: QueueId, messages: readonly DeadLetter[]): Promise<void>
   /** See `isAutoDelete` and `idleMsMax`. The owner deletes the queue. */
   onUnused(queue: QueueId): Promise<void>
+  /** Names the queue in log lines. */
+  describe(queue: QueueId): LogFields
 }
 
 export interface DeleteConditions {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The consumers of one queue, and the choice of the one that gets the next message.
+// The consumers of one queue, the choice of the one that gets the next message, and the wait for those that are delayed.
 import { Heap } from '#base/collection/heap'
+import { type Delay, Grace, isFailover } from './grace.ts'
+import type { LogState } from './queue.ts'
 import type { Consumer } from './session.ts'
 
 const isBefore = (a: Consumer, b: Consumer): boolean => (b.row.priority - a.row.priority || (a.turn as number) - (b.turn as number)) < 0
@@ -8,10 +10,21 @@ const isBefore = (a: Consumer, b: Consumer): boolean => (b.row.priority - a.row.
 export class ConsumerSet {
   /** By serial, oldest first. */
   readonly all = new Map<number, Consumer>()
+  grace: Grace | undefined = undefined
+  readonly #log: Pick<LogState, 'nowMs'>
   /** Every consumer that can receive. Others are dropped when they reach the front. */
   #line = new Heap(isBefore)
   #turns = 0
   #preferred: Consumer | undefined
+
+  constructor(log: Pick<LogState, 'nowMs'>) {
+    this.#log = log
+  }
+
+  /** Whether messages are kept for a consumer that is delayed. */
+  get isAwaiting(): boolean {
+    return this.grace !== undefined && this.grace.awaited.size > 0 && this.#log.nowMs < this.grace.untilMs
+  }
 
   /** The oldest consumer of the highest priority. */
   get preferred(): Consumer | undefined {
@@ -29,6 +42,7 @@ export class ConsumerSet {
 
   delete(consumer: Consumer): void {
     this.all.delete(consumer.row.serial)
+    this.grace?.awaited.delete(consumer)
     consumer.credit = 0
     if (consumer === this.#preferred) this.#preferred = undefined
     if (this.#line.size <= 2 * this.all.size) return
@@ -37,8 +51,19 @@ export class ConsumerSet {
     for (const other of this.all.values()) if (other.turn !== undefined) this.#line.push(other)
   }
 
+  /** Counts the consumer as present until it is offered again. Only a failover prolongs a grace period, and only one of another kind. */
+  expect(consumer: Consumer, delay: Delay): void {
+    const { nowMs } = this.#log
+    const current = this.grace
+    if (current === undefined || (isFailover(delay) && (!current.isFailover || current.untilMs <= nowMs))) {
+      this.grace = new Grace(delay, nowMs, current)
+    }
+    this.grace?.awaited.add(consumer)
+  }
+
   /** Call when a consumer may have become able to receive. */
   offer(consumer: Consumer): void {
+    this.grace?.awaited.delete(consumer)
     if (consumer.turn !== undefined || consumer.credit === 0) return
     consumer.turn = this.#turns++
     this.#line.push(consumer)
@@ -46,7 +71,7 @@ export class ConsumerSet {
 
   next(): Consumer | undefined {
     for (let first = this.#line.peek(); first !== undefined; first = this.#line.peek()) {
-      if (canReceive(first)) return first
+      if (this.canReceive(first)) return first
       this.#line.pop()
       first.turn = undefined
     }
@@ -61,12 +86,15 @@ export class ConsumerSet {
     consumer.turn = undefined
     this.offer(consumer)
   }
-}
 
-/** A consumer that lacks only its session's window is registered to be offered again. */
-export function canReceive(consumer: Consumer): boolean {
-  const { attachment } = consumer.holder.session
-  if (consumer.credit === 0 || consumer.isPaused || attachment === undefined) return false
-  if (!attachment.isWindowOpen) attachment.stall(consumer.row.uid, consumer)
-  return attachment.isWindowOpen
+  /** A consumer that lacks only its session's window is registered to be offered again. */
+  canReceive(consumer: Consumer): boolean {
+    const { attachment } = consumer.holder.session
+    if (consumer.credit === 0 || consumer.isPaused || attachment === undefined) return false
+    if (attachment.isWindowOpen) return true
+    const { uid } = consumer.row
+    attachment.stall(uid, consumer)
+    if (attachment.lastServed !== uid || this.grace?.isFailover === true) this.expect(consumer, 'window')
+    return false
+  }
 }

@@ -12,22 +12,14 @@ import type { Result } from '../../log/state/queue-changes.ts'
 import type { QueueTable } from '../../log/state/queue-table.ts'
 import { type ClientEndpoint, costOf, type Operation, type OperationOf, type QueueEvent, type RequestOf } from '../protocol.ts'
 import { EntryBuilder, type QueueRecord } from './entry-builder.ts'
+import type { QueueLimit, QueueLimits } from './limits.ts'
 import { type Message, RecordCache } from './message.ts'
-import { type LogState, Queue, type QueueLimits } from './queue.ts'
+import { type LogState, Queue } from './queue.ts'
 import { QueueDispatcher, type Task } from './queue-dispatcher.ts'
 import type { RangeOutput } from './range/range-dispatcher.ts'
 import { RangeQueues } from './range/range-queues.ts'
 import type { RecordSource } from './range/record-source.ts'
 import { Attachment, type Holder, Session } from './session.ts'
-
-/** The caps on unsettled messages also bound the entry that requeues them all, at about 20 bytes each. */
-export const QUEUE_LIMITS: QueueLimits = {
-  unsettledMax: 100_000,
-  logUnsettledMax: 250_000,
-  unsettledMin: 10,
-  originsMax: 10_000,
-  cacheBytes: 16 * 1024 * 1024,
-}
 
 export const TICK_MS = 250
 /** A session ends after this long without a connection. Counting ticks leaves out the time for which the leader itself was stalled. */
@@ -51,6 +43,12 @@ export type TaskOutcome =
   | { readonly kind: 'read'; readonly records: readonly QueueRecord[]; readonly next: Position }
   | { readonly kind: 'failed'; readonly reason: string }
 
+/** Called each time that a limit acts, which can be once per message. */
+export interface LimitListener {
+  onLimit(limit: QueueLimit, queue: Queue): void
+  onSessionTimeout(node: number): void
+}
+
 interface Wakeup {
   readonly atMs: number
   readonly uid: number
@@ -70,6 +68,7 @@ const emptyOutput = (): StepOutput => ({
 
 export class Dispatcher {
   readonly #log: LogState
+  readonly #listener: LimitListener
   readonly #queues = new Map<number, QueueDispatcher>()
   /** Undefined in a queue log. */
   readonly #ranges: RangeQueues | undefined
@@ -84,14 +83,23 @@ export class Dispatcher {
   #output = emptyOutput()
 
   /** Takes time in proportion to the queues and their unsettled messages, whatever the backlog. */
-  constructor(table: QueueTable, end: Position, nowMs: number, limits: QueueLimits, source?: RecordSource) {
-    this.#log = { limits, entry: new EntryBuilder(table.header, end), cache: new RecordCache(limits.cacheBytes), unsettled: 0, nowMs }
+  constructor(table: QueueTable, end: Position, nowMs: number, limits: QueueLimits, listener: LimitListener, source?: RecordSource) {
+    this.#listener = listener
+    this.#log = {
+      limits,
+      entry: new EntryBuilder(table.header, end),
+      cache: new RecordCache(limits.cacheBytes),
+      unsettled: 0,
+      nowMs,
+      detachedMs: table.sessions.size > 0 ? nowMs : 0,
+      onLimit: (limit, queue) => listener.onLimit(limit, queue),
+    }
     this.#ranges = source && new RangeQueues(table, this.#log, source)
     for (const row of table.sessions.values()) this.#sessions.set(row.id, new Session(row))
     for (const stored of table.queues.values()) {
       const target = this.#addQueue(stored.uid, stored.settings)
       target.queue.restore(stored)
-      for (const row of stored.consumers?.values() ?? []) target.addConsumer(row, this.#holderOf(row))
+      for (const row of stored.consumers?.values() ?? []) target.addConsumer(row, this.#holderOf(row), 'takeover')
       for (const message of target.queue.leases()) this.#holderOf(message).leases.add(message)
     }
   }
@@ -122,8 +130,13 @@ export class Dispatcher {
   tick(): void {
     this.#ranges?.tick()
     this.#log.cache.charge(this.#log.limits.cacheBytes / CACHE_TICKS)
-    for (const session of this.#sessions.values())
-      if (session.attachment === undefined && ++session.detachedTicks > SESSION_TIMEOUT_TICKS) this.#endSession(session)
+    for (const session of this.#sessions.values()) {
+      if (session.attachment !== undefined) continue
+      this.#log.detachedMs = this.#log.nowMs
+      if (++session.detachedTicks <= SESSION_TIMEOUT_TICKS) continue
+      if (session.holders.size > 0) this.#listener.onSessionTimeout(session.node)
+      this.#endSession(session)
+    }
   }
 
   endSessions(isDead: (session: Session) => boolean): void {
@@ -144,6 +157,7 @@ export class Dispatcher {
     session.detachedTicks = 0
     this.#attached.set(client, session)
     this.#respondTo(session)
+    if (request.session !== 0) this.#onDetached(session)
     for (const consumer of session.consumers.values()) consumer.credit = 0
     for (const holder of session.holders.values())
       for (const message of holder.leases) if (message.serial > request.receivedVersion) this.#endLease(holder, message, 'revoke')
@@ -153,8 +167,10 @@ export class Dispatcher {
   /** The session keeps its leases and consumers until it times out. */
   detach(client: ClientEndpoint): void {
     const session = this.#attached.get(client)
-    if (session !== undefined) session.attachment = undefined
+    if (session === undefined) return
+    session.attachment = undefined
     this.#attached.delete(client)
+    this.#onDetached(session)
   }
 
   receive(client: ClientEndpoint, { answered, receivedBytes, operations }: RequestOf<'operations'>): void {
@@ -373,6 +389,12 @@ export class Dispatcher {
   #respondTo(session: Session): void {
     session.awaitsResponse = true
     this.#log.entry.markDirty(session)
+  }
+
+  /** The session's consumers count as present until they have restated their credit. */
+  #onDetached(session: Session): void {
+    this.#log.detachedMs = this.#log.nowMs
+    for (const consumer of session.consumers.values()) this.#queues.get(consumer.row.uid)?.onDetached(consumer)
   }
 
   #disconnect({ attachment }: Session): void {

@@ -6,7 +6,8 @@ import type { Position } from '#contract/client/engine-client'
 import type { DeadLetter, QueueMessage, QueueStats } from '#contract/client/queue-client'
 import type { ChangeOf } from '../../log/state/queue-changes.ts'
 import { costOf, type OperationOf, type QueueEvent } from '../protocol.ts'
-import { ConsumerSet, canReceive } from './consumer-set.ts'
+import { ConsumerSet } from './consumer-set.ts'
+import type { Delay } from './grace.ts'
 import { deliveryOf, type Message } from './message.ts'
 import type { LogState, Queue, QueueRead } from './queue.ts'
 import { type Attachment, Consumer, type Holder } from './session.ts'
@@ -30,6 +31,8 @@ interface Query {
 const RETRY = { initialMs: 100, maxMs: 5_000 }
 /** How often a queue at its cap looks whether other queues have freed capacity. */
 const CAPPED_RETRY_MS = 1_000
+/** The time that a session gets after reattaching to repeat the pulls that keep a queue in use. */
+const REATTACH_MS = 1_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** A task in flight, or the backoff after it failed. */
@@ -76,16 +79,21 @@ export class QueueDispatcher {
     const row = { kind: 'consumer', uid, serial, session: holder.session.id, holder: holder.id, id, priority, isExclusive } as const
     this.#log.entry.add(row)
     this.#log.entry.markDirty(this.queue)
-    this.addConsumer(row, holder)
+    this.addConsumer(row, holder, 'start')
     return true
   }
 
-  addConsumer(row: ChangeOf<'consumer'>, holder: Holder): void {
+  addConsumer(row: ChangeOf<'consumer'>, holder: Holder, delay: Delay): void {
     const consumer = new Consumer(row, holder)
     holder.consumers.add(consumer)
     holder.session.consumers.set(row.id, consumer)
-    this.#consumers ??= new ConsumerSet()
+    this.#consumers ??= new ConsumerSet(this.#log)
     this.#consumers.add(consumer)
+    this.#consumers.expect(consumer, delay)
+  }
+
+  onDetached(consumer: Consumer): void {
+    this.#consumers?.expect(consumer, 'reattach')
   }
 
   cancel(consumer: Consumer): void {
@@ -120,6 +128,8 @@ export class QueueDispatcher {
   /** Works on the head until it has to wait. A message that just `arrived` goes to a consumer regardless of its TTL and the limits. */
   advance(arrived?: Position): void {
     this.#blockedBy = this.#dispatch(arrived)
+    const consumers = this.#consumers
+    if (consumers?.grace !== undefined && !consumers.isAwaiting && this.#blockedBy !== 'read') consumers.grace = undefined
     if (this.#queries !== undefined) this.#answerQueries((query) => this.#answerTo(query))
   }
 
@@ -129,6 +139,7 @@ export class QueueDispatcher {
     const { nowMs } = this.#log
     return Math.min(
       expiresMs > nowMs ? expiresMs : NEVER,
+      this.queue.ready > 0 && this.#consumers?.isAwaiting === true ? (this.#consumers.grace?.untilMs ?? NEVER) : NEVER,
       this.#blockedBy === 'cap' ? nowMs + CAPPED_RETRY_MS : NEVER,
       this.#blockedBy === 'read' ? this.#planRead('head', start) : NEVER,
       this.#planOwnerCall(start),
@@ -157,9 +168,10 @@ export class QueueDispatcher {
       const taker = canLease ? (this.#nextPull() ?? this.#nextConsumer()) : undefined
       if (head === undefined && (taker !== undefined || queue.isOverflowing || queue.mayExpire)) return 'read'
       const isDirect = taker !== undefined && head?.position === arrived
-      const reason = head === undefined || isDirect ? undefined : this.#discardReason(head)
-      if (reason !== undefined && queue.canDiscard) queue.discardHead(reason)
-      else if (reason === 'expired' || !canLease) return 'cap'
+      const reason = head === undefined || isDirect ? undefined : this.#discardReason(head, taker !== undefined)
+      if (reason !== undefined && this.#mayDiscard()) queue.discardHead(reason)
+      else if (reason === 'expired') return 'cap'
+      else if (!canLease) return this.#onCapped()
       else if (taker === undefined) return undefined
       else if (head?.record === undefined) return 'read'
       else this.#grant(head, taker)
@@ -167,9 +179,26 @@ export class QueueDispatcher {
     return undefined
   }
 
-  #discardReason({ expiresMs }: Message): 'expired' | 'overflow' | undefined {
-    if (expiresMs !== 0 && expiresMs <= this.#log.nowMs) return 'expired'
-    return this.queue.isOverflowing ? 'overflow' : undefined
+  #discardReason(head: Message, hasTaker: boolean): 'expired' | 'overflow' | undefined {
+    const { nowMs } = this.#log
+    const isExpired = head.expiresMs !== 0 && head.expiresMs <= nowMs
+    if (!isExpired && !this.queue.isOverflowing) return undefined
+    const consumers = this.#consumers
+    if (consumers?.grace?.spares(head, nowMs) === true && (hasTaker || consumers.isAwaiting)) return undefined
+    return isExpired ? 'expired' : 'overflow'
+  }
+
+  #mayDiscard(): boolean {
+    const { canDiscard } = this.queue
+    if (!canDiscard) this.#log.onLimit('deadLetters', this.queue)
+    return canDiscard
+  }
+
+  /** The cap on leases acts only on a queue that someone reads. */
+  #onCapped(): 'cap' {
+    if (this.#consumers !== undefined || this.#queries?.some(({ holder }) => holder !== undefined))
+      this.#log.onLimit(this.queue.cappedBy, this.queue)
+    return 'cap'
   }
 
   #nextPull(): Query | undefined {
@@ -187,7 +216,7 @@ export class QueueDispatcher {
       queue.activeConsumer = preferred.row.serial
       this.#log.entry.markDirty(queue)
     }
-    return canReceive(preferred) ? preferred : undefined
+    return this.#consumers?.canReceive(preferred) ? preferred : undefined
   }
 
   #grant(head: Message, taker: Consumer | Query): void {
@@ -246,7 +275,8 @@ export class QueueDispatcher {
   #unusedAtMs(): number {
     const { settings, lastConsumer } = this.queue
     if (this.#consumers !== undefined) return NEVER
-    return settings.isAutoDelete === true && lastConsumer > 0 ? 0 : this.usedMs + (settings.idleMsMax ?? NEVER)
+    if (settings.isAutoDelete === true && lastConsumer > 0) return 0
+    return Math.max(this.usedMs + (settings.idleMsMax ?? NEVER), this.#log.detachedMs + REATTACH_MS)
   }
 
   #backOff(state: TaskState | undefined): TaskState {

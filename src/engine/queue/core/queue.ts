@@ -11,18 +11,8 @@ import { type StoredQueue, unsettledOf } from '../../log/state/queue-table.ts'
 import { costOf, type OperationOf } from '../protocol.ts'
 import { Backlog } from './backlog.ts'
 import type { EntryBuilder, QueueRecord } from './entry-builder.ts'
+import { type QueueLimit, type QueueLimits, unsettledCapOf } from './limits.ts'
 import { byDeliveryOrder, deliveryOf, Message, type RecordCache } from './message.ts'
-
-export interface QueueLimits {
-  /** A queue with this many unsettled messages delivers only requeued ones. */
-  readonly unsettledMax: number
-  /** Above this total for the log, the limit per queue is `unsettledMin`. */
-  readonly logUnsettledMax: number
-  readonly unsettledMin: number
-  /** Per queue. The least recently used origin is forgotten first. */
-  readonly originsMax: number
-  readonly cacheBytes: number
-}
 
 /** What the queues of a log share. */
 export interface LogState {
@@ -31,6 +21,9 @@ export interface LogState {
   readonly cache: RecordCache
   unsettled: number
   nowMs: number
+  /** The last time at which a session was known to be without a connection. */
+  detachedMs: number
+  onLimit(limit: QueueLimit, queue: Queue): void
 }
 
 export interface QueueRead {
@@ -141,6 +134,11 @@ export class Queue {
     return (this.#unsettled?.size ?? 0) < this.#unsettledMax() || this.#headBacklog() === undefined
   }
 
+  /** The limit that sets the cap on unsettled messages. */
+  get cappedBy(): QueueLimit {
+    return this.#unsettledMax() < this.#log.limits.unsettledMax ? 'logUnsettled' : 'unsettled'
+  }
+
   /** Dead letters from the head get half of the cap, so that a stalled target leaves capacity for deliveries. */
   get canDiscard(): boolean {
     return this.deadLetters < this.#unsettledMax() / 2
@@ -164,7 +162,10 @@ export class Queue {
       if (origin.sequence <= last) return true
       if (origin.follows > last) return false
     }
-    if (overflow === 'reject' && this.#exceedsLimit(1, payload.length)) return false
+    if (overflow === 'reject' && this.#exceedsLimit(1, payload.length)) {
+      this.#log.onLimit('reject', this)
+      return false
+    }
     if (origin !== undefined) this.#recordOrigin(origin.id, origin.sequence)
     const dueMs = Math.ceil(nowMs + Math.min(ttlMs ?? UNLIMITED, messageTtlMs))
     const record = { position: entry.end, storedMs: nowMs, expiresMs: Number.isSafeInteger(dueMs) ? dueMs : 0, headers, payload }
@@ -298,8 +299,7 @@ export class Queue {
   }
 
   #unsettledMax(): number {
-    const { limits, unsettled } = this.#log
-    return unsettled < limits.logUnsettledMax ? limits.unsettledMax : limits.unsettledMin
+    return unsettledCapOf(this.#log.limits, this.#log.unsettled)
   }
 
   /** The backlog that holds the head. Requeued messages are older, so they precede the backlog of their priority. */
@@ -331,6 +331,7 @@ export class Queue {
     if (this.#origins.size <= this.#log.limits.originsMax) return
     const [oldest = id] = this.#origins.keys()
     this.#origins.delete(oldest)
+    this.#log.onLimit('origins', this)
     this.#dirtyOrigins.set(oldest, { kind: 'originEvicted', uid, id: oldest })
   }
 
@@ -347,6 +348,7 @@ export class Queue {
   }
 
   #discard(message: Message, reason: DeadLetter['reason']): void {
+    if (reason === 'overflow' || reason === 'failures') this.#log.onLimit(reason === 'overflow' ? 'dropHead' : reason, this)
     if (this.settings.hasDeadLetters === true) {
       message.serial = ++this.#lastDeadLetter
       this.#setStatus(message, reason)

@@ -5,16 +5,19 @@ import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import { errorOf, isPlatformError, messageOf } from '#base/error'
 import type { Timer } from '#base/port/clock'
+import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import type { QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
-import { Dispatcher, type StepOutput, type TaskOutcome, TICK_MS } from '../core/dispatcher.ts'
-import type { QueueLimits } from '../core/queue.ts'
+import { Dispatcher, type LimitListener, type StepOutput, type TaskOutcome, TICK_MS } from '../core/dispatcher.ts'
+import type { QueueLimit, QueueLimits } from '../core/limits.ts'
+import type { Queue } from '../core/queue.ts'
 import type { Task } from '../core/queue-dispatcher.ts'
 import type { Scan } from '../core/range/range-dispatcher.ts'
 import { type ClientEndpoint, enqueuedBytesOf, type LeaderEndpoint, type QueueEvent, type RequestOf } from '../protocol.ts'
+import { LimitLog } from './limit-log.ts'
 import { peek } from './peek.ts'
 import type { QueueLog } from './queue-log.ts'
 
@@ -42,6 +45,7 @@ export class QueueLeader {
   readonly #owners: ReadonlyMap<string, QueueOwner>
   readonly #onEnded: () => void
   readonly #dispatcher: Dispatcher
+  readonly #limitLog: LimitLog
   readonly #clients = new Set<ClientEndpoint>()
   readonly #inbox = new Ring<() => void>()
   #state: 'idle' | 'busy' | 'stopped' = 'idle'
@@ -61,7 +65,12 @@ export class QueueLeader {
     this.#deps = deps
     this.#owners = owners
     this.#onEnded = onEnded
-    this.#dispatcher = new Dispatcher(log.table, log.end, deps.ports.clock.realtime(), deps.limits, log.source)
+    this.#limitLog = new LimitLog(deps.ports)
+    const listener: LimitListener = {
+      onLimit: (limit, queue) => this.#onLimit(limit, queue),
+      onSessionTimeout: (node) => this.#limitLog.log('session', node, { log: log.id, node }),
+    }
+    this.#dispatcher = new Dispatcher(log.table, log.end, deps.ports.clock.realtime(), deps.limits, listener, log.source)
     this.#submit(() =>
       this.#dispatcher.endSessions(({ node, boot }) => deps.boot === undefined || (node === deps.node && boot !== deps.boot)),
     )
@@ -115,7 +124,19 @@ export class QueueLeader {
     if (this.#refusedBytes > 0) return false
     if (bytes > this.#reservedBytes && !this.#deps.tryReserve(this.#log.id, bytes - this.#reservedBytes)) this.#refusedBytes = bytes
     this.#reservedBytes = 0
+    if (this.#refusedBytes > 0) this.#limitLog.log('disk', 0, { log: this.#log.id })
     return this.#refusedBytes === 0
+  }
+
+  #onLimit(limit: QueueLimit, queue: Queue): void {
+    if (!this.#limitLog.isDue(limit, queue.uid)) return
+    const { ready, leased, deadLetters } = queue
+    this.#limitLog.log(limit, queue.uid, { ...this.#describe(queue), ready, unacked: leased, deadLetters })
+  }
+
+  #describe({ uid, settings }: Queue): LogFields {
+    const id = { log: this.#log.id, uid }
+    return { ...this.#owners.get(settings.owner)?.describe(id), ...id }
   }
 
   #submit(input: () => void): void {
@@ -150,6 +171,7 @@ export class QueueLeader {
   #tick(): void {
     const deps = this.#deps
     this.#tickAtMs = deps.ports.clock.monotonic() + TICK_MS
+    this.#limitLog.tick()
     this.#dispatcher.tick()
     this.#dispatcher.endSessions(({ node, incarnation }) => incarnation <= deps.lastFenced(node))
     if (this.#refusedBytes === 0 || !deps.tryReserve(this.#log.id, this.#refusedBytes)) return
@@ -201,7 +223,7 @@ export class QueueLeader {
       const { clock, logger } = this.#deps.ports
       if (this.#state !== 'stopped' && clock.monotonic() >= this.#warnAtMs) {
         this.#warnAtMs = clock.monotonic() + WARNING_INTERVAL_MS
-        logger.log('warn', `${FAILURES[task.kind]}; retrying`, { ...queue, reason })
+        logger.log('warn', `${FAILURES[task.kind]}; retrying`, { ...this.#describe(task.source.queue), reason })
       }
       return { kind: 'failed', reason }
     }

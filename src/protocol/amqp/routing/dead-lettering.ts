@@ -5,6 +5,7 @@ import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { LogFields } from '#base/port/logger'
 import type { DeadLetter, EnqueueListener, EnqueueOutcome, Origin, QueueId, QueueOwner } from '#contract/client/queue-client'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
@@ -53,6 +54,11 @@ export class DeadLettering implements Component, QueueOwner {
 
   async onUnused(id: QueueId): Promise<void> {
     await this.#topology.deleteIfUnused(this.#queueOf(id))
+  }
+
+  describe({ uid }: QueueId): LogFields {
+    const queue = this.#topology.catalog.queueById(uid)
+    return { vhost: queue?.vhost, queue: queue?.name }
   }
 
   async forward(id: QueueId, letters: readonly DeadLetter[]): Promise<void> {

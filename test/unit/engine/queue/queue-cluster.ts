@@ -7,6 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { KvOperation, KvPair } from '#base/port/kv'
+import type { Logger } from '#base/port/logger'
 import type { DuplexHandler, DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
 import type {
   ConsumerOptions,
@@ -19,13 +20,13 @@ import type {
   QueueMessage,
   QueueSettings,
   QueueStats,
+  Settlement,
 } from '#contract/client/queue-client'
 import { RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { decodeControl } from '../../../../src/engine/log/state/control-record.ts'
 import { QueueTable } from '../../../../src/engine/log/state/queue-table.ts'
-import { QUEUE_LIMITS } from '../../../../src/engine/queue/core/dispatcher.ts'
 import { type QueueRecord, queueRecordsOf } from '../../../../src/engine/queue/core/entry-builder.ts'
-import type { QueueLimits } from '../../../../src/engine/queue/core/queue.ts'
+import { QUEUE_LIMITS, type QueueLimits } from '../../../../src/engine/queue/core/limits.ts'
 import type { QueueLog, RecordScanner } from '../../../../src/engine/queue/leader/queue-log.ts'
 import { QueueService, type QueueServiceDeps } from '../../../../src/engine/queue/queue-service.ts'
 import { progressIn, RangeQueueService } from '../../../../src/engine/queue/range-queue-service.ts'
@@ -46,6 +47,13 @@ export const messageOf = (text: string, fields: Partial<NewQueueMessage> = {}): 
   origin: undefined,
   ...fields,
 })
+
+export const numbers = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at}`)
+export const textsBy = (...consumers: readonly TestConsumer[]): string[] => consumers.map(({ received }) => textsOf(received).join(''))
+
+export function settleAll(queue: QueueId, { holder, received }: TestConsumer, settlement: Settlement): void {
+  for (const message of received.splice(0)) holder.settle(queue, message, settlement)
+}
 
 export interface TestConsumer {
   readonly holder: LeaseHolder
@@ -103,6 +111,8 @@ export class QueueCluster {
   fails: (point: 'request' | 'response' | 'proposal' | 'commit') => boolean = () => false
   readonly deadLetters: DeadLetter[] = []
   readonly unused: number[] = []
+  /** The log lines of all nodes, each after the name of its queue. */
+  readonly lines: string[] = []
   readonly #limits: QueueLimits
   readonly #services = new Map<number, QueueService>()
   readonly #handlers = new Map<number, ReadonlyMap<string, DuplexHandler> | undefined>()
@@ -132,7 +142,7 @@ export class QueueCluster {
   restart(node: number): void {
     this.#rangeServices.get(node)?.stop()
     this.#services.get(node)?.stop()
-    const logger = { log: () => {}, scope: () => logger }
+    const logger: Logger = { log: (_level, text, fields) => this.lines.push(`${fields?.['queue']}: ${text}`), scope: () => logger }
     const duplex = (to: number, call: string, listener: DuplexListener): RpcDuplex => this.#connect(node, to, call, listener)
     const deps: QueueServiceDeps = {
       ports: { clock: this.clock, logger, crash: assert.ifError },
@@ -171,6 +181,7 @@ export class QueueCluster {
         if (this.isForwardingDown) throw new PlatformError(ERROR_CODES.notReady, 'the target has no leader')
         this.deadLetters.push(...letters)
       },
+      describe: ({ uid }) => ({ queue: `q${uid}` }),
       onUnused: async (queue) => {
         this.unused.push(queue.uid)
         await service.delete(queue, {})
@@ -217,6 +228,12 @@ export class QueueCluster {
       await this.clock.pass(20)
     }
     return await promise
+  }
+
+  /** Moves the wall clock too. */
+  wait(ms: number): Promise<void> {
+    this.clock.wallMs += ms
+    return this.clock.pass(ms)
   }
 
   async create(settings: Partial<QueueSettings> = {}): Promise<QueueId> {

@@ -8,6 +8,8 @@ import { messageOf, QueueCluster } from './queue-cluster.ts'
 
 const SEEDS = Number(process.env['QUEUE_MODEL_SEEDS'] ?? 12)
 const STEPS = 60
+/** Longer than the outage for which a new leader spares expired messages. TTLs end in the middle of a period. */
+const PERIOD_MS = 60_000
 const NO_LIMIT = Number.POSITIVE_INFINITY
 
 interface Item {
@@ -38,6 +40,8 @@ class Model {
     const expiresMs = this.nowMs + Math.min(ttlMs, messageTtlMs)
     this.ready.push({ id, priority: Math.min(priority, priorityMax), expiresMs, attempt: 0, failures: 0 })
     this.totals.enqueued++
+    // A consumer with credit has emptied the queue, and takes the message whatever its TTL and the length limit.
+    if (this.credit > 0) this.#consume()
     this.advance()
     return 'stored'
   }
@@ -66,11 +70,13 @@ class Model {
       if (head.expiresMs <= this.nowMs) this.deadLetters.push(`${this.ready.shift()?.id} expired`)
       else if (overflow !== 'reject' && this.ready.length > lengthMax) this.deadLetters.push(`${this.ready.shift()?.id} overflow`)
       else if (this.credit === 0) return
-      else {
-        this.credit--
-        this.consumed.push(...this.lease())
-      }
+      else this.#consume()
     }
+  }
+
+  #consume(): void {
+    this.credit--
+    this.consumed.push(...this.lease())
   }
 }
 
@@ -79,13 +85,13 @@ const describe = ({ payload, attempt, failures }: QueueMessage): string => `${pa
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`a queue behaves like its model under faults, seed ${seed}`, async () => {
     const random = new SimRandom(seed)
-    const maybe = (min: number, max: number, unit = 1): number | undefined =>
-      random.chance(0.4) ? random.range(min, max) * unit : undefined
+    const maybe = (min: number, max: number): number | undefined => (random.chance(0.4) ? random.range(min, max) : undefined)
+    const maybeTtl = (): number | undefined => (random.chance(0.4) ? (random.range(1, 4) - 0.5) * PERIOD_MS : undefined)
     const settings: Partial<QueueSettings> = {
       priorityMax: maybe(1, 3),
-      lengthMax: maybe(1, 8),
+      lengthMax: maybe(0, 8),
       overflow: random.chance(0.5) ? 'reject' : 'dropHead',
-      messageTtlMs: maybe(1, 4, 1000),
+      messageTtlMs: random.chance(0.15) ? 0 : maybeTtl(),
       failuresMax: maybe(0, 2),
       hasDeadLetters: random.chance(0.7),
     }
@@ -103,9 +109,10 @@ for (let seed = 1; seed <= SEEDS; seed++)
 
     const publish = async (): Promise<void> => {
       // In a burst, a revoked grant or an unread head would let later messages compete with earlier ones.
-      const mayBurst = model.credit === 0 && (settings.lengthMax === undefined || settings.overflow === 'reject')
+      const isLimited = settings.lengthMax !== undefined && (settings.overflow !== 'reject' || settings.messageTtlMs === 0)
+      const mayBurst = model.credit === 0 && !isLimited
       const messages = Array.from({ length: mayBurst ? random.range(1, 6) : 1 }, () =>
-        messageOf(`${++lastId}`, { priority: random.range(0, 3), ttlMs: maybe(1, 4, 1000) }),
+        messageOf(`${++lastId}`, { priority: random.range(0, 3), ttlMs: maybeTtl() }),
       )
       const expected = messages.map(({ payload, priority, ttlMs }) => model.enqueue(Number(payload), priority, ttlMs))
       assert.deepEqual(await cluster.run(cluster.enqueue(queue, messages, random.range(1, 3))), expected)
@@ -138,8 +145,8 @@ for (let seed = 1; seed <= SEEDS; seed++)
     }
     const purge = async (): Promise<void> => assert.equal(await cluster.run(cluster.node(1).purge(queue)), model.ready.splice(0).length)
     const wait = (): void => {
-      cluster.clock.wallMs += 1000
-      model.nowMs += 1000
+      cluster.clock.wallMs += PERIOD_MS
+      model.nowMs += PERIOD_MS
     }
     const actions = [publish, publish, publish, publish, publish, pull, pull, settle, settle, settle, settle, addCredit, close, wait, purge]
 

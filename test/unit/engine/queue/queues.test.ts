@@ -3,15 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
-import type { NewQueueMessage, QueueId, Settlement } from '#contract/client/queue-client'
-import { LOG, messageOf, QueueCluster, type TestConsumer, textsOf } from './queue-cluster.ts'
-
-const numbers = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at}`)
-const textsBy = (...consumers: readonly TestConsumer[]): string[] => consumers.map(({ received }) => textsOf(received).join(''))
-
-function settleAll(queue: QueueId, { holder, received }: TestConsumer, settlement: Settlement): void {
-  for (const message of received.splice(0)) holder.settle(queue, message, settlement)
-}
+import type { NewQueueMessage } from '#contract/client/queue-client'
+import { LOG, messageOf, numbers, QueueCluster, settleAll, type TestConsumer, textsBy, textsOf } from './queue-cluster.ts'
 
 test('equal consumers take turns, and a lower priority gets only what they have no credit for', async () => {
   const cluster = new QueueCluster()
@@ -167,15 +160,11 @@ for (const [settings, reason] of [
 
 test('an unused queue is reported after its idle period, and only once its dead letters are forwarded', async () => {
   const cluster = new QueueCluster()
-  const wait = (ms: number): Promise<void> => {
-    cluster.clock.wallMs += ms
-    return cluster.clock.pass(ms)
-  }
   const idle = await cluster.create({ idleMsMax: 1000 })
   const temporary = await cluster.create({ isAutoDelete: true, hasDeadLetters: true })
-  await wait(600)
+  await cluster.wait(600)
   await cluster.run(cluster.node(1).touch(idle))
-  await wait(600)
+  await cluster.wait(600)
   assert.equal(cluster.unused.length, 0)
 
   cluster.isForwardingDown = true
@@ -183,22 +172,11 @@ test('an unused queue is reported after its idle period, and only once its dead 
   const worker = await cluster.consume(temporary, 1)
   settleAll(temporary, worker, 'reject')
   await cluster.run(worker.holder.close())
-  await wait(600)
+  await cluster.wait(600)
   assert.deepEqual(cluster.unused, [idle.uid])
   cluster.isForwardingDown = false
-  await wait(600)
+  await cluster.wait(600)
   assert.deepEqual([cluster.unused, textsOf(cluster.deadLetters)], [[idle.uid, temporary.uid], ['a']])
-})
-
-test('the caps on unsettled messages pause a queue, and leave a minimum to the others', async () => {
-  const cluster = new QueueCluster({ unsettledMax: 5, logUnsettledMax: 5, unsettledMin: 2 })
-  const [big, other] = [await cluster.create(), await cluster.create()]
-  for (const queue of [big, other]) await cluster.publish(queue, ...numbers(7))
-  const hoarder = await cluster.consume(big, Number.POSITIVE_INFINITY)
-  assert.deepEqual(textsBy(hoarder, await cluster.consume(other, 9)), ['01234', '01'])
-  settleAll(big, hoarder, 'accept')
-  await cluster.clock.pass(100)
-  assert.deepEqual(textsBy(hoarder), ['56'])
 })
 
 test('queues take turns in the delivery window, and a paused consumer gets nothing', async () => {
