@@ -15,14 +15,22 @@ export interface ArchivedLogs {
   describe(log: LogId): LogDescription | undefined
 }
 
+/** How a log loses records, named like Kafka's `cleanup.policy`. With 'compact' alone, the last value of a key never expires. */
+export type CleanupPolicy = 'delete' | 'compact' | 'compact,delete'
+
 export interface ArchiveContext extends Pick<Ports, 'kv' | 'clock' | 'logger' | 'random' | 'probe'> {
   readonly archives: Archives
   readonly access: ArchiveAccess
   readonly packs: PackReads
   readonly logs: ArchivedLogs
+  /** Undefined while the settings of a partition's topic are not known. */
+  readonly cleanupOf: (log: LogId) => CleanupPolicy | undefined
   /** The current plan. Its identity changes whenever the settings change. */
   readonly plan: () => ArchivePlan
   /** This cluster's object name prefix. Rejects while the meta service is unavailable. */
   readonly owner: () => Promise<string>
   readonly isStopping: () => boolean
 }
+
+/** Whether the age limits of `[[topic]]` and `[[archive]]` apply to a log's archived records. */
+export const expiresByAge = ({ cleanupOf }: ArchiveContext, log: LogId): boolean => (cleanupOf(log) ?? 'compact') !== 'compact'

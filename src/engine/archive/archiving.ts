@@ -58,8 +58,7 @@ export interface ArchivingDeps {
   readonly logs: ArchivedLogs
   readonly unpacker: Unpacker
   readonly metricsOf: (machine: StripeMachine) => StripeMetrics
-  /** Undefined while it is not known whether the log is compacted. */
-  readonly isCompacted: (log: LogId) => boolean | undefined
+  readonly cleanupOf: ArchiveContext['cleanupOf']
   /** Asks the catalogue which logs were removed. */
   readonly removedLogs: () => Promise<(log: LogId) => boolean>
   /** Resolves when this node has all that was committed to the catalogue and to the log. Rejects with notReady. */
@@ -102,13 +101,13 @@ export class Archiving {
       return deps.logs.get(log)?.machine.archive.get(id)
     }
     const access = new ArchiveAccess(archives, clock, logger, () => this.#isStopping, latestSeries)
-    const state = { plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
+    const state = { cleanupOf: deps.cleanupOf, plan: () => this.#plan, owner: () => owner.get(), isStopping: () => this.#isStopping }
     const context = { kv, clock, logger, random, probe, archives, access, packs: this.#packs, logs: deps.logs, ...state }
     this.#context = context
     this.reads = new ArchivedReads(context, deps.unpacker)
     this.searches = new ArchivedSearches(context, this.reads)
     this.#sweeper = new Sweeper(context, deps.removedLogs)
-    this.#series = new SeriesReconciler(context, this.#sweeper, deps.isCompacted)
+    this.#series = new SeriesReconciler(context, this.#sweeper)
     const packer = new Packer(context, this.#sweeper)
     this.#packing = new PackScheduler(context, packer, deps.onCorruption)
     this.#copies = new LocalCopies(context, deps.metricsOf)

@@ -55,10 +55,11 @@ export class LocalCopies {
     }
   }
 
-  /** Removes copies past their topic's local retention. Part of a retention round. */
+  /** Removes copies past their topic's local retention. Part of a retention round. A compacted log keeps them: packs are not compacted. */
   async evict(machine: StripeMachine, nowMs: number, stopped: () => boolean): Promise<void> {
     const plan = this.#context.plan()
     if (machine.stored === undefined || machine.isPartial || machine.archive.series.length === 0) return
+    if (this.#context.cleanupOf(machine.log) !== 'delete') return
     await machine.replacement.runExclusive(async () => {
       const { series } = machine.archive
       const known = this.#evictions.get(machine)

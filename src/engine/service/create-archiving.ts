@@ -32,10 +32,11 @@ export function createArchiving(
     onCorruption: (log, from) => scrubber.examine(log, from),
     catchUp: async (log) => cluster()?.requireCaughtUp([log]),
     metricsOf: ({ storage }) => metricsOf(storage),
-    isCompacted: (log) => {
-      if (table.describe(log)?.partition === undefined) return false
+    cleanupOf: (log) => {
+      if (table.describe(log)?.partition === undefined) return 'delete'
       const policy = partitions.policyOf(log)
-      return policy && policy.compaction !== undefined
+      if (policy?.compaction === undefined) return policy && 'delete'
+      return policy.maxAgeMs > 0 || policy.maxBytes > 0 ? 'compact,delete' : 'compact'
     },
     removedLogs: async () => {
       const { logs, nextId } = await meta.logs()

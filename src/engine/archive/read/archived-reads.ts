@@ -15,7 +15,7 @@ import { RecordSelection } from '../../log/read/record-selection.ts'
 import type { Unpacker } from '../../log/read/unpacker.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import { withoutAborted } from '../../log/transaction/aborted-index.ts'
-import type { ArchiveContext } from '../archive-context.ts'
+import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
 import { type Exclusion, mergeRecords } from '../merge-records.ts'
 import type { Page, PageRequest } from '../pack/pack-reads.ts'
 
@@ -165,12 +165,13 @@ export class ArchivedReads {
   }
 
   /** Hides expired records and those of deleted topics, which remain until their whole pack is dropped. */
-  #hiddenIn({ archive }: StripeMachine): Exclusion {
+  #hiddenIn({ archive, log }: StripeMachine): Exclusion {
     const plan = this.#context.plan()
     const nowMs = this.#context.clock.realtime()
+    const expires = expiresByAge(this.#context, log)
     return ({ topics, appendTimeMs }) => {
       const ageMs = nowMs - appendTimeMs
-      const mayBeOld = ageMs > plan.shortestAgeMs
+      const mayBeOld = expires && ageMs > plan.shortestAgeMs
       if (!mayBeOld && archive.hidden.size === 0) return undefined
       const before = topics.map((topic) => (mayBeOld && ageMs > plan.maxAgeMs(topic) ? ALL : (archive.hidden.get(topic) ?? 0)))
       return before.some((position) => position > 0) ? before : undefined

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reconciles series with the topic settings. A log's leader opens and closes series and drops expired packs.
-import type { LogId, Position } from '#contract/client/engine-client'
+import type { Position } from '#contract/client/engine-client'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { Selection } from '../../log/archived/selection.ts'
 import type { Series } from '../../log/archived/series.ts'
 import type { Stripe } from '../../log/stripe.ts'
-import type { ArchiveContext } from '../archive-context.ts'
+import { type ArchiveContext, expiresByAge } from '../archive-context.ts'
 import type { ArchivePlan } from '../archive-plan.ts'
 import type { Sweeper } from './sweeper.ts'
 
@@ -25,33 +25,32 @@ interface Expiry {
 export class SeriesReconciler {
   readonly #context: ArchiveContext
   readonly #sweeper: Sweeper
-  readonly #isCompacted: (log: LogId) => boolean | undefined
   readonly #selections = new WeakMap<Stripe, { readonly plan: ArchivePlan; readonly selections: ReadonlyMap<string, Selection> }>()
   readonly #expiries = new WeakMap<Series, Expiry>()
 
-  /**
-   * Compacted logs are not archived, because packs are immutable. While `isCompacted` returns undefined, a log's series are left
-   * unchanged.
-   */
-  constructor(context: ArchiveContext, sweeper: Sweeper, isCompacted: (log: LogId) => boolean | undefined) {
+  constructor(context: ArchiveContext, sweeper: Sweeper) {
     this.#context = context
     this.#sweeper = sweeper
-    this.#isCompacted = isCompacted
   }
 
-  /** Makes a replica retain records for its archives, and returns each archive's selection. */
+  /**
+   * Makes a replica retain records for its archives, and returns each archive's selection. A compacted log is archived only if it has
+   * packs from before: they are immutable, so the tombstones that delete their values must follow them into the archive (D-1660).
+   */
   hold(stripe: Stripe): ReadonlyMap<string, Selection> {
     const { log, stored, archive } = stripe.machine
-    const selections = stored === undefined || this.#isCompacted(log) !== false ? NO_SELECTIONS : this.#selectionsOf(stripe)
+    const cleanup = this.#context.cleanupOf(log)
+    const isArchived = cleanup === 'delete' || (cleanup !== undefined && archive.hasPacks)
+    const selections = stored !== undefined && isArchived ? this.#selectionsOf(stripe) : NO_SELECTIONS
     archive.wanted = selections
     return selections
   }
 
-  /** Runs only on the log's leader. */
+  /** Runs only on the log's leader. Changes nothing while the log's cleanup policy is unknown. */
   async reconcile(stripe: Stripe): Promise<void> {
     const { machine } = stripe
     const table = machine.archive
-    if (this.#isCompacted(machine.log) === undefined) return
+    if (this.#context.cleanupOf(machine.log) === undefined) return
     const selections = this.hold(stripe)
     const unwanted = table.series.filter(({ archive, progress }) => progress.isOpen && !selections.has(archive))
     for (const { id } of unwanted) await stripe.changeArchive({ kind: 'close', series: id })
@@ -98,7 +97,8 @@ export class SeriesReconciler {
     const { revision, start } = series.progress
     const cached = this.#expiries.get(series)
     const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)
-    const isExpired = ({ to, newestMs }: Pack): boolean => to <= machine.tables.trim.position || newestMs < clock.realtime() - ageMs
+    const isExpired = ({ to, newestMs }: Pack): boolean =>
+      to <= machine.tables.trim.position || (expiresByAge(this.#context, machine.log) && newestMs < clock.realtime() - ageMs)
     if (cached?.plan === plan && cached.revision === revision && !isExpired(cached.oldest)) return
     const list = new PackList(kv, machine)
     await list.upToDate()

@@ -72,6 +72,10 @@ export class ArchiveTable implements ReplicatedTable<KvPair, ArchiveChange> {
     return this.#thinnedTo
   }
 
+  get hasPacks(): boolean {
+    return this.#series.some(({ progress }) => progress.packs > 0)
+  }
+
   /** First position that packs are kept from; Infinity without packs. */
   get start(): Position {
     let start = Number.POSITIVE_INFINITY

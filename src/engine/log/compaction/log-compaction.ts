@@ -91,7 +91,7 @@ export class LogCompaction {
   async #extendDirtyRange({ lagMinMs }: Compaction, step: Step): Promise<boolean> {
     const { log } = this.#store
     const dirty = this.#dirty
-    const bound = Math.min(this.#machine.storedStableEnd, this.#machine.retainedUpTo)
+    const bound = Math.min(this.#machine.storedStableEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom)
     const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : this.#deps.clock.realtime() - lagMinMs - CHUNK_SPAN_MS_MAX
     while (dirty.to < bound) {
       const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.to), bound, CHUNKS_STEP))
@@ -135,7 +135,8 @@ export class LogCompaction {
     const { to } = keyMap
     const { tombstones } = this.#state
     const expiredMs = clock.realtime() - tombstoneMs
-    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs })
+    const isArchived = this.#machine.archive.series.length > 0
+    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived })
     const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }
     for (let from: Position | undefined = 0; from < to; ) {
       const at: Position = from

@@ -19,6 +19,8 @@ export interface SurvivorRules {
   readonly tombstones: readonly Tombstones[]
   /** Tombstones whose `sinceMs` is at or before this time are removed. */
   readonly expiredMs: number
+  /** Packs may have older values, which no pass can remove. Tombstones then stay. */
+  readonly isArchived: boolean
 }
 
 export class Survivors {
@@ -32,10 +34,10 @@ export class Survivors {
 
   /** Must be called in log order. A message without a key stays. */
   keeps(position: Position, key: MessageKey | undefined, isTombstone: boolean): boolean {
-    const { latest, to, last, tombstones, expiredMs } = this.#rules
+    const { latest, to, last, tombstones, expiredMs, isArchived } = this.#rules
     if (position >= to || key === undefined) return true
     if (latest.get(key) > position) return false
-    if (!isTombstone) return true
+    if (!isTombstone || isArchived) return true
     let at = 0
     while (at < tombstones.length && (tombstones[at] as Tombstones).end <= position) at++
     if (position !== last && (tombstones[at]?.sinceMs ?? Number.POSITIVE_INFINITY) <= expiredMs) return false

@@ -13,6 +13,7 @@ import type { Stripe } from '../../log/stripe.ts'
 import type { StripeStore } from '../../log/stripe-machine.ts'
 import type { StripeMetrics } from '../../log/stripe-metrics.ts'
 import type { RetentionRound } from '../maintenance/maintenance.ts'
+import { UNLIMITED } from '../maintenance/retention-plan.ts'
 import type { Purger } from '../maintenance/space-reclaimer.ts'
 
 /** While retention is removing records, a file is rolled at this fraction of the log's size, which bounds the disk overhead. */
@@ -65,6 +66,14 @@ export class PartitionRetention implements RetentionRound {
     return archive.series.some(({ progress, from }) => progress.isOpen && from <= start)
   }
 
+  /**
+   * The partition is compacted and has packs, but its newer tombstones are no longer archived. Removing one would bring its key back, so
+   * followers wait for the leader, which trims the packs away together with the first unarchived record (D-1660).
+   */
+  get #outlivesArchive(): boolean {
+    return this.#deps.policy()?.compaction !== undefined && this.#stripe.machine.archive.hasPacks && !this.isArchived
+  }
+
   /** Whether the oldest records were in the key-value store when `purger.oldestMs` was last called. */
   get isOldestInline(): boolean {
     return this.#oldest?.isInline === true
@@ -92,7 +101,7 @@ export class PartitionRetention implements RetentionRound {
 
   async run(nowMs: number, stopped: () => boolean): Promise<void> {
     const { machine } = this.#stripe
-    Object.assign(this.#limits, this.limits)
+    Object.assign(this.#limits, this.#outlivesArchive && !this.#stripe.leading ? UNLIMITED : this.limits)
     if (stopped() || machine.isAbandoned || !(await this.#isDue(nowMs))) return
     const { start: before, end } = machine
     await this.#retention.run(nowMs, stopped)
@@ -144,9 +153,10 @@ export class PartitionRetention implements RetentionRound {
   /** Replicates the new start, so that all nodes report the same first offset. Best effort: replicas also run their own retention. */
   #replicateStart(): void {
     const stripe = this.#stripe
-    const { oldest, tables } = stripe.machine
-    if (!stripe.leading || oldest <= tables.trim.position) return
-    stripe.trim(oldest).catch((error: unknown) => {
+    const { archive, first, oldest, tables } = stripe.machine
+    const start = this.#outlivesArchive && archive.series.every(({ progress }) => progress.end < first) ? first : oldest
+    if (!stripe.leading || start <= tables.trim.position) return
+    stripe.trim(start).catch((error: unknown) => {
       if (!isPlatformError(error)) throw error
     })
   }
