@@ -19,6 +19,7 @@ import type { Ports } from '#base/port/ports'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { GroupRoutes } from '#contract/client/cluster/group-routes'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
+import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import type { EngineService } from '#engine'
 import { MetaObjectCounter, type MetaService } from '#meta'
@@ -40,6 +41,7 @@ interface BackupCluster {
   readonly guard?: DiskGuard
   readonly groupRoutes: Pick<GroupRoutes, 'isPlaced'>
   readonly others: () => readonly number[]
+  readonly barrier: TransactionBarrier | undefined
 }
 
 /** Every node serves the archive routes and exports its replicas. Engines make backups, and the leader of log 0 writes snapshots. */
@@ -54,11 +56,12 @@ export function composeBackups(
   cluster?: BackupCluster,
 ): BackupComponents {
   const exporter = new GroupExporter(ports, config.nodeId, host, groupLayout(ports.kv, config.nodeId, engine))
-  const exports = cluster ? [new ExportService({ ...ports, random: ports.random.stream('exports') }, cluster.server, exporter)] : []
+  const exportPorts = { ...ports, random: ports.random.stream('exports') }
+  const exports = cluster ? [exporter, new ExportService(exportPorts, cluster.server, exporter)] : []
   const archiving = engine?.archives
   if (archiving === undefined) return { components: exports, routes: archiveRoutes(nodes, undefined) }
   const collector = new GroupCollector(
-    ports.clock,
+    exportPorts,
     exporter,
     backupGroups(config, meta, () => peersOf(cluster)),
   )
@@ -88,6 +91,7 @@ export function composeBackups(
   }
   const collecting = {
     collector: () => (isStarted && cluster?.groupRoutes.isPlaced ? collector : undefined),
+    barrier: () => (isStarted && meta.supportsFormat9 ? cluster?.barrier : undefined),
     clusterId: () => cluster?.guard?.peers.lineage.clusterId,
   }
   return {

@@ -131,8 +131,8 @@ export function composeMember(
   serveMembership(server, config, view, service, placed, placement)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
-  const adminView = viewOf(view, host, messaging)
-  const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, { ...cluster, groupRoutes, others })
+  const [adminView, barrier] = [viewOf(view, host, messaging), messaging.transactionBarrier]
+  const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, { ...cluster, groupRoutes, others, barrier })
   const { engineShortage, isMoving } = placement
   const watched = { ...adminView, engineShortage, isMoving, components: [...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host, cluster.relays)

@@ -9,6 +9,7 @@ import type { Ports } from '#base/port/ports'
 import { Broker, type ClusterDeps, type ProtocolFactory, registryRoutes } from '#broker'
 import { ConnectorService, Connectors, connectorRoutes, connectorTypeRoutes } from '#connector'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
+import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import { clusterTopicDirectory, type EngineService, engineRoutes, type ReplicaCounts, topicLimits } from '#engine'
@@ -30,6 +31,7 @@ export interface MessagingComponents extends OtherApis {
   /** The number of open MQTT connections. */
   readonly connections: () => number
   readonly traffic?: AdminView['traffic']
+  readonly transactionBarrier?: TransactionBarrier | undefined
 }
 
 export function composeMessaging(
@@ -91,6 +93,7 @@ export function composeMessaging(
     routes,
     connections: () => broker.shared.connections.count('mqtt'),
     traffic: broker.shared.systemValues.stats,
+    transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     ingest: connectors.ingest,
     registry: registryRoutes(broker.shared.schemas, broker.shared.guards),
   }

@@ -3,7 +3,7 @@
 import type { BackupGroups, GroupLayout } from '#backup'
 import type { Config } from '#base/config/schema'
 import type { Kv } from '#base/port/kv'
-import { type EngineService, keysOfLog, kindOfLog, logIndexOf, logTablePairs, STORAGE_TYPES } from '#engine'
+import { type EngineService, isTransactionRow, keysOfLog, kindOfLog, logIndexOf, logTablePairs, STORAGE_TYPES } from '#engine'
 import { cataloguedLogOf, keysOfMetaGroup, type MetaGroupKind, type MetaService, metaIndexOf } from '#meta'
 import { GROUP } from './group-ids.ts'
 
@@ -29,6 +29,14 @@ export const backupGroups = (config: Config, meta: Pick<MetaService, 'logs'>, pe
     return log === undefined || log.storage === 'memory' ? undefined : GROUP.log + log.id
   },
   catalogued: async () => (await meta.logs()).logs.filter(({ storage }) => storage !== 'memory').map(({ id }) => GROUP.log + id),
+  captured: async () => {
+    const { logs } = await meta.logs()
+    const groupsOf = (flag: 'holdsQueues' | 'isPartition'): readonly number[] =>
+      logs.filter((log) => kindOfLog(log.id, config.engine.stripes, log)?.[flag]).map(({ id }) => GROUP.log + id)
+    // A RocketMQ half message is removed from its queue only after it is in its partition.
+    return [groupsOf('holdsQueues'), groupsOf('isPartition')]
+  },
+  isTransactional: ({ key }) => isTransactionRow(key),
   peers,
 })
 

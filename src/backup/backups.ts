@@ -9,9 +9,11 @@ import type { Clock } from '#base/port/clock'
 import type { Kv, KvIterator } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { formatRfc3339 } from '#base/text/rfc3339'
+import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { CopiedFile, NodeCopy } from '#raft'
 import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from './backup-format.ts'
 import { BackupStream } from './backup-stream.ts'
+import { captureBetweenTransactions } from './between-transactions.ts'
 import type { GroupCollector } from './group/group-collector.ts'
 import type { Inventory } from './inventory.ts'
 import { pairRecords, RECORD_BYTES, throttled } from './pair-records.ts'
@@ -27,6 +29,8 @@ export interface BackupSource {
   inventory(): Inventory
   /** Undefined while other nodes cannot export groups. */
   collector?(): GroupCollector | undefined
+  /** Undefined on a standalone node, whose image is one point in time, and while some node of the cluster cannot pause transactions. */
+  barrier?(): TransactionBarrier | undefined
   clusterId?(): string | undefined
 }
 
@@ -81,7 +85,18 @@ export class Backups {
     await this.#source.catchUp().catch(explainNoQuorum)
     const missing = this.#source.missingData()
     if (missing !== undefined) throw new PlatformError(ERROR_CODES.conflict, missing)
-    return this.#image(await this.#copy())
+    return this.#image(await this.#copyCaughtUp())
+  }
+
+  /** The local replicas lag by different amounts, so they catch up once more while transactions pause. */
+  async #copyCaughtUp(): Promise<NodeCopy<KvIterator>> {
+    const barrier = this.#source.barrier?.()
+    if (barrier === undefined) return await this.#copy()
+    const open = async (): Promise<NodeCopy<KvIterator>> => {
+      await this.#source.catchUp().catch(explainNoQuorum)
+      return await this.#copy()
+    }
+    return (await captureBetweenTransactions(this.#ports.clock, barrier, open, closeCopy)).capture
   }
 
   #copy(): Promise<NodeCopy<KvIterator>> {
@@ -92,7 +107,7 @@ export class Backups {
   async #copyIfComplete(collector: GroupCollector): Promise<NodeCopy<KvIterator> | undefined> {
     if (!(await collector.isAllLocal().catch(explainNoQuorum))) return undefined
     await this.#source.catchUp().catch(explainNoQuorum)
-    const copy = await this.#copy()
+    const copy = await this.#copyCaughtUp()
     let isComplete = false
     try {
       isComplete = await collector.isAllLocal().catch(explainNoQuorum)
@@ -114,7 +129,9 @@ export class Backups {
   async #collected(collector: GroupCollector): Promise<Backup> {
     const bytes = await collector.estimateBytes().catch(explainNoQuorum)
     const createdAt = formatRfc3339(this.#ports.clock.realtime())
-    return { createdAt, bytes, chunks: this.#stream(this.#encode(collector.records('everything'), createdAt, { isCollected: true })) }
+    const barrier = this.#source.barrier?.()
+    const records = barrier === undefined ? collector.records('everything') : collector.recordsOfCut(barrier)
+    return { createdAt, bytes, chunks: this.#stream(this.#encode(records, createdAt, { isCollected: true })) }
   }
 
   #stream(chunks: AsyncGenerator<Buffer, void>, copy?: NodeCopy<KvIterator>): BackupStream {

@@ -7,6 +7,7 @@ import type { TopicRow } from '#base/config/topic-table'
 import type { Channel, ChannelHandler } from '#base/port/network'
 import type { PackedFormat } from '#contract/client/partition-client'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
+import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { ApiRoute } from '#contract/http/route'
 import type { BrokerDeps, SessionCounts, SharedServices } from './compose.ts'
 import type { ClientConnection } from './connection/connection-registry.ts'
@@ -37,6 +38,8 @@ export interface Protocol {
   readonly sessions?: SessionCounts
   /** Decodes the batches that the protocol stores in its own wire format. */
   readonly recordFormat?: PackedFormat
+  /** Pauses the protocol's transactions, which span logs, for a backup. */
+  readonly transactionBarrier?: TransactionBarrier
   /** Called with the topic settings at startup and after every change. */
   setTopics?(topics: readonly TopicRow[]): void
   /** Reports the records that consumers still need, so that retention keeps them. */

@@ -4,6 +4,8 @@
 //
 //   leaders := nothing -> JSON of LedGroups          open  := tables only u8 | count u16 | group u32 * -> id
 //   read    := id -> page, empty at the end          close := id -> nothing
+//   hold    := held -> group u32 *                   openHeld := held -> id          release := cut -> nothing
+//   held    := length u8 | cut | group u32 *
 import { ByteReader } from '#base/binary/byte-reader'
 import { ByteWriter } from '#base/binary/byte-writer'
 import type { Component } from '#base/component'
@@ -14,7 +16,7 @@ import type { RpcClient, RpcServer, UnaryHandler } from '#contract/client/cluste
 import type { GroupId, NodeId } from '#raft'
 import { type BackupRecord, BackupWriter, GROUPS_MAGIC, readBackup } from '../backup-format.ts'
 import { BackupStream } from '../backup-stream.ts'
-import type { GroupContent, GroupSource, LedGroups } from './group-exporter.ts'
+import { type GroupContent, type GroupSource, HOLD_CATCH_UP_MS, type LedGroups } from './group-exporter.ts'
 
 const SERVICE = 'GroupExport'
 const PAGE_BYTES = 1024 * 1024
@@ -36,7 +38,10 @@ export class ExportService implements Component {
     this.#source = source
     const unary = new Map<string, UnaryHandler>([
       ['leaders', async () => Buffer.from(JSON.stringify(await this.#runningSource().ledGroups()))],
-      ['open', async (request) => this.#open(request)],
+      ['open', async (request) => this.#open(this.#runningSource().records(...decodeOpenRequest(request)))],
+      ['hold', async (request) => encodeGroups(await this.#runningSource().hold(...decodeHeld(request)))],
+      ['openHeld', async (request) => this.#open(this.#runningSource().heldRecords(...decodeHeld(request)))],
+      ['release', (cut) => source.release(cut.toString()).then(() => EMPTY)],
       ['read', (id) => this.#read(id.toString())],
       ['close', (id) => this.#close(id.toString())],
     ])
@@ -57,11 +62,10 @@ export class ExportService implements Component {
     return this.#source
   }
 
-  #open(request: Buffer): Buffer {
+  #open(records: AsyncIterable<BackupRecord>): Buffer {
     if (this.#exports.size >= EXPORTS_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the node already serves ${EXPORTS_MAX} backups and snapshots`)
-    const { groups, content } = decodeOpenRequest(request)
-    const pages = paged(encoded(this.#runningSource().records(groups, content)))
+    const pages = paged(encoded(records))
     const id = this.#ports.random.bytes(8).toString('hex')
     this.#exports.set(id, new BackupStream(this.#ports.clock, pages, async () => void this.#exports.delete(id)))
     return Buffer.from(id)
@@ -93,11 +97,23 @@ export class RemoteGroupSource implements GroupSource {
   }
 
   records(groups: readonly GroupId[], content: GroupContent): AsyncIterable<BackupRecord> {
-    return readBackup(this.#pages(encodeOpenRequest(groups, content)))
+    return readBackup(this.#pages('open', encodeOpenRequest(groups, content)))
   }
 
-  async *#pages(request: Buffer): AsyncGenerator<Buffer, void> {
-    const id = await this.#call('open', request, QUERY_MS)
+  async hold(cut: string, groups: readonly GroupId[]): Promise<readonly GroupId[]> {
+    return readGroups(new ByteReader(await this.#call('hold', encodeHeld(cut, groups), HOLD_CATCH_UP_MS + QUERY_MS), malformed))
+  }
+
+  heldRecords(cut: string, groups: readonly GroupId[]): AsyncIterable<BackupRecord> {
+    return readBackup(this.#pages('openHeld', encodeHeld(cut, groups)))
+  }
+
+  async release(cut: string): Promise<void> {
+    await this.#call('release', Buffer.from(cut), QUERY_MS)
+  }
+
+  async *#pages(method: 'open' | 'openHeld', request: Buffer): AsyncGenerator<Buffer, void> {
+    const id = await this.#call(method, request, QUERY_MS)
     try {
       for (let page = await this.#call('read', id, READ_MS); page.length > 0; page = await this.#call('read', id, READ_MS)) yield page
     } finally {
@@ -119,13 +135,27 @@ function encodeOpenRequest(groups: readonly GroupId[], content: GroupContent): B
   return writer.take()
 }
 
-function decodeOpenRequest(request: Buffer): { readonly groups: readonly GroupId[]; readonly content: GroupContent } {
-  const reader = new ByteReader(request, () => new PlatformError(ERROR_CODES.invalid, 'malformed request for a group export'))
+function decodeOpenRequest(request: Buffer): [groups: readonly GroupId[], content: GroupContent] {
+  const reader = new ByteReader(request, malformed)
   const content = reader.uint8() === 0 ? 'everything' : 'tables'
   const groups = reader.list(reader.uint16(), () => reader.uint32())
   reader.end()
-  return { groups, content }
+  return [groups, content]
 }
+
+const encodeHeld = (cut: string, groups: readonly GroupId[]): Buffer =>
+  Buffer.concat([Buffer.of(cut.length), Buffer.from(cut), encodeGroups(groups)])
+
+function decodeHeld(request: Buffer): [cut: string, groups: readonly GroupId[]] {
+  const reader = new ByteReader(request, malformed)
+  return [reader.bytes(reader.uint8()).toString(), readGroups(reader)]
+}
+
+const encodeGroups = (groups: readonly GroupId[]): Buffer => groups.reduce((writer, group) => writer.uint32(group), new ByteWriter()).take()
+
+const readGroups = (reader: ByteReader): readonly GroupId[] => reader.list(Math.ceil(reader.remaining / 4), () => reader.uint32())
+
+const malformed = (): PlatformError => new PlatformError(ERROR_CODES.invalid, 'malformed message of a group export')
 
 async function* encoded(records: AsyncIterable<BackupRecord>): AsyncGenerator<Buffer, void> {
   const writer = new BackupWriter()

@@ -3,13 +3,20 @@
 //
 // Groups commit independently, so each kind is copied after the kinds that refer to it. The logs come last, and therefore extend past
 // every cursor, committed offset and retained message. They are those of the copied catalogue, whatever is created meanwhile.
+//
+// A backup captures the metadata and the logs that transactions span as one cut, in the same order, and reads them afterwards (D-1661).
 import { sleep } from '#base/async/sleep'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { KvPair } from '#base/port/kv'
+import type { Ports } from '#base/port/ports'
+import type { Random } from '#base/port/random'
+import type { TransactionBarrier } from '#contract/client/transaction-barrier'
 import type { GroupId, NodeId } from '#raft'
 import { type BackupRecord, decodePairs } from '../backup-format.ts'
+import { type Captured, captureBetweenTransactions } from '../between-transactions.ts'
+import { Cut, type Host } from './cut.ts'
 import type { GroupContent, GroupExporter, GroupSource } from './group-exporter.ts'
 import { decodeGroupEnd, groupEndRecord } from './group-records.ts'
 
@@ -22,16 +29,18 @@ export interface BackupGroups {
   cataloguedBy(pair: KvPair): GroupId | undefined
   /** The stored logs in the current catalogue. Rejects without a quorum. */
   catalogued(): Promise<readonly GroupId[]>
+  /** Those of them that belong in a cut, by kind, in the order in which they are captured. */
+  captured(): Promise<readonly (readonly GroupId[])[]>
+  /** Whether the pair shows that its log has had transactions. */
+  isTransactional(pair: KvPair): boolean
   /** The other nodes that can export groups. */
   peers(): ReadonlyMap<NodeId, GroupSource>
 }
 
 type LocalSource = GroupSource & Pick<GroupExporter, 'node' | 'has'>
 
-interface Host {
-  readonly node: NodeId
-  readonly source: GroupSource
-}
+type CopyGroups = (groups: readonly GroupId[], isMeta: boolean, deletable: ReadonlySet<GroupId>) => AsyncIterable<BackupRecord>
+type ReadGroups = (groups: readonly GroupId[]) => AsyncIterable<BackupRecord>
 
 /** The groups of one request share the round trips and synced writes of catching up. */
 const GROUPS_PER_REQUEST = 32
@@ -42,13 +51,15 @@ const GROUPS_NAMED_MAX = 10
 
 export class GroupCollector {
   readonly #clock: Clock
+  readonly #random: Random
   readonly #local: LocalSource
   readonly #groups: BackupGroups
   /** May be stale: a former leader either still serves the group or omits it. */
   #leaders: ReadonlyMap<GroupId, Host> = new Map()
 
-  constructor(clock: Clock, local: LocalSource, groups: BackupGroups) {
+  constructor({ clock, random }: Pick<Ports, 'clock' | 'random'>, local: LocalSource, groups: BackupGroups) {
     this.#clock = clock
+    this.#random = random
     this.#local = local
     this.#groups = groups
   }
@@ -70,18 +81,84 @@ export class GroupCollector {
   }
 
   /** Throws notReady if a group stays unavailable, or if its host fails after sending a part of it. */
-  async *records(logContent: GroupContent): AsyncGenerator<BackupRecord, void> {
+  records(logContent: GroupContent): AsyncGenerator<BackupRecord, void> {
+    return this.#inOrder((groups, isMeta, deletable) => this.#collect(groups, isMeta ? 'everything' : logContent, deletable))
+  }
+
+  /** Like `records`, with every transaction whole or undecided. Also throws notReady if a part of the cut is lost for good. */
+  async *recordsOfCut(barrier: TransactionBarrier): AsyncGenerator<BackupRecord, void> {
+    const captured = await captureBetweenTransactions(
+      this.#clock,
+      barrier,
+      () => this.#takeCut(),
+      (cut) => cut.release(),
+    )
+    try {
+      yield* this.#inOrder((groups, isMeta, deletable) => this.#collectCut(captured, groups, isMeta, deletable))
+    } finally {
+      await captured.capture.release()
+    }
+  }
+
+  async *#inOrder(copy: CopyGroups): AsyncGenerator<BackupRecord, void> {
     const catalogued = new Set<GroupId>()
     for (const groups of this.#groups.meta)
-      for await (const record of this.#collect(groups, 'everything', catalogued)) {
-        for (const pair of record.kind === 'pairs' ? decodePairs(record.bytes) : []) {
+      for await (const record of copy(groups, true, catalogued)) {
+        for (const pair of pairsOf(record)) {
           const group = this.#groups.cataloguedBy(pair)
           if (group !== undefined) catalogued.add(group)
         }
         yield record
       }
     const logs = [...this.#groups.stripes, ...catalogued].sort((a, b) => a - b)
-    yield* this.#collect(logs, logContent, catalogued)
+    yield* copy(logs, false, catalogued)
+  }
+
+  /** A log that is created meanwhile may have no leader yet. It is left out, and copied later if the captured catalogue lists it. */
+  async #takeCut(): Promise<Cut> {
+    const required = new Set([...this.#groups.meta, ...(await this.#groups.captured())].flat())
+    const cut = new Cut(this.#clock, this.#random.bytes(8).toString('hex'))
+    const hold = async (groups: readonly GroupId[]): Promise<void> => {
+      const missing = (): readonly GroupId[] => groups.filter((group) => !cut.has(group))
+      await cut.hold(this.#byHost(groups, 'everything', true))
+      if (missing().length === 0) return
+      await this.#findLeaders()
+      await cut.hold(this.#byHost(missing(), 'everything', false))
+      const unavailable = missing().filter((group) => required.has(group))
+      if (unavailable.length > 0) throw cannotCopy(unavailable)
+    }
+    try {
+      for (const groups of this.#groups.meta) await hold(groups)
+      for (const groups of await this.#groups.captured()) await hold(groups)
+      return cut
+    } catch (error) {
+      await cut.release()
+      throw error
+    }
+  }
+
+  /** Groups that the cut lacks or has lost are copied as they are now, which is valid unless transactions have changed them. */
+  async *#collectCut(
+    { capture: cut, pause }: Captured<Cut>,
+    groups: readonly GroupId[],
+    isMeta: boolean,
+    deletable: ReadonlySet<GroupId>,
+  ): AsyncGenerator<BackupRecord, void> {
+    const pending = new Set(groups)
+    for (const [{ node, source }, held] of cut.byHost(groups))
+      yield* this.#copyFrom(node, (some) => source.heldRecords(cut.id, some), held, pending)
+    if (pending.size === 0) return
+    // The groups that follow newer metadata must be newer still.
+    await cut.release()
+    let hasTransactions = isMeta
+    for await (const record of this.#collect([...pending], 'everything', deletable)) {
+      hasTransactions ||= pairsOf(record).some(this.#groups.isTransactional)
+      yield record
+      if (record.kind !== 'group' || !hasTransactions) continue
+      if (!(await pause.isUnchanged()))
+        throw cannotCopy([decodeGroupEnd(record.bytes).group], 'the replica moved or failed while Kafka transactions went on; try again')
+      hasTransactions = isMeta
+    }
   }
 
   async *#collect(groups: readonly GroupId[], content: GroupContent, deletable: ReadonlySet<GroupId>): AsyncGenerator<BackupRecord, void> {
@@ -90,8 +167,8 @@ export class GroupCollector {
     for (let attempt = 0; ; attempt++) {
       const count = pending.size
       let failure: string | undefined
-      for (const [host, hosted] of this.#byHost(pending, content, attempt === 0))
-        failure = (yield* this.#copyFrom(host, hosted, content, pending)) ?? failure
+      for (const [{ node, source }, hosted] of this.#byHost(pending, content, attempt === 0))
+        failure = (yield* this.#copyFrom(node, (some) => source.records(some, content), hosted, pending)) ?? failure
       yield* this.#skipDeleted(pending, deletable)
       if (pending.size === 0) return
       if (pending.size < count) progressMs = this.#clock.monotonic()
@@ -115,15 +192,15 @@ export class GroupCollector {
 
   /** Removes the copied groups from `pending`. Returns the reason if the host fails between two groups, so that another can continue. */
   async *#copyFrom(
-    { node, source }: Host,
+    node: NodeId,
+    read: ReadGroups,
     groups: readonly GroupId[],
-    content: GroupContent,
     pending: Set<GroupId>,
   ): AsyncGenerator<BackupRecord, string | undefined> {
     let isInsideGroup = false
     try {
       for (let at = 0; at < groups.length; at += GROUPS_PER_REQUEST)
-        for await (const record of source.records(groups.slice(at, at + GROUPS_PER_REQUEST), content)) {
+        for await (const record of read(groups.slice(at, at + GROUPS_PER_REQUEST))) {
           isInsideGroup = record.kind !== 'group'
           if (!isInsideGroup) pending.delete(decodeGroupEnd(record.bytes).group)
           yield record
@@ -171,12 +248,18 @@ export class GroupCollector {
     return [...this.#groups.meta.flat(), ...this.#groups.stripes, ...(await this.#groups.catalogued())]
   }
 
-  async #pauseOrFail(sinceMs: number, groups: readonly GroupId[], reason = 'no leader with a quorum is reachable'): Promise<void> {
+  async #pauseOrFail(sinceMs: number, groups: readonly GroupId[], reason?: string): Promise<void> {
     if (this.#clock.monotonic() - sinceMs < UNAVAILABLE_MS_MAX) return await sleep(this.#clock, RETRY_MS)
-    const more = groups.length > GROUPS_NAMED_MAX ? ` and ${groups.length - GROUPS_NAMED_MAX} more` : ''
-    throw new PlatformError(
-      ERROR_CODES.notReady,
-      `cannot copy raft groups ${groups.slice(0, GROUPS_NAMED_MAX).join(', ')}${more}: ${reason}`,
-    )
+    throw cannotCopy(groups, reason)
   }
+}
+
+const pairsOf = ({ kind, bytes }: BackupRecord): readonly KvPair[] => (kind === 'pairs' ? decodePairs(bytes) : [])
+
+function cannotCopy(groups: readonly GroupId[], reason = 'no leader with a quorum is reachable'): PlatformError {
+  const more = groups.length > GROUPS_NAMED_MAX ? ` and ${groups.length - GROUPS_NAMED_MAX} more` : ''
+  return new PlatformError(
+    ERROR_CODES.notReady,
+    `cannot copy raft groups ${groups.slice(0, GROUPS_NAMED_MAX).join(', ')}${more}: ${reason}`,
+  )
 }

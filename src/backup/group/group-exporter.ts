@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads this node's replicas as backup records, one group at a time.
+// Reads this node's replicas as backup records, one group at a time: as they are now, or as they were when a cut captured them.
 import { withTimeout } from '#base/async/deadline'
 import { pagesOf } from '#base/collection/kv-pages'
+import type { Component } from '#base/component'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvPair, KvRange } from '#base/port/kv'
+import type { KvIterator, KvPair, KvRange } from '#base/port/kv'
 import type { Ports } from '#base/port/ports'
 import { type GroupId, type LocalReplica, type LogIndex, membersOf, type NodeId, type RaftHost } from '#raft'
 import type { BackupRecord } from '../backup-format.ts'
 import { pairRecords, throttled } from '../pair-records.ts'
 import { entriesRecord, groupEndRecord } from './group-records.ts'
+import { HeldViews } from './held-views.ts'
 
 /** 'tables' is what an archive snapshot holds of a log, and is also available at a partial replica. */
 export type GroupContent = 'everything' | 'tables'
@@ -35,23 +37,47 @@ export interface GroupSource {
   ledGroups(): Promise<LedGroups>
   /** Each copy has everything committed before the call. Groups without a usable replica or a quorum are omitted. */
   records(groups: readonly GroupId[], content: GroupContent): AsyncIterable<BackupRecord>
+  /** Adds views to a cut, with everything committed before the call, and renews the cut. Resolves with the groups that it could add. */
+  hold(cut: string, groups: readonly GroupId[]): Promise<readonly GroupId[]>
+  /** Reads and closes views of a cut. Groups whose view has expired, or whose replica is gone, are omitted. */
+  heldRecords(cut: string, groups: readonly GroupId[]): AsyncIterable<BackupRecord>
+  release(cut: string): Promise<void>
+}
+
+/** A replica's keys, and the Raft entries that they refer to. */
+interface View {
+  readonly replica: LocalReplica
+  readonly pairs: KvIterator
+  readonly log: ReturnType<LocalReplica['pinLog']>
+  close(): Promise<void>
 }
 
 const CATCH_UP_MS = 10_000
+/** Shorter, because transactions wait meanwhile. */
+export const HOLD_CATCH_UP_MS = 4_000
 
 type ExportedHost = Pick<RaftHost, 'replicas' | 'localReplica' | 'logBytes'>
 
-export class GroupExporter implements GroupSource {
+export class GroupExporter implements GroupSource, Component {
+  readonly name = 'group views'
   readonly node: NodeId
   readonly #ports: Pick<Ports, 'clock' | 'kv'>
   readonly #host: ExportedHost
   readonly #layout: GroupLayout
+  readonly #held: HeldViews<View>
 
   constructor(ports: Pick<Ports, 'clock' | 'kv'>, node: NodeId, host: ExportedHost, layout: GroupLayout) {
     this.node = node
     this.#ports = ports
     this.#host = host
     this.#layout = layout
+    this.#held = new HeldViews(ports.clock)
+  }
+
+  async start(): Promise<void> {}
+
+  stop(): Promise<void> {
+    return this.#held.releaseAll()
   }
 
   /** Whether this node is a member of the group and stores the content. */
@@ -69,15 +95,32 @@ export class GroupExporter implements GroupSource {
   }
 
   async *records(groups: readonly GroupId[], content: GroupContent): AsyncGenerator<BackupRecord, void> {
-    const replicas = await Promise.all(groups.filter((group) => this.has(group, content)).map((group) => this.#caughtUp(group)))
+    const replicas = await Promise.all(groups.map((group) => this.#caughtUp(group, content, CATCH_UP_MS)))
     yield* throttled(this.#ports.clock, this.#read(replicas, content))
   }
 
-  async #caughtUp(group: GroupId): Promise<LocalReplica | undefined> {
+  async hold(cut: string, groups: readonly GroupId[]): Promise<readonly GroupId[]> {
+    this.#held.renew(cut)
+    const holdOne = async (group: GroupId): Promise<readonly GroupId[]> => {
+      const replica = await this.#caughtUp(group, 'everything', HOLD_CATCH_UP_MS)
+      return this.#serves(replica, 'everything') && this.#held.add(cut, group, () => this.#open(replica)) ? [group] : []
+    }
+    return (await Promise.all(groups.map(holdOne))).flat()
+  }
+
+  heldRecords(cut: string, groups: readonly GroupId[]): AsyncIterable<BackupRecord> {
+    return throttled(this.#ports.clock, this.#readHeld(cut, groups))
+  }
+
+  release(cut: string): Promise<void> {
+    return this.#held.release(cut)
+  }
+
+  async #caughtUp(group: GroupId, content: GroupContent, withinMs: number): Promise<LocalReplica | undefined> {
     const replica = this.#host.localReplica(group)
-    if (replica === undefined) return undefined
+    if (!this.#serves(replica, content)) return undefined
     try {
-      await withTimeout(this.#ports.clock, CATCH_UP_MS, replica.readIndex(), () => new PlatformError(ERROR_CODES.notReady, 'timed out'))
+      await withTimeout(this.#ports.clock, withinMs, replica.readIndex(), () => new PlatformError(ERROR_CODES.notReady, 'timed out'))
       // Persisting a removed replica would recreate its state.
       if (!this.#isRunning(replica)) return undefined
       await replica.machine.persist()
@@ -90,25 +133,40 @@ export class GroupExporter implements GroupSource {
 
   async *#read(replicas: readonly (LocalReplica | undefined)[], content: GroupContent): AsyncGenerator<BackupRecord, void> {
     for (const replica of replicas) {
-      if (replica === undefined || !this.#isRunning(replica) || !this.has(replica.id, content)) continue
-      const index = yield* content === 'tables' ? this.#tables(replica) : this.#everything(replica)
-      yield groupEndRecord({ group: replica.id, last: { index, term: replica.term } })
+      if (!this.#serves(replica, content)) continue
+      yield endOf(replica, yield* content === 'tables' ? this.#tables(replica) : this.#everything(this.#open(replica)))
+    }
+  }
+
+  async *#readHeld(cut: string, groups: readonly GroupId[]): AsyncGenerator<BackupRecord, void> {
+    for (const group of groups) {
+      const view = this.#held.take(cut, group)
+      if (view !== undefined && this.#serves(view.replica, 'everything')) yield endOf(view.replica, yield* this.#everything(view))
+      else await view?.close()
     }
   }
 
   /** The view and the pin are taken together, so the log keeps every entry that the view refers to. */
-  async *#everything(replica: LocalReplica): AsyncGenerator<BackupRecord, LogIndex> {
-    const view = this.#ports.kv.iterate(this.#layout.keysOf(replica.id))
+  #open(replica: LocalReplica): View {
+    const pairs = this.#ports.kv.iterate(this.#layout.keysOf(replica.id))
     const log = replica.pinLog()
+    const close = (): Promise<void> => {
+      log.release()
+      return pairs.close()
+    }
+    return { replica, pairs, log, close }
+  }
+
+  /** Closes the view. */
+  async *#everything({ replica, pairs, log, close }: View): AsyncGenerator<BackupRecord, LogIndex> {
     try {
-      const applied = yield* this.#pairs(replica, pagesOf(view))
+      const applied = yield* this.#pairs(replica, pagesOf(pairs))
       for await (const entries of log.entries(applied)) yield entriesRecord(replica.id, entries)
       return applied
     } catch (error) {
       throw isPlatformError(error) && !this.#isRunning(replica) ? replaced(replica) : error
     } finally {
-      log.release()
-      await view.close()
+      await close()
     }
   }
 
@@ -129,10 +187,16 @@ export class GroupExporter implements GroupSource {
     return applied
   }
 
+  #serves(replica: LocalReplica | undefined, content: GroupContent): replica is LocalReplica {
+    return replica !== undefined && this.#isRunning(replica) && this.has(replica.id, content)
+  }
+
   #isRunning(replica: LocalReplica): boolean {
     return this.#host.localReplica(replica.id) === replica
   }
 }
+
+const endOf = ({ id, term }: LocalReplica, index: LogIndex): BackupRecord => groupEndRecord({ group: id, last: { index, term } })
 
 const replaced = ({ id }: LocalReplica): PlatformError =>
   new PlatformError(ERROR_CODES.notReady, `its replica of raft group ${id} was moved, deleted or replaced`)

@@ -86,6 +86,7 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
     ],
     frontend: servesKafka(context) ? createFrontend(context, brokers, services, quotas) : undefined,
     recordFormat: new KafkaFormat(context.ports, engine),
+    transactionBarrier: transactions.barrier,
     setTopics: (rows) => topics.setMqttTopics(rows),
   }
 }

@@ -24,7 +24,7 @@ const SETTINGS = ['engine.stripes=1', 'engine.segment_bytes=1MiB', `admin.passwo
 const ORDERS = Array.from({ length: 20 }, (_, at) => `order ${at}`)
 const ORDERS_READ = 5
 const ARCHIVED_TOPICS = Array.from({ length: 8 }, (_, at) => `cold/${at}`)
-/** Log 0 is copied first, and gets more than the socket buffers hold. A paused download therefore stops inside it. */
+/** Log 0 is copied before the other MQTT logs, and gets more than the socket buffers hold. A paused download therefore stops inside it. */
 const BALLAST = { messages: 64, payloadBytes: 512 * 1024 }
 const PAUSE_AT_BYTES = 1024 * 1024
 
@@ -202,11 +202,11 @@ async function backUpAndRestore(context: TestContext, old: Fixture): Promise<voi
     assert.deepEqual(await runKcat(bootstrap, `-q -c ${expected.length} -G billing orders`), expected)
   })
 
-  await context.test('no transaction hangs, although its log is ahead of its coordinator', async () => {
+  await context.test('a transaction that commits during the backup has neither its record nor its offset, and does not hang', async () => {
     const successor = new WireProducer(await WireClient.connect(context, kafkaPortOf(1)), 'payments')
     assert.deepEqual([await successor.init(), await successor.send('new'), await successor.end('commit')], [0, 0, 0])
     await eventually(async () => assert.equal(await successor.offset(), -1))
-    assert.deepEqual(await runKcat(`127.0.0.1:${kafkaPortOf(1)}`, '-C -q -c 2 -t payments'), ['committed', 'new'])
+    assert.deepEqual(await runKcat(`127.0.0.1:${kafkaPortOf(1)}`, '-C -q -c 1 -t payments'), ['new'])
   })
 
   await context.test('the retained message is the last one in the log', async () => {

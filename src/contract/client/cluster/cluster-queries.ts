@@ -39,6 +39,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaPartitions',
   'kafkaStagedOffsets',
   'kafkaTransactions',
+  'kafkaTransactionBarrier',
   'rocketmqConsumers',
   'archives',
   'archiveSeries',

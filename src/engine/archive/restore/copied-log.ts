@@ -10,6 +10,7 @@ import { HoldingTable } from '../../log/state/holding-table.ts'
 import { WriterTable } from '../../log/state/writer-table.ts'
 import { encodeState, kindOfKey } from '../../log/store/key-layout.ts'
 import { StoredLog } from '../../log/store/stored-log.ts'
+import { TransactionTable } from '../../log/transaction/transaction-table.ts'
 
 /**
  * The tables that name nodes. The metadata may not know their latest incarnations and would issue them again, so the log would take new
@@ -18,6 +19,9 @@ import { StoredLog } from '../../log/store/stored-log.ts'
 const NODE_TABLES = [WriterTable, HoldingTable]
 
 export const isNodeRow = (key: Buffer): boolean => NODE_TABLES.some(({ keyKind }) => kindOfKey(key) === keyKind)
+
+/** Only a log that has had transactions has such rows. */
+export const isTransactionRow = (key: Buffer): boolean => kindOfKey(key) === TransactionTable.keyKind
 
 /** Removes all mention of nodes from an entry, because replicas that join later replay it. */
 export function withoutNodes(entry: Entry): Entry {

@@ -97,9 +97,9 @@ export class TransactionCoordinator implements Component {
   /** Adds participants, and opens the transaction in the logs of the partitions. */
   async enlist(id: string, sender: ProducerEpoch, added: Participants): Promise<Outcome> {
     const { clock } = this.#context.ports
-    const deadlineMs = clock.monotonic() + WAIT_MS
     const state = await this.#run(id, (before, input) => enlist(before, sender, added, input))
     if (typeof state === 'number') return state
+    const deadlineMs = clock.monotonic() + WAIT_MS
     let outcomes = await this.#writer.begin(state, added.partitions)
     // A new log is still electing its leader. A client would back off for seconds.
     while (outcomes.has(undefined) && this.slots.isAvailable && clock.monotonic() < deadlineMs) {
@@ -147,7 +147,7 @@ export class TransactionCoordinator implements Component {
   /** Runs a step and waits for the markers of a prepared transaction, which spares clients the backoff after CONCURRENT_TRANSACTIONS. */
   async #run(id: string, step: Step, create?: Create): Promise<Outcome> {
     const { clock } = this.#context.ports
-    const deadlineMs = clock.monotonic() + WAIT_MS
+    let deadlineMs: number | undefined
     for (;;) {
       const slot = await this.slots.get(slotOfId(id))
       if (slot === undefined) return KAFKA_ERROR.notCoordinator
@@ -155,6 +155,8 @@ export class TransactionCoordinator implements Component {
       if (typeof transition === 'number') return transition
       const { state, error } = transition
       if (error !== KAFKA_ERROR.none && error !== KAFKA_ERROR.concurrentTransactions) return error
+      // The wait for the logs starts here, however long the state took to store.
+      deadlineMs ??= clock.monotonic() + WAIT_MS
       const isPending = (): boolean => isPrepared(state) && slot.states.get(id) === state
       while (isPending()) {
         const leftMs = Math.ceil(deadlineMs - clock.monotonic())

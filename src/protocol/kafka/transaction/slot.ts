@@ -12,6 +12,7 @@ import type { Change, ClaimedKeys } from '../group/store/claimed-keys.ts'
 import type { KeySpace } from '../group/store/group-keys.ts'
 import { decodeState, encodeState } from './state-codec.ts'
 import { isOpen, isPrepared, type TransactionState } from './transaction-state.ts'
+import type { WriteGate } from './write-gate.ts'
 
 export const SLOT_COUNT = 32
 export const SLOT_KEYS: KeySpace = { claims: 'kafka/transaction-claim/', states: 'kafka/transaction/' }
@@ -23,6 +24,7 @@ export const slotOfProducer = (producer: number): number => producer % SLOT_COUN
 export class Slot {
   readonly #claim: Claim
   readonly #keys: ClaimedKeys
+  readonly #gate: WriteGate
   readonly #firstProducer: number
   readonly #failed: (error: PlatformError) => void
   readonly #states = new Map<string, TransactionState>()
@@ -34,9 +36,10 @@ export class Slot {
   #updatedAtMs = 0
 
   /** Producer ids below `firstProducer` were issued before a restore. Their logs may be ahead of their states, which are dropped (D-1219). */
-  constructor(claim: Claim, firstProducer: number, failed: (error: PlatformError) => void) {
+  constructor(claim: Claim, gate: WriteGate, firstProducer: number, failed: (error: PlatformError) => void) {
     this.#claim = claim
     this.#keys = claim.inShard ?? claim.inRoot
+    this.#gate = gate
     this.#firstProducer = firstProducer
     this.#failed = failed
   }
@@ -91,7 +94,7 @@ export class Slot {
   saved(): Promise<boolean> {
     if (this.#changed.size > 0 && !this.#isSaveQueued) {
       this.#isSaveQueued = true
-      this.#saved = this.#saved.then((isSaved) => isSaved && this.#attempt(this.#save()))
+      this.#saved = this.#saved.then((isSaved) => isSaved && this.#attempt(this.#gate.pass(() => this.#save())))
     }
     return this.#saved
   }

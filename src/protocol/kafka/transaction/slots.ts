@@ -7,11 +7,13 @@ import type { CoordinatorContext } from '../group/coordinator.ts'
 import { ClaimStore, type Consistency, coordinatorOf, type StoredClaim } from '../group/store/claim-store.ts'
 import type { ProducerIds } from '../produce/producer-ids.ts'
 import { SLOT_KEYS, Slot } from './slot.ts'
+import { WriteGate } from './write-gate.ts'
 
 /** Idle time after which a slot returns to its preferred coordinator. */
 const RELEASED_AFTER_MS = 60_000
 
 export class Slots {
+  readonly gate: WriteGate
   readonly #context: CoordinatorContext
   readonly #brokers: Brokers
   readonly #producerIds: ProducerIds
@@ -24,6 +26,7 @@ export class Slots {
   #isClosed = false
 
   constructor(context: CoordinatorContext, brokers: Brokers, producerIds: ProducerIds) {
+    this.gate = new WriteGate(context.ports)
     this.#context = context
     this.#brokers = brokers
     this.#producerIds = producerIds
@@ -79,6 +82,7 @@ export class Slots {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.gate.resumeAll()
     await Promise.all(this.#busy.values())
     await this.#store.idle()
   }
@@ -98,7 +102,7 @@ export class Slots {
       const former = await this.#store.claimOf(String(index), 'linearizable')
       if (!this.#isOwn(index, former)) return
       const [claim, firstProducer] = await Promise.all([this.#store.acquire(String(index), former), this.#producerIds.firstSinceRestore()])
-      const slot: Slot = new Slot(claim, firstProducer, (error) => this.#unload(index, slot, error))
+      const slot: Slot = new Slot(claim, this.gate, firstProducer, (error) => this.#unload(index, slot, error))
       await slot.load()
       this.#loaded.set(index, slot)
     } catch (error) {

@@ -7,8 +7,10 @@ import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RpcService } from '#contract/client/cluster/rpc'
+import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
 import { type BackupRecord, decodePairs, encodePairs } from '../../../../src/backup/backup-format.ts'
 import { decodeGroupEnd, groupEndRecord } from '../../../../src/backup/group/group-records.ts'
+import { HeldViews, HOLD_MS } from '../../../../src/backup/group/held-views.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { HandClock } from '../../hand-clock.ts'
 
@@ -17,12 +19,16 @@ const [ROOT, OFFSET, DATA, STRIPE, LOG] = [1, 2, 3, 4, 5]
 const VALUE = Buffer.alloc(1_100_000, 'abc')
 const RECORDS = 3
 
-/** A node whose groups consist of pairs with the key [group, node]. */
+/** A node whose groups consist of pairs with the key [group, node, version]. */
 class Host {
   groups: readonly number[]
   isDown = false
   produced = 0
   openExports = 0
+  /** Part of every key, as a stand-in for the content. */
+  version = 0
+  /** The version of each held group. */
+  readonly held = new Map<number, number>()
   readonly node: number
 
   constructor(node: number, groups: readonly number[]) {
@@ -38,13 +44,35 @@ class Host {
     return { groups: this.groups, bytes: this.groups.length }
   }
 
-  async *records(groups: readonly number[]): AsyncGenerator<BackupRecord> {
+  async hold(_cut: string, groups: readonly number[]): Promise<readonly number[]> {
+    const own = groups.filter((group) => this.has(group))
+    for (const group of own) this.held.set(group, this.version)
+    return own
+  }
+
+  heldRecords(_cut: string, groups: readonly number[]): AsyncGenerator<BackupRecord> {
+    return this.#read(
+      groups.filter((group) => this.held.has(group)),
+      this.held,
+    )
+  }
+
+  async release(): Promise<void> {
+    this.held.clear()
+  }
+
+  records(groups: readonly number[]): AsyncGenerator<BackupRecord> {
+    return this.#read(groups)
+  }
+
+  async *#read(groups: readonly number[], versions?: ReadonlyMap<number, number>): AsyncGenerator<BackupRecord> {
     this.openExports++
     try {
       for (const group of groups.filter((one) => this.has(one))) {
         for (let count = 0; count < RECORDS; count++) {
           this.produced++
-          yield { kind: 'pairs', bytes: encodePairs([{ key: Buffer.of(group, this.node), value: VALUE }]) }
+          const key = Buffer.of(group, this.node, versions?.get(group) ?? this.version)
+          yield { kind: 'pairs', bytes: encodePairs([{ key, value: VALUE }]) }
         }
         yield groupEndRecord({ group, last: { index: 1, term: 1 } })
       }
@@ -54,15 +82,32 @@ class Host {
   }
 }
 
-/** Every delay is over at once. */
+/** Counts the steps of transactions, and lets the next `leaks` pauses fail to stop them. */
+class Barrier implements TransactionBarrier {
+  steps = 0
+  leaks = 0
+  isPaused = false
+
+  async pause(): Promise<TransactionPause> {
+    const { steps } = this
+    this.isPaused = true
+    if (this.leaks-- > 0) this.steps++
+    const resume = async (): Promise<void> => {
+      this.isPaused = false
+    }
+    return { isUnchanged: async () => this.steps === steps, resume }
+  }
+}
+
+/** Every delay before a retry is over at once. */
 class SkippingClock extends HandClock {
   override after(delayMs: number, fire: () => void): { cancel(): void } {
-    queueMicrotask(() => this.pass(delayMs))
+    if (delayMs <= 1000) queueMicrotask(() => this.pass(delayMs))
     return super.after(delayMs, fire)
   }
 }
 
-async function startCluster() {
+async function startCluster(barrier?: Barrier) {
   const [meta, first, second] = [new Host(2, [OFFSET, DATA]), new Host(3, [STRIPE, LOG]), new Host(4, [])]
   const hostClock = new HandClock()
   const peers = new Map<number, RemoteGroupSource>()
@@ -76,18 +121,21 @@ async function startCluster() {
     peers.set(host.node, new RemoteGroupSource({ unary }, host.node))
   }
   const catalogue = [LOG]
-  const collector = new GroupCollector(new SkippingClock(), new Host(1, [ROOT]), {
+  const local = new Host(1, [ROOT])
+  const collector = new GroupCollector({ clock: new SkippingClock(), random: new SimRandom(1) }, local, {
     meta: [[OFFSET], [DATA], [ROOT]],
     stripes: [STRIPE],
     cataloguedBy: ({ key }) => (key[0] === ROOT ? LOG : undefined),
     catalogued: async () => catalogue,
+    captured: async () => [catalogue],
+    isTransactional: ({ key }) => key[0] === LOG,
     peers: () => peers,
   })
-  /** Resolves with 'group@node' for each copy. Calls `change` while the group `during` arrives. */
+  /** Resolves with 'group@node' for each copy, with a prime for each later version. Calls `change` while the group `during` arrives. */
   const collect = async (during?: number, change?: () => void): Promise<readonly string[]> => {
     const copies: string[] = []
-    let node: number | undefined
-    for await (const { kind, bytes } of collector.records('everything')) {
+    let node = ''
+    for await (const { kind, bytes } of barrier ? collector.recordsOfCut(barrier) : collector.records('everything')) {
       if (kind === 'group') {
         const { group, last } = decodeGroupEnd(bytes)
         copies.push(last === undefined ? `${group} deleted` : `${group}@${node}`)
@@ -95,12 +143,17 @@ async function startCluster() {
       }
       const { key, value } = must(decodePairs(bytes)[0], 'a record has a pair')
       assert.ok(value.equals(VALUE))
-      node = key[1]
+      node = `${key[1]}${"'".repeat(key[2] ?? 0)}`
       if (key[0] === during) change?.()
     }
     return copies
   }
-  return { collector, collect, catalogue, meta, first, second, hostClock }
+  const hosts = [local, meta, first, second]
+  const write = (): void => {
+    for (const host of hosts) host.version = 1
+  }
+  const heldCount = (): number => hosts.reduce((sum, { held }) => sum + held.size, 0)
+  return { collector, collect, catalogue, meta, first, second, hostClock, write, heldCount }
 }
 
 test('cursors come before sessions, the catalogue and its logs; a log created later is left out', async () => {
@@ -148,4 +201,62 @@ test('a host reads at most one page ahead, and stops when the reader leaves', as
   await new Promise(setImmediate)
   await records.return()
   assert.deepEqual([meta.produced, meta.openExports], [2, 0])
+})
+
+test('a cut has the metadata and the partitions as they were during the pause, which ends before they are read', async () => {
+  const barrier = new Barrier()
+  const { collect, write, heldCount } = await startCluster(barrier)
+  const copies = await collect(OFFSET, () => {
+    assert.equal(barrier.isPaused, false)
+    barrier.steps++
+    write()
+  })
+  assert.deepEqual([copies, heldCount()], [['2@2', '3@2', '1@1', '5@3', "4@3'"], 0])
+})
+
+test('a cut is taken again if transactions went on during the pause, and the backup fails if they always do', async () => {
+  const barrier = Object.assign(new Barrier(), { leaks: 2 })
+  const { collect, heldCount } = await startCluster(barrier)
+  assert.equal((await collect()).length, 5)
+  barrier.leaks = Number.POSITIVE_INFINITY
+  await assert.rejects(collect(), /Kafka transactions did not pause/)
+  assert.deepEqual([barrier.isPaused, heldCount()], [false, 0])
+})
+
+test('a partition that moves after the cut is followed only if no transaction has taken a step', async () => {
+  for (const steps of [0, 1]) {
+    const barrier = new Barrier()
+    const { collect, first, second } = await startCluster(barrier)
+    const copies = collect(ROOT, () => {
+      barrier.steps += steps
+      first.groups = [STRIPE]
+      second.groups = [LOG]
+    })
+    if (steps === 0) assert.deepEqual((await copies).slice(3), ['4@3', '5@4'])
+    else await assert.rejects(copies, /cannot copy raft groups 5: the replica moved or failed while Kafka transactions went on/)
+  }
+})
+
+test('once metadata is newer than the cut, so is every group that follows it', async () => {
+  const { collect, meta, second, write } = await startCluster(new Barrier())
+  const copies = await collect(OFFSET, () => {
+    meta.groups = [OFFSET]
+    second.groups = [DATA]
+    write()
+  })
+  assert.deepEqual(copies, ['2@2', "3@4'", "1@1'", "4@3'", "5@3'"])
+})
+
+test('a host closes the views of a cut that is no longer renewed', async () => {
+  const clock = new HandClock()
+  const held = new HeldViews(clock)
+  const closed: string[] = []
+  for (const cut of ['renewed', 'abandoned']) {
+    held.renew(cut)
+    held.add(cut, LOG, () => ({ close: async () => void closed.push(cut) }))
+  }
+  clock.pass(HOLD_MS - 1)
+  held.renew('renewed')
+  clock.pass(1)
+  assert.deepEqual([closed, held.take('abandoned', LOG), held.take('renewed', LOG) !== undefined], [['abandoned'], undefined, true])
 })

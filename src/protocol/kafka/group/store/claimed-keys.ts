@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { KvAction, KvItem, KvReadOptions, KvRevision, KvShard, KvSpan } from '#contract/client/kv-client'
+import type { KvAction, KvItem, KvRangeRequest, KvReadOptions, KvRevision, KvShard } from '#contract/client/kv-client'
 import { claimKey, type KeySpace, spanOf, statePrefix } from './group-keys.ts'
 import { WRITE_ACTIONS_MAX, WRITE_BYTES_MAX, type WriteBatcher } from './write-batcher.ts'
 
@@ -94,7 +94,7 @@ export class ClaimedKeys {
   }
 }
 
-export async function readAll(kv: KvShard, span: KvSpan, options: KvReadOptions): Promise<readonly KvItem[]> {
+export async function readAll(kv: KvShard, span: KvRangeRequest, options: KvReadOptions): Promise<readonly KvItem[]> {
   const all: KvItem[] = []
   for (let { gte } = span; ; ) {
     const { items, more } = await kv.range({ ...span, gte }, options)

@@ -8,9 +8,11 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { TransactionMarker, TransactionOutcome } from '#contract/client/partition-client'
 import { PRODUCER_IDS_SKIPPED } from '#contract/record/packed-record'
+import { AllNodes } from '#server'
 import { KAFKA_ERROR } from '../../../../../src/protocol/kafka/codec/kafka-error.ts'
 import { partitionKey } from '../../../../../src/protocol/kafka/group/core/partition-set.ts'
 import { ProducerIds } from '../../../../../src/protocol/kafka/produce/producer-ids.ts'
+import { ClusterBarrier } from '../../../../../src/protocol/kafka/transaction/cluster-barrier.ts'
 import { type Outcome, TransactionCoordinator } from '../../../../../src/protocol/kafka/transaction/coordinator.ts'
 import { OrphanSweeper } from '../../../../../src/protocol/kafka/transaction/orphan-sweeper.ts'
 import { endInGroup, refOf } from '../../../../../src/protocol/kafka/transaction/participant-writer.ts'
@@ -22,6 +24,8 @@ import {
   PARTITIONS_MAX,
   type TransactionState,
 } from '../../../../../src/protocol/kafka/transaction/transaction-state.ts'
+import { PAUSE_MS_MAX, type WriteGate } from '../../../../../src/protocol/kafka/transaction/write-gate.ts'
+import { SimRandom } from '../../../../sim/world/random.ts'
 import { GroupWorld, type Tap } from '../group/group-nodes.ts'
 
 const { concurrentTransactions, notCoordinator, producerFenced, policyViolation, invalidProducerIdMapping } = KAFKA_ERROR
@@ -213,4 +217,32 @@ test('adding a partition waits for its log to elect a leader, but not indefinite
   await world.pass(1000)
   logs.begin = 'done'
   assert.equal((await stateOf(adding)).status, 'Ongoing')
+})
+
+const barrierOf = (world: GroupWorld, gate: WriteGate | undefined): ClusterBarrier =>
+  new ClusterBarrier(new SimRandom(1), world.meta.service.kvShards, new AllNodes(1, world.clock), gate)
+
+test('a backup delays a commit without an error, until it resumes transactions or its time is up', async () => {
+  for (const isResumed of [true, false]) {
+    const world = await GroupWorld.create()
+    const { coordinator, logs, stateOf, begin } = await start(world, 1)
+    const sender = await begin()
+    const pause = await world.settle(barrierOf(world, coordinator.slots.gate).pause())
+    const ending = coordinator.end('app', sender, COMMIT)
+    await world.pass(0)
+    await world.pass(PAUSE_MS_MAX - 1000)
+    assert.deepEqual([logs.markers, await world.settle(pause.isUnchanged())], [[], true])
+    if (isResumed) await pause.resume()
+    await stateOf(ending)
+    assert.deepEqual([logs.markers, await world.settle(pause.isUnchanged())], [[`PrepareCommit ${sender.producer}/1`], false])
+  }
+})
+
+test('a backup notices the commit of a coordinator that its pause did not reach', async () => {
+  const world = await GroupWorld.create()
+  const { coordinator, stateOf, begin } = await start(world, 1)
+  const sender = await begin()
+  const pause = await world.settle(barrierOf(world, undefined).pause())
+  await stateOf(coordinator.end('app', sender, COMMIT))
+  assert.equal(await world.settle(pause.isUnchanged()), false)
 })

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// Captures data while no transaction takes a step, so that a restore finds each one whole or not at all (D-1661).
+import { sleep } from '#base/async/sleep'
+import { isPlatformError, PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
+import type { TransactionBarrier, TransactionPause } from '#contract/client/transaction-barrier'
+
+const ATTEMPTS = 4
+/** Lets the delayed transactions proceed, and covers an election. */
+const RETRY_MS = 1_000
+
+export interface Captured<Capture> {
+  readonly capture: Capture
+  /** Still tells whether transactions have proceeded since. */
+  readonly pause: Pick<TransactionPause, 'isUnchanged'>
+}
+
+/** Retries if `open` fails or a coordinator did not pause. Rejects with notReady, or with the last error of `open`. */
+export async function captureBetweenTransactions<Capture>(
+  clock: Clock,
+  barrier: TransactionBarrier,
+  open: () => Promise<Capture>,
+  close: (capture: Capture) => Promise<void>,
+): Promise<Captured<Capture>> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await captureOnce(barrier, open, close)
+    } catch (error) {
+      if (!isPlatformError(error) || attempt === ATTEMPTS) throw error
+    }
+    await sleep(clock, RETRY_MS)
+  }
+}
+
+async function captureOnce<Capture>(
+  barrier: TransactionBarrier,
+  open: () => Promise<Capture>,
+  close: (capture: Capture) => Promise<void>,
+): Promise<Captured<Capture>> {
+  const pause = await barrier.pause()
+  let opened: Captured<Capture> | undefined
+  try {
+    opened = { capture: await open(), pause }
+    if (await pause.isUnchanged()) return opened
+    throw new PlatformError(ERROR_CODES.notReady, 'Kafka transactions did not pause: a broker is unreachable, or the cluster is too slow')
+  } catch (error) {
+    if (opened !== undefined) await close(opened.capture)
+    throw error
+  } finally {
+    await pause.resume()
+  }
+}

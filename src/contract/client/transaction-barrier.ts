@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lets a backup capture Raft groups, which commit independently, at a point where every transaction is wholly decided or undecided.
+
+/** Methods reject with a PlatformError while the metadata is unavailable. */
+export interface TransactionBarrier {
+  /** Makes all reachable coordinators delay every step of a transaction, until `resume` or for a few seconds at most. */
+  pause(): Promise<TransactionPause>
+}
+
+export interface TransactionPause {
+  /** Whether no transaction has taken a step since the pause began. Reads the stored states, so it trusts neither nodes nor clocks. */
+  isUnchanged(): Promise<boolean>
+  resume(): Promise<void>
+}
