@@ -5,7 +5,7 @@
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
-import { waitForDiskSpace } from '#raft'
+import { probeDisk, waitForDiskSpace } from '#raft'
 import { type BlockingBudget, NodeDisk } from '#runtime'
 import { createAdminApp, HttpServer } from '#server'
 import { adminPortOf } from './wiring/admin-port.ts'
@@ -31,9 +31,10 @@ export async function openDisk(clock: Clock, logger: Logger, config: Config, blo
   return disk
 }
 
-/** Lets the store of a running node wait for free disk space. */
+/** Lets the store of a running node wait for a full or hanging disk. */
 export const storeSpace = (disk: NodeDisk, clock: Clock, logger: Logger) => ({
   freeBytes: async () => (await disk.space()).freeBytes,
+  probe: () => probeDisk(disk),
   untilEnough: () => {
     logger.log('warn', 'the disk is full: the store reopens when space is available', { path: disk.fullPath('') })
     return waitForDiskSpace({ disk, clock }, () => undefined)

@@ -115,13 +115,16 @@ export async function openPorts(
   config: Config,
   crash: (reason: Error) => void,
   shared = SINGLE_PROCESS,
+  isStandalone = config.metaAddrs.length === 0,
 ): Promise<RealPorts> {
   const { dataPath } = config
   refuseLegacyTildePath(dataPath, process.env['HOME'] ?? '')
   const { tables: tablesOpenMax, sockets } = budgetDescriptors(descriptorLimit())
   const random = new CryptoRandom()
-  // A cluster member never syncs on the event loop, where a slow sync would delay its heartbeats.
-  const disk = await openDisk(clock, logger, config, config.metaAddrs.length === 0 ? clock.coalescer : undefined)
+  // A cluster member must stay responsive while its disk hangs, so it never writes on the event loop. Beside workers, a standalone node
+  // writes there but does not sync, which would delay its heartbeats.
+  const blockingBudget = config.metaAddrs.length === 0 ? clock.coalescer : { tryBlock: () => false }
+  const disk = await openDisk(clock, logger, config, isStandalone ? blockingBudget : undefined)
   await refuseUnfinished(disk)
   const readIdentity = (): Promise<Identity> =>
     openIdentity(disk, random, config, { dataPath, dataDirectories: [KV_DIRECTORY, WAL_DIRECTORY] })

@@ -119,7 +119,7 @@ export async function runNode(
     const enter = isBrokerOnly(own.roles) ? joinAsBroker : checkDisk
     const config = isStandalone ? own : await enter({ ...early, files }, own)
     worker?.reportJoined(config.nodeId)
-    const ports = await openPorts(early, config, crash, worker ?? workers)
+    const ports = await openPorts(early, config, crash, worker ?? workers, isStandalone)
     crashPath.closeOnExit(ports.kv)
     early.logger.log('info', 'opened the data', { disk: ports.identity.diskId })
     declareInfo(ports, config, version)

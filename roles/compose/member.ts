@@ -30,7 +30,16 @@ import {
   SteadyClockSync,
   UsedTokens,
 } from '#meta'
-import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
+import type {
+  DiskReserve,
+  EntryCopies,
+  FileLogOptions,
+  LogStore,
+  RaftGroup,
+  RaftHost,
+  RaftHostLimits,
+  ReplicaModes,
+} from '#raft'
 import { AllNodes, type JoinService } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
@@ -103,7 +112,7 @@ export function composeMember(
   const members = (): readonly number[] => membersOf(metadata.group)
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
-  const controller = composeController(ports, config, service, metadata.group, directory, { self: nodeId, others, server, client })
+  const controller = composeController(ports, config, service, metadata.group, directory, { host, others, server, client })
   const time = composeTime(clock, ports, service, cluster, { self: nodeId, leader: () => metadata.group.status().leader, others })
   const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
   const leads = (): boolean => metadata.group.isLeader
@@ -274,11 +283,12 @@ function composeController(
   { tables, members }: MetaService,
   metadata: RaftGroup,
   directory: MemberDirectory,
-  { self, others, ...rpc }: Pick<ClusterDeps, 'server' | 'client'> & { readonly self: number; readonly others: () => readonly number[] },
+  { host, others, ...rpc }: Pick<ClusterDeps, 'server' | 'client' | 'others'> & { readonly host: RaftHost },
 ): Controller {
   const view = {
-    self,
+    self: config.nodeId,
     others,
+    isHung: () => host.isHung,
     leader: () => metadata.status().leader,
     voters: () => metadata.status().conf.voters,
     leads: () => metadata.isLeader,

@@ -67,6 +67,7 @@ export function composeMemberMeta(
     members: () => membersOf(root.raft),
   })
   host.allowQuiescence({ firstGroup: GROUP.log, isSupported: () => service.supportsNodeHeartbeats })
+  host.allowDiskComparison(() => service.supportsFormat9)
   return { service, metadata: { group: root.raft, signal: root.signal }, metaGroups }
 }
 

@@ -3,11 +3,11 @@
 import { Alarms } from '#base/alarms'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
-import { hasDurableLogs } from '#base/node-kind'
+import { hasDurableLogs, isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
-import { DiskReserve, FileLogStore, MemoryLogStore, PeerCopies, RaftHost, RetryingDisk, SpaceGuardedKv, SpareFile } from '#raft'
+import { DiskReserve, FileLogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
 import { AllNodes } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
@@ -19,6 +19,7 @@ import { composeEngine } from './engine.ts'
 import { type ClusterLinks, composeMember } from './member.ts'
 import { composeMessaging, PROTOCOLS, viewOf } from './messaging.ts'
 import { composeMeta } from './meta.ts'
+import { composeStorage } from './storage.ts'
 
 /** Directory of the write-ahead log below the data path. */
 export const WAL_DIRECTORY = 'wal'
@@ -40,10 +41,9 @@ export function composeNode(
   protocols = PROTOCOLS,
 ): readonly Component[] {
   const { heartbeatInterval, electionTimeout } = config.meta
-  const spare = new SpareFile(basePorts)
-  const onFull = (): Promise<void> => spare.onFull()
-  const disk = new RetryingDisk(basePorts.disk, basePorts.clock, onFull)
-  const ports = { ...basePorts, disk, kv: new SpaceGuardedKv(basePorts.kv, disk, basePorts.clock, onFull) }
+  const alarms = new Alarms(basePorts.clock, basePorts.logger, basePorts.metrics)
+  const storage = composeStorage(basePorts, alarms, cluster !== undefined && !isBrokerOnly(config.roles))
+  const ports = { ...basePorts, disk: storage.disk, kv: storage.kv }
   const walFileBytes = Math.min(WAL_FILE_BYTES_MAX, config.engine.walBytes / WAL_FILES)
   const copies = cluster && new PeerCopies(ports, config.nodeId, cluster)
   const shared = copies && { copies }
@@ -55,9 +55,8 @@ export function composeNode(
   const keepsRecords = hasDurableLogs(config.roles)
   const reserve =
     cluster !== undefined && keepsRecords ? new DiskReserve(basePorts.disk, basePorts.clock, config.limits.diskFreeMin) : undefined
-  const alarms = new Alarms(ports.clock, ports.logger, ports.metrics)
   const host = new RaftHost(
-    ports,
+    { ...ports, disk: storage.bulkDisk },
     { durable: wal, ephemeral: new MemoryLogStore(), ...(keepsRecords && { retained: segments }) },
     {
       nodeId: config.nodeId,
@@ -65,6 +64,7 @@ export function composeNode(
       dynamicGroupsFrom: cluster === undefined ? GROUP.log : GROUP.offset,
       ...(reserve && { diskQuota: { firstGroup: GROUP.log, isBulk: isBatch, reserve: reserve.reserveForReplica.bind(reserve) } }),
       alarms,
+      diskHealth: storage.health,
       ...(cluster?.guard && { rejoinIndexes: cluster.guard.peers.rejoinIndexes }),
       tickMs: heartbeatInterval,
       timing: { heartbeatTicks: 1, electionTicks: Math.ceil(electionTimeout / heartbeatInterval) },
@@ -74,8 +74,8 @@ export function composeNode(
   )
   copies?.serve(host)
   const stores = { segments, copies, reserve, archives, cacheDisk: basePorts.disk, random: basePorts.random }
-  if (cluster !== undefined)
-    return [spare, ...(reserve ? [reserve] : []), archives, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
+  const first = [...storage.components, ...(reserve ? [reserve] : []), archives]
+  if (cluster !== undefined) return [...first, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
   const meta = composeMeta(ports, config, host)
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
@@ -86,5 +86,5 @@ export function composeNode(
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]
   const { server, access } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
-  return [spare, archives, ...server, host, meta, ...access, ...messaging.components, ...backups.components, ...health.components]
+  return [...first, ...server, host, meta, ...access, ...messaging.components, ...backups.components, ...health.components]
 }

@@ -44,6 +44,7 @@ export function composeRoutes({ nodeId, roles }: Config, host: RaftHost, founder
 /** The replicas that this node currently runs. */
 export interface LocalReplicas {
   readonly replicas: RaftHost['replicas']
+  readonly hasSlowDisk: RaftHost['hasSlowDisk']
   /** The first is the root group. */
   readonly meta: () => readonly RaftGroup[]
   /** The shared logs that are created with the cluster. */
@@ -92,7 +93,8 @@ export interface Placement {
   readonly isLeaving: () => boolean
 }
 
-export function localReplicas(config: Config, { replicas }: RaftHost): LocalReplicas {
+export function localReplicas(config: Config, host: RaftHost): LocalReplicas {
+  const { replicas } = host
   const among = (groups: readonly { readonly id: number }[]) => (): readonly RaftGroup[] =>
     groups.flatMap(({ id }) => replicas.get(id) ?? [])
   return {
@@ -100,6 +102,7 @@ export function localReplicas(config: Config, { replicas }: RaftHost): LocalRepl
     stripes: among(initialStripes(config)),
     logs: () => [...replicas.values()].filter(({ id }) => id >= GROUP.log),
     replicas,
+    hasSlowDisk: (node) => host.hasSlowDisk(node),
   }
 }
 
@@ -140,7 +143,10 @@ export function composePlacement(
   const all = (): readonly RaftGroup[] => [...meta(), ...logs()]
   return {
     routes: routes.follow(table, nodes, ports.clock, (group) => progressOf(replicas.get(group))),
-    early: [new LeaderBalancer(ports, self, all, policy), new MembershipReconciler(ports, { groups: all, policy, modes })],
+    early: [
+      new LeaderBalancer(ports, self, all, policy, groups.hasSlowDisk),
+      new MembershipReconciler(ports, { groups: all, policy, modes }),
+    ],
     late: [nodes, planner, brokers, bootstrap, readiness],
     nodes: {
       admitBroker: (address) => brokers.admit(address),

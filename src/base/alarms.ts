@@ -18,6 +18,7 @@ export interface AlarmKind {
 export const ALARM_KINDS = Object.freeze({
   memory: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
   disk: { severity: 'critical', raiseMs: 0, clearMs: 0, isLoggedByPart: true },
+  slow_disk: { severity: 'critical', raiseMs: 0, clearMs: 0 },
   open_files: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   event_loop: { severity: 'warning', raiseMs: 0, clearMs: 10_000 },
   replicas: { severity: 'critical', raiseMs: 10_000, clearMs: 3_000 },

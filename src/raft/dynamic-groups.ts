@@ -9,6 +9,7 @@ import type { Probe } from '#base/port/probe'
 import type { GroupId, LogIndex, NodeId, Term } from './core/message.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import type { GroupDriver } from './group/driver.ts'
+import { BACKOFF_MAX } from './core/options.ts'
 import type { Lane } from './lane.ts'
 import type { LogLocations } from './location/log-locations.ts'
 import { moveLog } from './location/log-move.ts'
@@ -92,7 +93,6 @@ const RESTORES_MAX = 64
 
 /** Votes of many groups queue for the disk, so the election backoff limit grows by one timeout per this many groups (D-818). */
 const GROUPS_PER_BACKOFF_STEP = 16
-const BACKOFF_MAX = 32
 
 export class DynamicGroups {
   /** The host's list, to which dedicated lanes are added. */
@@ -155,7 +155,8 @@ export class DynamicGroups {
 
   /** The timing of replicated dynamic groups, of which there may be thousands. */
   timingOf(usual: RaftTiming): RaftTiming {
-    return { ...usual, backoffMax: () => Math.min(BACKOFF_MAX, Math.ceil(this.#replicated.size / GROUPS_PER_BACKOFF_STEP)) }
+    const forGroups = (): number => Math.min(BACKOFF_MAX, Math.ceil(this.#replicated.size / GROUPS_PER_BACKOFF_STEP))
+    return { ...usual, backoffMax: () => Math.max(usual.backoffMax?.() ?? 1, forGroups()) }
   }
 
   /** A group that is being added or removed is briefly leaderless, which must not make the node unready. */

@@ -5,6 +5,7 @@ import { WRITE_BACKLOG_BYTES_MAX } from '#base/async/write-budget'
 import type { Ports } from '#base/port/ports'
 import type { GroupId, LogIndex, NodeId } from './core/message.ts'
 import type { RaftLimits, RaftTiming } from './core/raft-core.ts'
+import type { DiskHealth } from './disk/disk-monitor.ts'
 import type { LogStore } from './log-store.ts'
 import type { DiskQuota } from './peer/disk-admission.ts'
 import type { StateMachine } from './state-machine.ts'
@@ -50,6 +51,8 @@ export interface RaftHostOptions extends Partial<RaftHostLimits> {
   readonly dynamicGroupsFrom?: GroupId
   /** Limits the disk space that remote leaders may use. */
   readonly diskQuota?: DiskQuota
+  /** Without it, the local disk never counts as slow. */
+  readonly diskHealth?: DiskHealth
   /**
    * For a node that rejoins with an empty disk: the commit index of each group after its removal. These groups begin empty instead of being bootstrapped, and the
    * node neither campaigns nor votes in them before it has reached that index.

@@ -12,6 +12,7 @@ import { lostNodeAdvice } from '#base/recovery-advice'
 import { copyConsistently, type NodeCopy } from './consistent-copy.ts'
 import { membersOf } from './core/conf-change.ts'
 import { type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId } from './core/message.ts'
+import { BACKOFF_MAX } from './core/options.ts'
 import type { RaftTiming } from './core/raft-core.ts'
 import { type AddedGroup, type AddGroupOptions, DynamicGroups, type GroupMembers, type LaterStore } from './dynamic-groups.ts'
 import { GroupDriver, type LocalReplica } from './group/driver.ts'
@@ -85,9 +86,11 @@ export class RaftHost implements Component {
     this.#ports = { ...ports, logger: ports.logger.scope('raft') }
     this.#nodeId = options.nodeId
     this.#tickMs = options.tickMs ?? TICK_MS
-    this.#timing = options.timing ?? TIMING
+    // Votes must be synced, so with slow disks no election would finish within the usual timeout.
+    this.#timing = { backoffMax: () => (this.#hub?.disks.isAnySlow === true ? BACKOFF_MAX : 1), ...(options.timing ?? TIMING) }
+    const { diskQuota, diskHealth } = options
     const ticking = { electionTicks: this.#timing.electionTicks, isInitial: (id: GroupId) => this.#initial.has(id) }
-    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, ...ticking, diskQuota: options.diskQuota })
+    this.#hub = transport && new PeerHub({ ...this.#ports, nodeId: this.#nodeId, transport, ...ticking, diskQuota, diskHealth })
     this.#limits = { ...DEFAULT_LIMITS, ...options }
     assert(this.#limits.windowBytesMax >= this.#limits.uncommittedBytesMax, 'windowBytesMax counts what uncommittedBytesMax counts')
     this.#dynamicGroupsFrom = options.dynamicGroupsFrom ?? Number.POSITIVE_INFINITY
@@ -145,6 +148,21 @@ export class RaftHost implements Component {
   /** Lets idle groups that this node leads share one heartbeat per peer. */
   allowQuiescence(policy: QuiescencePolicy): void {
     must(this.#hub, 'only replicated groups have heartbeats').ticker.policy = policy
+  }
+
+  /** Lets this node hand over leadership while its disk is stalled, once every peer understands the messages for that. */
+  allowDiskComparison(isSupported: () => boolean): void {
+    must(this.#hub, 'only a cluster member has peers').disks.isSupported = isSupported
+  }
+
+  /** Whether the disk of this node, or of a peer that shares a group with it, is known to be slow. */
+  hasSlowDisk(node: NodeId): boolean {
+    return this.#hub?.disks.isSlow(node) === true
+  }
+
+  /** Whether this node's disk has stopped responding while that of a peer works. */
+  get isHung(): boolean {
+    return this.#hub?.disks.isHung === true
   }
 
   /** The replicated groups that are not quiescent. */
@@ -371,6 +389,7 @@ export class RaftHost implements Component {
   unready(): string | undefined {
     if (this.divergence !== undefined && this.#groups().some(({ isDiverged }) => isDiverged)) return this.divergence
     if (this.#phase !== 'running') return `raft is ${this.#phase}`
+    if (this.#hub?.disks.isStalled === true) return 'the disk is much slower than those of other nodes'
     const leaderless = this.#requiredGroups().filter(({ id, leader }) => leader === NODE_NONE && !this.#dynamic.isChanging(id))
     return leaderless.length === 0 ? undefined : `no leader is known for raft groups ${leaderless.map(({ id }) => id).join(', ')}`
   }
@@ -455,7 +474,7 @@ export class RaftHost implements Component {
       group.tick()
       if (!group.needsTicks) this.#electing.delete(group)
     }
-    this.#hub?.ticker.tick()
+    this.#hub?.tick()
     if (this.divergence !== undefined) this.#rejections.tick(this.#groups())
     if (this.#phase === 'starting' && this.#tickCount % WAITING_TICKS === 0) this.#logWaiting(this.#groups())
     const again = (): void => this.#ports.clock.endOfTurn(() => this.#ticks !== undefined && this.#tick())

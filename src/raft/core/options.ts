@@ -18,6 +18,9 @@ export interface RaftLimits extends ReplicationLimits {
   readonly readsMax: number
 }
 
+/** The largest useful value of `RaftTiming.backoffMax`. */
+export const BACKOFF_MAX = 32
+
 export interface RaftTiming {
   /** The election timeout is random in [electionTicks, 2 * electionTicks). A leader steps down after this long without a quorum. */
   readonly electionTicks: number
@@ -49,6 +52,11 @@ export interface RaftCoreOptions {
   readonly hadTornTail?: boolean
   /** Whether a node's replica needs only recent entries, and so gets a snapshot instead of old ones. */
   readonly skipsAhead?: (node: NodeId) => boolean
+  /**
+   * The nodes that should lead instead of this one, whose disk is stalled, in order of preference. If they form a quorum, a leader hands
+   * over and a follower campaigns late. Read at every tick.
+   */
+  readonly successors?: () => readonly NodeId[]
 }
 
 /**

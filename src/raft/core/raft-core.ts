@@ -26,6 +26,7 @@ import {
 import { isFromLeader, raisesTerm } from './message-kind.ts'
 import type { ProposeOutcome, RaftCoreOptions, RaftLimits, RaftTiming, ReadOutcome } from './options.ts'
 import { Outbox, type Output } from './outbox.ts'
+import { voteResult } from './quorum.ts'
 import { Persisted, type Ready } from './ready.ts'
 import { acknowledgement } from './response.ts'
 import { MessageValidator, type Rejection } from './validation.ts'
@@ -42,6 +43,9 @@ const TRANSFERRING = Object.freeze({ kind: 'refused', reason: 'transferring' } a
 
 /** After a leader has exited, its followers campaign in id order, this many ticks apart. */
 const CAMPAIGN_STAGGER_TICKS = 2
+/** A replica with a stalled disk leaves this many election timeouts to the others. It campaigns eventually, in case none of them can win. */
+const STALLED_CAMPAIGN_TIMEOUTS = 8
+const NO_NODES: readonly NodeId[] = Object.freeze([])
 
 /**
  * The driver's loop is: call `ready`; write its `entries`, `hardState` and `start` atomically, synced if `mustSync`; call `advance`;
@@ -65,6 +69,7 @@ export class RaftCore {
   readonly #guard: VoteGuard
   readonly #outbox = new Outbox()
   readonly #persisted: Persisted
+  readonly #successors: RaftCoreOptions['successors']
   /** The `Ready` being written. There is one at a time, so writes become durable in log order. */
   #inFlight: Ready | undefined
   /** The last index returned by `entriesAhead`. */
@@ -79,6 +84,7 @@ export class RaftCore {
     this.#node = node
     this.#limits = limits
     this.#timing = timing
+    this.#successors = options.successors
     // Applied and compacted entries were committed, even if the stored commit index is older.
     const commit = Math.max(hardState.commit, start.index, applied)
     const log = new RaftLog({ stable, start, lastIndex, commit, applied })
@@ -187,13 +193,24 @@ export class RaftCore {
   tick(): void {
     if (this.#isQuarantined) return
     this.#keepTrailing()
-    if (this.role !== 'leader') this.#candidacy.tick()
+    const successors = this.#quorumOfSuccessors()
+    if (this.role !== 'leader') this.#candidacy.tick(successors.length === 0 ? 0 : STALLED_CAMPAIGN_TIMEOUTS * this.#timing.electionTicks)
     else if (!this.#leadership.tick()) this.#resign()
+    else if (successors.length > 0 && !this.#leadership.handOver(successors)) this.#resign()
   }
 
-  /** Whether this replica leads, has applied its whole log, and has no transfer or membership change to finish. */
+  /** The nodes that should lead instead of this replica. Empty unless they can elect a leader and commit without it. */
+  #quorumOfSuccessors(): readonly NodeId[] {
+    const all = this.#successors?.() ?? NO_NODES
+    if (all.length === 0) return all
+    const successors = this.role === 'leader' ? all.filter((node) => this.#replication.isResponsive(node)) : all
+    return voteResult(this.#membership.voters, (voter) => successors.includes(voter)) === 'won' ? successors : NO_NODES
+  }
+
+  /** Whether this replica leads, has applied its whole log, and has no transfer, handover or membership change to finish. */
   get isIdleLeader(): boolean {
-    return this.servesTerm && this.applied === this.lastIndex && !this.isTransferring && !this.#membership.isJoint
+    const isIdle = this.servesTerm && this.applied === this.lastIndex && !this.isTransferring && !this.#membership.isJoint
+    return isIdle && this.#quorumOfSuccessors().length === 0
   }
 
   /**

@@ -2,9 +2,10 @@
 // Drives one Raft group: passes the core's output to the write pipeline and the peers, and applies committed entries.
 import { assert, must } from '#base/assert'
 import { errorOf } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { Applier } from '../applier.ts'
 import { Conditions } from '../conditions.ts'
-import { type ConfChange, membersOf } from '../core/conf-change.ts'
+import { type ConfChange, hasVote, membersOf } from '../core/conf-change.ts'
 import {
   type Entry,
   type GroupId,
@@ -19,6 +20,7 @@ import {
 import { RaftCore } from '../core/raft-core.ts'
 import type { Ready } from '../core/ready.ts'
 import type { ReadLog, RecoveredGroup } from '../log-store.ts'
+import { roundRobin } from '../member/leader-balancer.ts'
 import { transferTo, transferToAny } from '../member/leadership-transfer.ts'
 import { stepOrCrash } from '../member/lost-log-marker.ts'
 import type { GroupPeers } from '../peer/group-peers.ts'
@@ -27,6 +29,7 @@ import type { TickedGroup } from '../peer/quiescence/group-ticker.ts'
 import type { SnapshotGroup } from '../peer/snapshot-exchange.ts'
 import type { ProposalWaiter } from '../pending-proposals.ts'
 import { type GroupStatus, INITIAL_STATUS, type RaftGroup } from '../raft-group.ts'
+import { groupError } from '../refusal.ts'
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, StandingHeartbeat } from '../wire/peer-message.ts'
 import { EntryLoads } from './entry-loads.ts'
@@ -137,6 +140,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     return membersOf(this.#restored().conf).filter((node) => node !== this.#options.node)
   }
 
+  get votingPeers(): readonly NodeId[] {
+    return this.peers.filter((node) => hasVote(this.#restored().conf, node))
+  }
+
   get isIdleLeader(): boolean {
     const core = this.#restored()
     return core.lastIndex === this.#appliedAtTick && core.isIdleLeader && this.#isIdle
@@ -188,6 +195,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
   async transferLeadership(to: NodeId): Promise<void> {
     const core = this.#core
     if (core === undefined) throw this.#requests.unavailable()
+    if (core.role === 'leader' && this.#isSlower(to))
+      throw groupError(this.id, ERROR_CODES.invalid, `cannot be led by node ${to}: its disk is slow`)
     await transferTo(to, core, this.id, this.#conditions, this.#onProgress)
   }
 
@@ -199,7 +208,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const stable = { term: (index: LogIndex): Term | undefined => this.#store.term(id, index) }
     const skipsAhead = (other: NodeId): boolean => this.#machine.skipsAhead?.(other) === true
     const stored = { hardState, start, lastIndex, confEntries, hadTornTail }
-    this.#core = new RaftCore({ ...stored, node, applied, stable, limits, timing, random, skipsAhead, rejoinIndex })
+    const successors = (): readonly NodeId[] => this.#successors()
+    this.#core = new RaftCore({ ...stored, node, applied, stable, limits, timing, random, skipsAhead, rejoinIndex, successors })
     this.#durableStart = start.index
     this.applyCommitted()
   }
@@ -387,8 +397,10 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
 
   /** If this replica leads, tries for `ticksMax` to transfer leadership to another voter. */
   async yieldLeadership(ticksMax: number): Promise<void> {
-    if (this.#peers !== undefined)
-      await transferToAny(this.#restored(), this.#options.node, this.#peers, ticksMax, this.#conditions, this.#onProgress)
+    if (this.#peers === undefined) return
+    const core = this.#restored()
+    const targets = core.conf.voters.filter((voter) => voter !== this.#options.node && !this.#isSlower(voter))
+    await transferToAny(core, targets, this.#peers, ticksMax, this.#conditions, this.#onProgress)
   }
 
   /** Resolves when all accepted requests are durable, applied and answered. In a cluster it also resolves after `ticksMax`. */
@@ -437,6 +449,18 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
 
   #restored(): RaftCore {
     return must(this.#core, 'a group is driven only after it was restored')
+  }
+
+  /** Rotated by the group id, which spreads the groups of a stalled node over its peers. */
+  #successors(): readonly NodeId[] {
+    const faster = this.#options.link?.disks.fasterPeers ?? []
+    return faster.length === 0 ? faster : roundRobin(faster, this.id)
+  }
+
+  /** Whether a peer's disk is slow while the local one is not. */
+  #isSlower(peer: NodeId): boolean {
+    const { link, node } = this.#options
+    return link?.disks.isSlow(peer) === true && !link.disks.isSlow(node)
   }
 
   #wake(): void {

@@ -7,7 +7,8 @@ import { metadataWaitsBelow } from '#base/disk-limits'
 import { isPlatformError } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
-import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
+import { ForwardingKv } from '#base/port/forwarding-kv'
+import type { Kv, KvOperation } from '#base/port/kv'
 import type { OnFull } from './retrying-disk.ts'
 
 const RETRY_MS = 250
@@ -21,8 +22,7 @@ interface PausedWrite {
   readonly resolve: (written: Promise<void>) => void
 }
 
-export class SpaceGuardedKv implements Kv {
-  readonly #kv: Kv
+export class SpaceGuardedKv extends ForwardingKv {
   readonly #disk: Pick<Disk, 'space'>
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>
   readonly #onFull: OnFull
@@ -33,13 +33,13 @@ export class SpaceGuardedKv implements Kv {
   #waiting: PausedWrite[] | undefined
 
   constructor(kv: Kv, disk: Pick<Disk, 'space'>, clock: Pick<Clock, 'after' | 'monotonic'>, onFull: OnFull) {
-    this.#kv = kv
+    super(kv)
     this.#disk = disk
     this.#clock = clock
     this.#onFull = onFull
   }
 
-  write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+  override write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
     const waiting = this.#waiting
     if (waiting !== undefined) return new Promise((resolve) => waiting.push({ batch, sync: options.sync, resolve }))
     for (const { value } of batch) if (value !== undefined) this.#uncheckedBytes += value.length
@@ -48,39 +48,7 @@ export class SpaceGuardedKv implements Kv {
       (this.#uncheckedBytes > CHECK_INTERVAL_BYTES || this.#clock.monotonic() - this.#checkedAtMs > CHECK_INTERVAL_MS)
     )
       void this.#checkSpace()
-    return this.#kv.write(batch, options)
-  }
-
-  get(key: Buffer): Promise<Buffer | undefined> {
-    return this.#kv.get(key)
-  }
-
-  getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    return this.#kv.getMany(keys)
-  }
-
-  scan(range: KvRange): Promise<readonly KvPair[]> {
-    return this.#kv.scan(range)
-  }
-
-  verify(range: KvRange): Promise<KvVerification> {
-    return this.#kv.verify(range)
-  }
-
-  iterate(range: KvRange): KvIterator {
-    return this.#kv.iterate(range)
-  }
-
-  async compact(range: KvRange): Promise<void> {
-    await this.#kv.compact?.(range)
-  }
-
-  tableBytes(): number {
-    return this.#kv.tableBytes?.() ?? 0
-  }
-
-  close(): Promise<void> {
-    return this.#kv.close()
+    return super.write(batch, options)
   }
 
   async #checkSpace(): Promise<void> {

@@ -15,7 +15,7 @@ const ROUND_MS = 2_000
 const GROUPS_PER_TRANSFER = 32
 /** A new leader keeps the group this long: followers may still be catching up, or an operator may have chosen it. */
 const TENURE_MIN_MS = 60_000
-/** How long a voter must have been preferred and in sync before it gets the group. */
+/** How long a voter must have been preferred, in sync and without a slow disk before it gets the group. */
 const STEADY_MS = 10_000
 
 /** The policy that picks preferred leaders. */
@@ -55,14 +55,22 @@ export class LeaderBalancer implements Component {
   readonly #groups: () => readonly RaftGroup[]
   #leads: ReadonlyMap<RaftGroup, LedGroup> = new Map()
   readonly #policy: LeaderPolicy
+  readonly #hasSlowDisk: (node: NodeId) => boolean
   readonly #rounds: PeriodicTask
 
   /** `groups` is read every round, because logs are added and removed. */
-  constructor(ports: Pick<Ports, 'clock' | 'logger'>, node: NodeId, groups: () => readonly RaftGroup[], policy = ROUND_ROBIN) {
+  constructor(
+    ports: Pick<Ports, 'clock' | 'logger'>,
+    node: NodeId,
+    groups: () => readonly RaftGroup[],
+    policy = ROUND_ROBIN,
+    hasSlowDisk = (_node: NodeId): boolean => false,
+  ) {
     this.#ports = ports
     this.#node = node
     this.#groups = groups
     this.#policy = policy
+    this.#hasSlowDisk = hasSlowDisk
     this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, () => this.#round())
   }
 
@@ -102,8 +110,9 @@ export class LeaderBalancer implements Component {
 
   /** Updates `lead`, and returns the voter to transfer to now, if any. */
   #transferTarget(status: GroupStatus, lead: LedGroup, isLeaving: boolean): NodeId | undefined {
-    const { conf, absent } = status
+    const { conf } = status
     if (conf.outgoing.length > 0) return undefined
+    const absent = [...status.absent, ...conf.voters.filter(this.#hasSlowDisk)]
     const nowMs = this.#ports.clock.monotonic()
     const order = this.#policy.orderOf(status).filter((node) => conf.voters.includes(node))
     const eligible = order.filter((node) => this.#policy.mayLead(node))

@@ -11,19 +11,19 @@ export interface Ticks {
 }
 
 /**
- * Transfers leadership to any eligible voter. Resolves when this replica no longer leads, or after `ticksMax`. `touch` is called when
+ * Transfers leadership to the first eligible of `targets`. Resolves when this replica no longer leads, or after `ticksMax`. `touch` is called when
  * the core has output.
  */
 export async function transferToAny(
   core: RaftCore,
-  node: NodeId,
+  targets: readonly NodeId[],
   ticks: Ticks,
   ticksMax: number,
   conditions: Conditions,
   touch: (core: RaftCore) => void,
 ): Promise<void> {
   if (core.role !== 'leader') return
-  const to = core.conf.voters.find((voter) => voter !== node && core.transfer(voter) === 'started')
+  const to = targets.find((voter) => core.transfer(voter) === 'started')
   if (to === undefined) return
   touch(core)
   const end = ticks.now + ticksMax

@@ -13,6 +13,7 @@ import {
   TERM_NONE,
   type Term,
 } from '../core/message.ts'
+import type { PeerDisks } from './peer-disks.ts'
 import type { PendingProposals, ProposalWaiter } from '../pending-proposals.ts'
 import type { ReadWaiters } from '../read-waiters.ts'
 import type { StateMachine } from '../state-machine.ts'
@@ -23,6 +24,7 @@ import { StateHashes } from './state-hashes.ts'
 
 /** A group's connection to its peers. */
 export interface PeerLink {
+  readonly disks: Pick<PeerDisks, 'fasterPeers' | 'isSlow'>
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
   /** The group needs ticks again. */

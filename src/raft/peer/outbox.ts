@@ -114,6 +114,8 @@ function bulkBytes(message: FrameMessage): number {
     case 'stateHash':
     case 'nodeHeartbeat':
     case 'nodeHeartbeatResponse':
+    case 'slowDisk':
+    case 'diskLatency':
       return 0
     default:
       return assertNever(message)

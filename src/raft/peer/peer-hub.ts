@@ -10,10 +10,12 @@ import type { Logger } from '#base/port/logger'
 import type { PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { Random } from '#base/port/random'
 import type { GroupId, LogStart, NodeId } from '../core/message.ts'
+import { type DiskHealth, HEALTHY_DISK } from '../disk/disk-monitor.ts'
+import { PeerDisks } from './peer-disks.ts'
 import { refuseLostLog } from '../member/lost-log-marker.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { decodeFrame } from '../wire/message-codec.ts'
-import { type FrameMessage, isNodeMessage, type PeerMessage } from '../wire/peer-message.ts'
+import { type FrameMessage, isDiskMessage, isNodeMessage, type PeerMessage } from '../wire/peer-message.ts'
 import { CatchUpThrottle } from './catch-up-throttle.ts'
 import { DiskAdmission, type DiskQuota } from './disk-admission.ts'
 import type { PeerLink } from './group-peers.ts'
@@ -23,6 +25,8 @@ import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 
 /** A group as the hub sees it. */
 export interface PeerGroup extends SnapshotGroup, TickedGroup {
+  /** The other members that vote. */
+  readonly votingPeers: readonly NodeId[]
   onMessage(from: NodeId, message: PeerMessage): void
   unreachable(node: NodeId): void
   /** The node's process has exited. */
@@ -42,6 +46,7 @@ export interface PeerHubPorts {
   readonly isInitial: (id: GroupId) => boolean
   /** Without a quota, all replicated entries are accepted. */
   readonly diskQuota?: DiskQuota | undefined
+  readonly diskHealth?: DiskHealth | undefined
 }
 
 /** Maximum groups in `#early`. */
@@ -51,6 +56,7 @@ const SESSION_MAX = 2 ** 47
 export class PeerHub implements TransportHandler {
   readonly throttle: CatchUpThrottle
   readonly ticker: GroupTicker<PeerGroup>
+  readonly disks: PeerDisks
   readonly #ports: PeerHubPorts
   readonly #outbox: Outbox
   readonly #snapshots: SnapshotExchange
@@ -76,8 +82,23 @@ export class PeerHub implements TransportHandler {
       send: this.#send,
       newSession: () => random.range(1, SESSION_MAX),
     })
+    this.disks = new PeerDisks({
+      node: ports.nodeId,
+      local: ports.diskHealth ?? HEALTHY_DISK,
+      logger: ports.logger,
+      electionTicks: ports.electionTicks,
+      voters: () => [...new Set([...this.#groups.values()].flatMap(({ votingPeers }) => votingPeers))],
+      send: this.#send,
+      // A quiescent leader decides only at a tick whether to hand over.
+      onFasterPeer: () => this.#groups.forEach(({ id }) => void this.ticker.wake(id)),
+    })
     this.#admission = ports.diskQuota && new DiskAdmission(ports.clock, ports.logger, ports.diskQuota)
     this.#snapshots = new SnapshotExchange({ ...ports, throttle: this.throttle }, (id) => this.#groups.get(id), this.#admission)
+  }
+
+  tick(): void {
+    this.disks.tick()
+    this.ticker.tick()
   }
 
   /** Once the hub runs, only restored groups may be added. */
@@ -105,6 +126,7 @@ export class PeerHub implements TransportHandler {
         this.#schedule()
       },
       wake: () => this.ticker.wake(id),
+      disks: this.disks,
       send: this.#send,
       sendSoon: (to, message) => {
         if (!this.#started) return
@@ -172,6 +194,10 @@ export class PeerHub implements TransportHandler {
     for (const message of decodeFrame(frame, from, this.#ports.nodeId)) {
       if (isNodeMessage(message)) {
         this.ticker.onMessage(from, message)
+        continue
+      }
+      if (isDiskMessage(message)) {
+        this.disks.onMessage(from, message)
         continue
       }
       const group = this.#groups.get(message.group)

@@ -3,7 +3,7 @@
 //
 // frame    := version u8 | message*
 // message  := kind u8 | group uint | fields of the kind, in the order in which they are written below
-//             (a node heartbeat and its response have their session in place of the group)
+//             (a node heartbeat and its response have their session in place of the group, and disk messages their latency)
 // snapshot := version u8 | group uint | offer
 // Kind numbers are never reused. Adding or reordering fields needs a new version.
 
@@ -16,6 +16,7 @@ import type { AppendResponse, ConfState, Entry, EntryKind, Message, NodeId, Snap
 import {
   type ConsensusMessage,
   type FrameMessage,
+  isDiskMessage,
   isNodeMessage,
   type NodeHeartbeat,
   type PeerRefusal,
@@ -46,6 +47,8 @@ const KIND = Object.freeze({
   stateHash: 36,
   nodeHeartbeat: 37,
   nodeHeartbeatResponse: 38,
+  slowDisk: 39,
+  diskLatency: 40,
 } satisfies Record<Message['kind'] | Exclude<FrameMessage['kind'], 'consensus'>, number>)
 
 /** Indexed by their wire value. */
@@ -108,6 +111,10 @@ function openFrame(frame: Buffer): ByteReader {
 
 function putPeerMessage(sink: WireSink, peerMessage: FrameMessage): void {
   sink.uint8(peerMessage.kind === 'consensus' ? KIND[peerMessage.message.kind] : KIND[peerMessage.kind])
+  if (isDiskMessage(peerMessage)) {
+    sink.varint(peerMessage.latencyMs)
+    return
+  }
   sink.varint(isNodeMessage(peerMessage) ? peerMessage.session : peerMessage.group)
   switch (peerMessage.kind) {
     case 'consensus':
@@ -147,6 +154,8 @@ function takePeerMessage(reader: ByteReader, from: NodeId, to: NodeId): FrameMes
   const kind = reader.uint8()
   if (kind === KIND.nodeHeartbeat) return takeNodeHeartbeat(reader)
   if (kind === KIND.nodeHeartbeatResponse) return { kind: 'nodeHeartbeatResponse', session: reader.varint(), version: reader.varint() }
+  if (kind === KIND.slowDisk) return { kind: 'slowDisk', latencyMs: reader.varint() }
+  if (kind === KIND.diskLatency) return { kind: 'diskLatency', latencyMs: reader.varint() }
   const group = reader.varint()
   switch (kind) {
     case KIND.proposeRequest:

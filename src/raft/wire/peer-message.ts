@@ -86,10 +86,19 @@ export interface NodeHeartbeatResponse {
   readonly version: number
 }
 
-/** A message that belongs to no single group. */
+/** The heartbeat between two nodes, which belongs to no single group. */
 export type NodeMessage = NodeHeartbeat | NodeHeartbeatResponse
 
-export type FrameMessage = PeerMessage | NodeMessage
+/** The latency of the sender's disk. A slow node repeats 'slowDisk', and a peer that is not doing the same responds with 'diskLatency'. */
+export interface DiskMessage {
+  readonly kind: 'slowDisk' | 'diskLatency'
+  readonly latencyMs: number
+}
+
+export type FrameMessage = PeerMessage | NodeMessage | DiskMessage
+
+export const isDiskMessage = (message: FrameMessage): message is DiskMessage =>
+  message.kind === 'slowDisk' || message.kind === 'diskLatency'
 
 export const isNodeMessage = (message: FrameMessage): message is NodeMessage =>
   message.kind === 'nodeHeartbeat' || message.kind === 'nodeHeartbeatResponse'

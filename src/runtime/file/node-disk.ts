@@ -22,15 +22,18 @@ const DIRECTORY_MODE = 0o700
 export class NodeDisk implements Disk {
   readonly #root: string
   readonly #space: FileSystemSpace
-  readonly #inlineWrites: InlineWritePolicy
+  readonly #inlineWrites: InlineWritePolicy | undefined
 
   private constructor(root: string, blockingBudget: BlockingBudget | undefined) {
-    this.#inlineWrites = new InlineWritePolicy(() => performance.now(), blockingBudget)
+    this.#inlineWrites = blockingBudget && new InlineWritePolicy(() => performance.now(), blockingBudget)
     this.#root = root
     this.#space = new FileSystemSpace(root)
   }
 
-  /** Opens the data directory, creating it durably when it is not there. Rejects with diskFull or diskFailed. */
+  /**
+   * Opens the data directory, creating it durably when it is not there. Without `blockingBudget`, no call blocks the event loop. Rejects
+   * with diskFull or diskFailed.
+   */
   static async open(root: string, blockingBudget?: BlockingBudget): Promise<NodeDisk> {
     const absolute = path.resolve(root)
     await createDirectory(absolute)

@@ -2,7 +2,7 @@
 // A watchdog that stops the process when the store returns corrupt data or hangs.
 //
 // RocksDB retries a failed flush forever and stalls writes without reporting an error, so every call has a deadline. The deadline is
-// extended while low disk space explains the stall, since RocksDB recovers once space is freed.
+// extended while a full or hanging disk explains the stall, since RocksDB recovers together with the disk.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -34,8 +34,8 @@ export class StoreGuard {
   readonly #crash: (reason: Error) => void
   readonly #timeoutMs: number
   readonly #isolates: (key: Buffer) => boolean
-  readonly #lacksSpace: (() => Promise<boolean>) | undefined
-  /** Ticks that must pass with enough disk space before a late call is fatal. */
+  readonly #isHeldUpByDisk: (() => Promise<boolean>) | undefined
+  /** Ticks that must pass with a working disk before a late call is fatal. */
   #graceTicks = 0
   /**
    * A ring of in-flight call counts by start tick. Counting ticks instead of time means that a suspended process does not time out on
@@ -49,9 +49,9 @@ export class StoreGuard {
   constructor(
     directory: string,
     { clock, crash, timeoutMs = TIMEOUT_MS, isolates = () => false }: StoreGuardOptions,
-    lacksSpace?: () => Promise<boolean>,
+    isHeldUpByDisk?: () => Promise<boolean>,
   ) {
-    this.#lacksSpace = lacksSpace
+    this.#isHeldUpByDisk = isHeldUpByDisk
     this.directory = directory
     this.#clock = clock
     this.#crash = crash
@@ -100,16 +100,16 @@ export class StoreGuard {
 
   #onTick(): void {
     this.#arm()
-    if (this.#calls.some((count) => count > 0)) void this.#extendIfFull()
+    if (this.#calls.some((count) => count > 0)) void this.#extendIfHeldUp()
     const next = (this.#slot + 1) % this.#calls.length
     if (this.#calls[next] === 0) this.#slot = next
     else if (this.#graceTicks === 0) this.fail(this.#timeoutError())
     this.#graceTicks = Math.max(0, this.#graceTicks - 1)
   }
 
-  async #extendIfFull(): Promise<void> {
+  async #extendIfHeldUp(): Promise<void> {
     // No extension if free space cannot be measured.
-    if (await this.#lacksSpace?.().catch(() => false)) this.#graceTicks = TICKS
+    if (await this.#isHeldUpByDisk?.().catch(() => false)) this.#graceTicks = TICKS
   }
 
   #timeoutError(): PlatformError {

@@ -41,6 +41,8 @@ interface StoreSpace {
   freeBytes(): Promise<number>
   /** Resolves when the disk has the space that opening the store takes. */
   untilEnough(): Promise<void>
+  /** Syncs a small file on the same disk. Never rejects. */
+  probe?(): Promise<void>
 }
 
 /** The library is loaded once, since loading may write a copy of it to the disk. */
@@ -78,6 +80,7 @@ export class RocksdbKv implements Kv {
   #reopening: Promise<void> | undefined
   #tableBytes = 0
   #compaction: Promise<void> | undefined
+  #isProbing = false
   #closed: Promise<void> | undefined
 
   private constructor(directory: string, options: LoadedOptions, { database, chainNumber }: OpenDatabase) {
@@ -86,7 +89,7 @@ export class RocksdbKv implements Kv {
     this.#options = options
     this.#database = database
     this.#handle = database._db.db
-    this.#guard = new StoreGuard(directory, options, space && (() => this.#lacksSpace(space)))
+    this.#guard = new StoreGuard(directory, options, space && (() => this.#isHeldUpByDisk(space)))
     this.#writer = new RocksdbWriter(this.#handle, this.#guard, chainNumber, space && ((written) => this.#reopen(space, written)))
   }
 
@@ -190,8 +193,16 @@ export class RocksdbKv implements Kv {
     await promised(this.#directory, 'close', (done) => this.#database.close(done))
   }
 
-  /** Whether flushes or compactions may be failing for lack of space, which stalls writes. */
-  async #lacksSpace(space: StoreSpace): Promise<boolean> {
+  /**
+   * Whether the disk explains a stall: the probe that the previous call started still hangs, or flushes and compactions may be failing for
+   * lack of space.
+   */
+  async #isHeldUpByDisk(space: StoreSpace): Promise<boolean> {
+    if (this.#isProbing) return true
+    this.#isProbing = space.probe !== undefined
+    void space.probe?.().then(() => {
+      this.#isProbing = false
+    })
     return FLUSH_BYTES + Math.min(this.tableBytes(), COMPACTION_BYTES_MAX) > (await space.freeBytes())
   }
 

@@ -4,7 +4,7 @@
 import { type ConfChange, changedConf, encodeConfChange, LEAVE_JOINT } from '../conf-change.ts'
 import type { RaftLog } from '../log.ts'
 import type { Membership } from '../membership.ts'
-import { type AppendResponse, type LogIndex, NODE_NONE, type NodeId } from '../message.ts'
+import { type AppendResponse, INDEX_NONE, type LogIndex, NODE_NONE, type NodeId } from '../message.ts'
 import type { RaftTiming } from '../options.ts'
 import type { Outbox } from '../outbox.ts'
 import type { Election } from '../vote/election.ts'
@@ -30,6 +30,8 @@ export class Leadership {
   readonly reads = new ReadQueue()
   readonly #transfer = new Transfer()
   #heartbeatElapsedTicks = 0
+  /** `handOver` has started a transfer in this term. */
+  #hasTriedHandover = false
 
   constructor(options: LeadershipOptions) {
     this.#options = options
@@ -50,6 +52,7 @@ export class Leadership {
     election.lead()
     replication.begin(election.term)
     this.#heartbeatElapsedTicks = 0
+    this.#hasTriedHandover = false
     log.append(election.term, 'empty', EMPTY)
   }
 
@@ -151,6 +154,18 @@ export class Leadership {
     this.#transfer.start(to)
     if (progress.match === log.lastIndex) this.#sendTimeoutNow(to)
     return 'started'
+  }
+
+  /**
+   * Transfers leadership to the most advanced of `successors`, the first among equals. Returns false if the leader must step down instead,
+   * because no transfer is possible or one has failed.
+   */
+  handOver(successors: readonly NodeId[]): boolean {
+    if (this.isTransferring) return true
+    if (this.#hasTriedHandover) return false
+    this.#hasTriedHandover = true
+    const matchOf = (node: NodeId): LogIndex => this.#options.replication.progress(node)?.match ?? INDEX_NONE
+    return [...successors].sort((a, b) => matchOf(b) - matchOf(a)).some((to) => this.transfer(to) === 'started')
   }
 
   /** Sends missing entries to followers, and the heartbeat round that pending reads need. */

@@ -69,6 +69,12 @@ export class Replication {
     return this.#progress.get(node)
   }
 
+  /** Whether a replica counts towards the quorum and has responded recently. */
+  isResponsive(node: NodeId): boolean {
+    const progress = this.#progress.get(node)
+    return progress !== undefined && !progress.isExcluded && (progress.recentlyActive || !this.#laggingPeers.includes(node))
+  }
+
   /** Starts a term of leadership. All progress is unknown, including how much of the local log is durable. */
   begin(term: Term): void {
     this.#term = term

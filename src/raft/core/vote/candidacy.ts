@@ -35,15 +35,15 @@ export class Candidacy {
     this.#options = options
   }
 
-  /** Advances the election timer of a non-leader. */
-  tick(): void {
+  /** Advances the election timer of a non-leader, which campaigns no sooner than `ticksMin` after the timer's start. */
+  tick(ticksMin: number): void {
     const { election, guard, membership } = this.#options
     election.tick()
     if (election.leader === NODE_NONE) guard.tick()
     // A sole voter need not wait for the timeout: no other node can lead.
     if (membership.isOnlyVoter) {
       if (election.role !== 'candidate') this.campaign(false)
-    } else if (election.isTimedOut && this.#mayCampaign) this.#preCampaign()
+    } else if (election.isTimedOut && election.elapsedTicks >= ticksMin && this.#mayCampaign) this.#preCampaign()
   }
 
   /**

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Wraps the disk and the key-value store, so that writes wait while the disk is full and are timed while it is not.
+import type { Alarms } from '#base/alarms'
+import type { Component } from '#base/component'
+import type { Disk } from '#base/port/disk'
+import type { Ports } from '#base/port/ports'
+import { type DiskHealth, DiskMonitor, DiskProbe, MonitoredDisk, MonitoredKv, RetryingDisk, SpaceGuardedKv, SpareFile } from '#raft'
+
+export interface NodeStorage extends Pick<Ports, 'disk' | 'kv'> {
+  /** Not timed: for snapshots, which can take seconds to sync on a healthy disk. */
+  readonly bulkDisk: Disk
+  readonly health: DiskHealth
+  /** Start before anything that writes. */
+  readonly components: readonly Component[]
+}
+
+/** `isProbed` keeps the measurement current while the node is idle. */
+export function composeStorage(ports: Ports, alarms: Alarms, isProbed: boolean): NodeStorage {
+  const { clock } = ports
+  const spare = new SpareFile(ports)
+  const onFull = (): Promise<void> => spare.onFull()
+  const monitor = new DiskMonitor(clock, alarms)
+  const monitored = new MonitoredDisk(ports.disk, monitor)
+  return {
+    disk: new RetryingDisk(monitored, clock, onFull),
+    bulkDisk: new RetryingDisk(ports.disk, clock, onFull),
+    kv: new SpaceGuardedKv(new MonitoredKv(ports.kv, monitor), ports.disk, clock, onFull),
+    health: monitor,
+    components: [spare, monitor, ...(isProbed ? [new DiskProbe(monitored, clock)] : [])],
+  }
+}

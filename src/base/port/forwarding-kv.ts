@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// The base of a `Kv` that wraps another one and overrides only some calls.
+import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from './kv.ts'
+
+export abstract class ForwardingKv implements Kv {
+  readonly #kv: Kv
+
+  constructor(kv: Kv) {
+    this.#kv = kv
+  }
+
+  get(key: Buffer): Promise<Buffer | undefined> {
+    return this.#kv.get(key)
+  }
+
+  getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
+    return this.#kv.getMany(keys)
+  }
+
+  write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
+    return this.#kv.write(batch, options)
+  }
+
+  scan(range: KvRange): Promise<readonly KvPair[]> {
+    return this.#kv.scan(range)
+  }
+
+  verify(range: KvRange): Promise<KvVerification> {
+    return this.#kv.verify(range)
+  }
+
+  iterate(range: KvRange): KvIterator {
+    return this.#kv.iterate(range)
+  }
+
+  async compact(range: KvRange): Promise<void> {
+    await this.#kv.compact?.(range)
+  }
+
+  tableBytes(): number {
+    return this.#kv.tableBytes?.() ?? 0
+  }
+
+  close(): Promise<void> {
+    return this.#kv.close()
+  }
+}

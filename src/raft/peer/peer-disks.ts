@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+// Compares this node's disk with those of its peers (D-1681). A node whose disk is slow tells the voters of its groups at every tick, and
+// they respond with their own latency. Healthy nodes exchange nothing.
+//
+// A slow node is *stalled* if a peer is much faster. If all disks are slow, none is, so leadership stays where it is. The verdict only
+// decides who leads: no commit, vote or read relies on it.
+import type { Logger } from '#base/port/logger'
+import type { NodeId } from '../core/message.ts'
+import type { DiskHealth } from '../disk/disk-monitor.ts'
+import type { DiskMessage } from '../wire/peer-message.ts'
+
+/** A peer counts as faster if the local latency is at least this multiple of its own. */
+const FASTER_FACTOR = 4
+/** A peer's report is valid for this many election timeouts. */
+const REPORT_TIMEOUTS = 2
+const NO_NODES: readonly NodeId[] = Object.freeze([])
+
+export interface PeerDisksOptions {
+  readonly node: NodeId
+  readonly local: DiskHealth
+  readonly logger: Logger
+  readonly electionTicks: number
+  /** The other voters of this node's groups. */
+  readonly voters: () => readonly NodeId[]
+  readonly send: (to: NodeId, message: DiskMessage) => void
+  /** Called when a node has joined `fasterPeers`. */
+  readonly onFasterPeer: () => void
+}
+
+interface Report {
+  readonly latencyMs: number
+  readonly isSlow: boolean
+  ageTicks: number
+}
+
+export class PeerDisks {
+  /** Whether every peer understands the messages. Until then no node counts as stalled. */
+  isSupported: () => boolean = () => false
+  readonly #options: PeerDisksOptions
+  readonly #reports = new Map<NodeId, Report>()
+  #voters = NO_NODES
+  #slowTicks = 0
+  #isStalled = false
+  #fasterPeers = NO_NODES
+
+  constructor(options: PeerDisksOptions) {
+    this.#options = options
+  }
+
+  /** Stays true until the local disk has recovered. */
+  get isStalled(): boolean {
+    return this.#isStalled
+  }
+
+  get isHung(): boolean {
+    return this.#fasterPeers.length > 0 && this.#options.local.isHung
+  }
+
+  /** The peers that should lead instead of this node. Empty unless it is stalled. */
+  get fasterPeers(): readonly NodeId[] {
+    return this.#fasterPeers
+  }
+
+  get isAnySlow(): boolean {
+    return this.#options.local.isSlow || (this.#reports.size > 0 && [...this.#reports.values()].some(({ isSlow }) => isSlow))
+  }
+
+  /** `node` may be this one. */
+  isSlow(node: NodeId): boolean {
+    return node === this.#options.node ? this.#options.local.isSlow : this.#reports.get(node)?.isSlow === true
+  }
+
+  tick(): void {
+    const { local, electionTicks } = this.#options
+    for (const [node, report] of this.#reports) if (++report.ageTicks > REPORT_TIMEOUTS * electionTicks) this.#reports.delete(node)
+    if (local.isSlow) this.#announce()
+    else this.#slowTicks = 0
+    this.#compare()
+  }
+
+  onMessage(from: NodeId, { kind, latencyMs }: DiskMessage): void {
+    const { local, send } = this.#options
+    this.#reports.set(from, { latencyMs, isSlow: kind === 'slowDisk', ageTicks: 0 })
+    if (kind === 'slowDisk' && !(local.isSlow && this.#voters.includes(from)))
+      send(from, { kind: 'diskLatency', latencyMs: local.latencyMs })
+  }
+
+  #announce(): void {
+    const { local, electionTicks, voters, send } = this.#options
+    if (!this.isSupported()) return
+    // Listing the voters visits every group.
+    if (this.#slowTicks++ % electionTicks === 0) this.#voters = voters()
+    for (const to of this.#voters) send(to, { kind: 'slowDisk', latencyMs: local.latencyMs })
+  }
+
+  #compare(): void {
+    const { local, logger, onFasterPeer } = this.#options
+    if (!local.isSlow && !this.#isStalled) return
+    const faster = [...this.#reports].flatMap(([node, { latencyMs }]) => (latencyMs * FASTER_FACTOR <= local.latencyMs ? node : []))
+    // Without an overdue operation, the peers may merely have recovered from a common stall a moment earlier.
+    const isStalled = local.isSlow && (this.#isStalled || (local.isOverdue && faster.length > 0))
+    if (isStalled && !this.#isStalled)
+      logger.log('warn', 'the disk is much slower than those of other nodes: handing over leadership', { latency_ms: local.latencyMs })
+    if (!isStalled && this.#isStalled) logger.log('info', 'the disk has recovered: this node may lead again')
+    const before = this.#fasterPeers
+    this.#isStalled = isStalled
+    this.#fasterPeers = isStalled ? faster : NO_NODES
+    if (this.#fasterPeers.some((node) => !before.includes(node))) onFasterPeer()
+  }
+}
