@@ -57,7 +57,7 @@ export function composeMemberMeta(
     electionTimeoutMs: config.meta.electionTimeout,
   })
   const { offset, data } = createShards(config, (id, { kind, ordinal, groupCount }) =>
-    metaGroups.add(id, (signal) => createMetaMachine(kind, id, ordinal, groupCount, ports.kv, signal)),
+    metaGroups.add(id, (kv, signal) => createMetaMachine(kind, id, ordinal, groupCount, kv, signal)),
   )
   const service = new MetaService(ports, {
     metadata: root,

@@ -56,8 +56,8 @@ export interface AddedGroup {
   readonly group: RaftGroup
   /**
    * Resolves when the group is usable; a replicated one may have no leader yet. Rejects if the store cannot be opened, or with
-   * dataDamaged if log and state are inconsistent; nothing is written then, and the group may be added again. Rejects with stopping if
-   * the host stops first.
+   * dataDamaged, possibly a `LeftoverReplica`, if log and state are inconsistent; nothing is written then, and the group may be added
+   * again. Rejects with stopping if the host stops first.
    */
   readonly serving: Promise<void>
 }
@@ -194,9 +194,12 @@ export class DynamicGroups {
       recovered = { ...recovered, hardState: { ...recovered.hardState, term: members.term } }
     if (members !== undefined) recovered = await this.#host.finishInstallation(lane, recovered, machine)
     const applied = await machine.open()
-    checkLogMatchesState(recovered, applied)
+    checkLogMatchesState(recovered, applied, members?.votesFrom)
     this.#requireRunning(id)
-    if (known === undefined) await lane.pipeline.writeOnce(bootstrapWrite(recovered))
+    if (known === undefined) {
+      await lane.pipeline.writeOnce(bootstrapWrite(recovered))
+      if (members !== undefined) this.#host.probe.reached('replica.log-created')
+    }
     lane.claim(id)
     lane.groups.set(id, group)
     group.restore(recovered, applied)
@@ -221,19 +224,23 @@ export class DynamicGroups {
 
   async #remove(id: GroupId): Promise<void> {
     if (this.#moves.has(id)) await this.#moves.get(id)
+    const { locations, probe } = this.#host
+    while (locations.isMoving(id)) await locations.moved(id)
+    this.#replicated.delete(id)
     const lane = this.#lanes.find(({ groups, unclaimed }) => groups.has(id) || unclaimed.has(id))
     if (lane === undefined) return await this.#host.discardInstallation(id)
     const group = lane.groups.get(id)
-    this.#replicated.delete(id)
     if (group === undefined) await this.#host.discardInstallation(id)
     else if (this.#host.detach(id)) {
       lane.groups.delete(id)
       await lane.reclaimer.idle()
       await group.abandon()
     } else await lane.end(group, SHUTDOWN_TICKS)
+    if (group !== undefined) locations.of(group).close(group)
     if (this.#dedicated.has(lane)) await this.#close(lane)
     else await lane.pipeline.writeOnce({ group: id, entries: [], dropped: true })
     lane.unclaimed.delete(id)
+    probe.reached('replica.log-dropped')
   }
 
   #laneOf(kind: Extract<AddGroupOptions['store'], string>): Lane {

@@ -44,4 +44,6 @@ export { clearPairs, encodePairs, installPairs, type StoredPairs, validatePairs 
 export { PeerCopies } from './peer/peer-copies.ts'
 export type { ProposalWaiter } from './pending-proposals.ts'
 export type { GroupStatus, RaftGroup } from './raft-group.ts'
+export { ReplicaKv } from './replica-kv.ts'
+export { LeftoverReplica } from './restore.ts'
 export { CONFLICTING_ENTRY, type InstalledSnapshot, type StateMachine, type StateSnapshot } from './state-machine.ts'

@@ -56,12 +56,19 @@ export const bootstrapWrite = ({ group, hardState, start, confEntries }: Recover
   start,
 })
 
-/** Throws dataDamaged unless the log holds everything between what the state machine has applied and what was committed. */
-export function checkLogMatchesState(recovered: RecoveredGroup, applied: LogIndex): void {
+/** The stored data is a remnant of an earlier replica on this node. The caller deletes it and adds the group again. */
+export class LeftoverReplica extends PlatformError {}
+
+/**
+ * Throws dataDamaged unless the log holds everything between what the state machine has applied and what was committed. The error is a
+ * `LeftoverReplica` if all data predates `joinIndex`, at which this node last joined the group: no quorum has counted on it since.
+ */
+export function checkLogMatchesState(recovered: RecoveredGroup, applied: LogIndex, joinIndex: LogIndex = 0): void {
   const { group, hardState, start, lastIndex } = recovered
   const log = `the log holds entries ${start.index + 1} to ${lastIndex}`
+  const Mismatch = lastIndex < joinIndex && applied <= joinIndex ? LeftoverReplica : PlatformError
   const mismatch = (what: string): PlatformError =>
-    new PlatformError(ERROR_CODES.dataDamaged, `raft group ${group}: ${what}. ${REMEDY}`, {
+    new Mismatch(ERROR_CODES.dataDamaged, `raft group ${group}: ${what}. ${REMEDY}`, {
       detail: { group, applied, commit: hardState.commit, startIndex: start.index, lastIndex },
     })
   if (applied > lastIndex) throw mismatch(`the log has lost entries that were applied: the state covers entry ${applied}, ${log}`)

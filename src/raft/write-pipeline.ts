@@ -92,7 +92,7 @@ export class WritePipeline {
     this.#clock.endOfTurn(this.#writeAhead)
   }
 
-  /** Unschedules a group that has moved to another store. */
+  /** Unschedules a group that was removed or has moved to another store. */
   forget(group: WritingGroup): void {
     this.#dirty.delete(group)
   }

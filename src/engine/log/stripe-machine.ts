@@ -12,7 +12,7 @@ import type { Ports } from '#base/port/ports'
 import type { LogId, Position, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
 import { BATCH_HEADER_BYTES, RecordBatch } from '#contract/record/record-batch'
-import { CONFLICTING_ENTRY, type Entry, type InstalledSnapshot, type StateMachine, type StateSnapshot } from '#raft'
+import { CONFLICTING_ENTRY, type Entry, type InstalledSnapshot, ReplicaKv, type StateMachine, type StateSnapshot } from '#raft'
 import type { AppendReserve } from './append/append.ts'
 import { batchBytesOf, entryNumberOf } from './append/append-number.ts'
 import type { ArchiveTable } from './archived/archive-table.ts'
@@ -114,7 +114,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly replacement = new Replacement()
   /** Also set on a broker-only node, which loads its tables from a snapshot. Undefined for an in-memory log. */
   readonly #storedLog: StoredLog | undefined
-  readonly #kv: StripePorts['kv']
+  /** Every write to the log's keys goes through here. */
+  readonly #kv: ReplicaKv
   readonly #proposals: Proposals
   readonly #listener: CommitListener
   readonly #metrics: StripeMetrics
@@ -132,7 +133,8 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   #isAbandoned = false
 
   constructor(log: LogId, storage: StorageType, deps: StripeDeps, proposals: Proposals) {
-    const { kv, clock, crash } = deps.ports
+    const { clock, crash } = deps.ports
+    const kv = new ReplicaKv(deps.ports.kv)
     this.log = log
     this.storage = storage
     this.#kv = kv
@@ -345,6 +347,11 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   abandon(): void {
     this.#isAbandoned = true
     this.retained.stop()
+  }
+
+  /** Ends the access of a deleted replica to the store. Resolves when its last write has finished. */
+  revokeStore(): Promise<void> {
+    return this.#kv.revoke()
   }
 
   /** Whether new records of this segment log are copied to the store, because its Raft log is in the write-ahead log (D-1060). */

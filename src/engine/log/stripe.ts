@@ -176,9 +176,10 @@ export class Stripe implements Proposals, AppendOwner {
     this.machine.abandon()
   }
 
-  /** Call after a deleted log's Raft group has stopped. Resolves when the last store write has finished. */
+  /** Call after a deleted log's Raft group has stopped. Resolves when the last store write has finished; no other can follow. */
   async ended(): Promise<void> {
     await this.machine.persist()
+    await this.machine.revokeStore()
     this.machine.tail.abandon()
     this.machine.stored?.dictionary.release()
   }

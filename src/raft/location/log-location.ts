@@ -12,13 +12,20 @@ export class LogLocation implements ReadLog {
    * that move is durable.
    */
   isProvisional = false
+  #isClosed = false
 
   constructor(lane: Lane) {
     this.lane = lane
   }
 
   schedule(group: WritingGroup): void {
-    this.lane.pipeline.schedule(group)
+    if (!this.#isClosed) this.lane.pipeline.schedule(group)
+  }
+
+  /** A removed group writes nothing more, whatever input still reaches it. A later write would recreate its log, or corrupt its successor's. */
+  close(group: WritingGroup): void {
+    this.#isClosed = true
+    this.lane.pipeline.forget(group)
   }
 
   term(group: GroupId, index: LogIndex): Term | undefined {

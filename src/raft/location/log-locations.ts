@@ -26,6 +26,8 @@ export class LogLocations {
   /** The host's live list of lanes. */
   readonly #lanes: readonly Lane[]
   readonly #locations = new WeakMap<RaftGroup, LogLocation>()
+  /** Moves between the shared stores in progress. */
+  readonly #moves = new Map<GroupId, Promise<void>>()
 
   constructor(lanes: readonly Lane[]) {
     this.#lanes = lanes
@@ -47,12 +49,25 @@ export class LogLocations {
 
   /** Durably moves a running group's log. Does nothing if the log is already there or has or awaits a dedicated store. */
   async move(id: GroupId, to: SharedStore): Promise<void> {
+    while (this.isMoving(id)) await this.moved(id)
     const from = this.#lanes.find(({ groups }) => groups.has(id))
     const target = this.#lanes.find(({ name }) => name === to)
     const group = from?.groups.get(id)
     if (from === undefined || group === undefined || target === undefined || !SHARED.includes(from.name)) return
     const location = this.of(group)
-    if (!location.isProvisional) await moveLog(group, location, target)
+    if (location.isProvisional || from === target) return
+    const move = moveLog(group, location, target).finally(() => this.#moves.delete(id))
+    this.#moves.set(id, move)
+    await move
+  }
+
+  isMoving(id: GroupId): boolean {
+    return this.#moves.has(id)
+  }
+
+  /** Settles like the move in progress. Another may have begun by the time the caller resumes. */
+  async moved(id: GroupId): Promise<void> {
+    await this.#moves.get(id)
   }
 
   /** Finds the lane that has a group's log, which may have moved before the last restart. */

@@ -8,6 +8,7 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport, TransportHandler } from '#base/port/peer-transport'
+import type { Probe } from '#base/port/probe'
 import type { Random } from '#base/port/random'
 import type { GroupId, LogStart, NodeId } from '../core/message.ts'
 import { type DiskHealth, HEALTHY_DISK } from '../disk/disk-monitor.ts'
@@ -42,6 +43,7 @@ export interface PeerHubPorts {
   readonly disk: Disk
   readonly logger: Logger
   readonly random: Random
+  readonly probe: Probe
   readonly electionTicks: number
   readonly isInitial: (id: GroupId) => boolean
   /** Without a quota, all replicated entries are accepted. */

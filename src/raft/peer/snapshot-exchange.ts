@@ -7,6 +7,7 @@ import { isBrokerNode } from '#base/node-kind'
 import type { Disk } from '#base/port/disk'
 import type { Logger } from '#base/port/logger'
 import type { PeerTransport } from '#base/port/peer-transport'
+import type { Probe } from '#base/port/probe'
 import { hasVote } from '../core/conf-change.ts'
 import { type ConfState, type GroupId, type LogIndex, type LogStart, NODE_NONE, type NodeId, type SnapshotOffer } from '../core/message.ts'
 import type { StateMachine, StateSnapshot } from '../state-machine.ts'
@@ -42,6 +43,7 @@ export interface SnapshotPorts {
   readonly transport: PeerTransport
   readonly disk: Disk
   readonly logger: Logger
+  readonly probe: Probe
   readonly throttle: Pick<CatchUpThrottle, 'add'>
 }
 
@@ -58,6 +60,7 @@ export class SnapshotExchange {
   readonly #disk: Disk
   readonly #transport: PeerTransport
   readonly #logger: Logger
+  readonly #probe: Probe
   readonly #group: (id: GroupId) => SnapshotGroup | undefined
   readonly #admission: DiskAdmission | undefined
   readonly #throttle: SnapshotPorts['throttle']
@@ -68,7 +71,7 @@ export class SnapshotExchange {
   readonly #receiving = new Set<GroupId>()
 
   constructor(
-    { nodeId, disk, transport, logger, throttle }: SnapshotPorts,
+    { nodeId, disk, transport, logger, probe, throttle }: SnapshotPorts,
     group: (id: GroupId) => SnapshotGroup | undefined,
     admission?: DiskAdmission,
   ) {
@@ -77,6 +80,7 @@ export class SnapshotExchange {
     this.#disk = disk
     this.#transport = transport
     this.#logger = logger
+    this.#probe = probe
     this.#throttle = throttle
     this.#group = group
   }
@@ -115,7 +119,8 @@ export class SnapshotExchange {
       this.#logger.log('info', 'receiving a snapshot', { group: id, from, index: offer.start.index })
       const valid = group.machine.validateSnapshot?.({ index: offer.start.index, formatVersion: offer.formatVersion, chunks }) ?? chunks
       const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#admission?.admitChunks(group, valid) ?? valid)
-      await group.offered(offer)
+      this.#probe.reached('replica.snapshot-staged')
+      if (this.#isRunning(group)) await group.offered(offer)
       // An installation has renamed the file.
       if (await this.#disk.exists(partName(id))) await this.#disk.remove(partName(id))
       this.#logger.log('info', 'received a snapshot', { group: id, from, index: offer.start.index, bytes })
@@ -128,7 +133,9 @@ export class SnapshotExchange {
   async install(group: GroupId, machine: StateMachine): Promise<void> {
     await this.#disk.rename(partName(group), installName(group))
     await this.#disk.syncDirectory(DIRECTORY)
+    this.#probe.reached('replica.snapshot-marked')
     await this.installMarked(group, machine)
+    this.#probe.reached('replica.snapshot-installed')
   }
 
   /** Installs the marked snapshot, and returns the group's new log start. */
@@ -144,6 +151,11 @@ export class SnapshotExchange {
   async installed(group: GroupId): Promise<void> {
     await this.#disk.remove(installName(group))
     await this.#disk.syncDirectory(DIRECTORY)
+  }
+
+  /** A transfer can outlast its replica, and another replica of the group may have been added since. */
+  #isRunning(group: SnapshotGroup): boolean {
+    return this.#group(group.id) === group
   }
 
   #sendNext(): void {
@@ -163,6 +175,7 @@ export class SnapshotExchange {
     const { group, to, isThrottled } = request
     let snapshot: StateSnapshot | undefined
     try {
+      if (!this.#isRunning(group)) return undefined
       snapshot = await group.machine.snapshot?.(to)
       if (snapshot === undefined) return undefined
       const offer = group.offer(to, snapshot.index)

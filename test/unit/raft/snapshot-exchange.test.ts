@@ -30,10 +30,10 @@ test('R40 who has what a snapshot holds says so to the leader, which would offer
     wouldInstall: () => false,
     offered: async (offer) => void answered.push(offer),
   }
-  const { logger } = fakePorts().ports
+  const { logger, probe } = fakePorts().ports
   const throttle = new CatchUpThrottle(new HandClock())
   const exchange = new SnapshotExchange(
-    { nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger, throttle },
+    { nodeId: 2, transport: new Wire().transport(2), disk: new SimDisk(), logger, probe, throttle },
     () => group,
   )
   const chunks = (async function* () {
@@ -57,8 +57,8 @@ function openSender() {
   }
   const transport = { ...new Wire().transport(1), sendSnapshot }
   const exchange = new SnapshotExchange(
-    { nodeId: 1, transport, disk: new SimDisk(), logger: fakePorts().ports.logger, throttle },
-    () => undefined,
+    { ...fakePorts().ports, nodeId: 1, transport, disk: new SimDisk(), throttle },
+    (id) => groups[id],
   )
   async function* chunks(): AsyncGenerator<Buffer> {
     for (let count = 0; count < CHUNKS; count++) yield CHUNK

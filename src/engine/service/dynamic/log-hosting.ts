@@ -8,6 +8,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ReplicaStart } from '#contract/client/cluster/group-routes'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
+import { LeftoverReplica } from '#raft'
 import type { EngineCluster } from '../../cluster/engine-cluster.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { LogTable } from '../log-table.ts'
@@ -134,7 +135,21 @@ export class LogHosting {
       this.#joining.add(stripe)
       if (!this.#handovers.isRunning) this.#handovers.start()
     })
-    this.#run(id, opened)
+    this.#run(
+      id,
+      opened.catch((error: unknown) => this.#dropIfLeftover(stripe, error)),
+    )
+  }
+
+  /** Earlier releases could write state after dropping a replica. The log is opened again, empty, once that is deleted. */
+  async #dropIfLeftover(stripe: Stripe, error: unknown): Promise<void> {
+    if (!(error instanceof LeftoverReplica)) throw error
+    const { log, isAbandoned } = stripe.machine
+    // A removal deletes the data anyway.
+    if (isAbandoned) return
+    this.#ports.logger.log('warn', 'deleting the remains of an earlier replica', { log })
+    if (this.#table.remote(log) === undefined) this.#table.setRemote(log, this.#cluster.follow(log))
+    await this.#drop(stripe)
   }
 
   async #handOver(stripe: Stripe): Promise<void> {
@@ -153,6 +168,7 @@ export class LogHosting {
     remote.advanceThrough(machine.tail, machine.stableEnd)
     this.#table.setRemote(log, undefined)
     this.#joining.delete(stripe)
+    this.#ports.probe.reached('replica.took-over')
     this.#ports.logger.log('debug', 'a new replica took over from the feed', { log })
   }
 

@@ -2,6 +2,7 @@
 // The local data of logs. It is deleted only after the log has been removed from the catalogue, or has moved to other nodes.
 import type { Kv } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
+import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import { firstDropMarker, removeStoredLog, setDropMarker, storedLogs } from '../../log/store/log-removal.ts'
 import type { Stripe } from '../../log/stripe.ts'
@@ -10,11 +11,13 @@ import type { LogGroups } from './dynamic-logs.ts'
 export class LogsOnDisk {
   readonly #kv: Kv
   readonly #logger: Logger
+  readonly #probe: Ports['probe']
   readonly #groups: LogGroups
 
-  constructor({ kv, logger }: { readonly kv: Kv; readonly logger: Logger }, groups: LogGroups) {
+  constructor({ kv, logger, probe }: Pick<Ports, 'kv' | 'logger' | 'probe'>, groups: LogGroups) {
     this.#kv = kv
     this.#logger = logger
+    this.#probe = probe
     this.#groups = groups
   }
 
@@ -34,8 +37,11 @@ export class LogsOnDisk {
   /** Deletes the replica of a log that still exists. The marker keeps a half-deleted replica from being opened if the log moves back. */
   async drop(log: LogId, stripe?: Stripe): Promise<void> {
     await setDropMarker(this.#kv, log, true)
+    this.#probe.reached('replica.drop-marked')
     await this.discard(log, stripe)
+    this.#probe.reached('replica.state-cleared')
     await setDropMarker(this.#kv, log, false)
+    this.#probe.reached('replica.dropped')
   }
 
   /** At the start: completes the drops that a crash interrupted. */

@@ -5,6 +5,7 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
+import type { Probe } from '#base/port/probe'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { LogId, PartitionName, StorageType } from '#contract/client/engine-client'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -18,6 +19,7 @@ import { LogsOnDisk } from './logs-on-disk.ts'
 export interface DynamicLogsPorts extends DedicatedLogLimitPorts {
   readonly kv: Kv
   readonly clock: Clock
+  readonly probe: Probe
   readonly crash: (reason: Error) => void
 }
 

@@ -5,7 +5,7 @@ import { ignoreFailure } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { GroupRoutes, ReplicaStart } from '#contract/client/cluster/group-routes'
-import { clearPairs, type RaftGroup, type RaftHost, type StateMachine } from '#raft'
+import { clearPairs, LeftoverReplica, type RaftGroup, type RaftHost, ReplicaKv, type StateMachine } from '#raft'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import { GroupKeys } from '../../codec/key.ts'
 import type { GroupServer } from './group-server.ts'
@@ -20,9 +20,9 @@ const DRAIN_TICKS = 10
 const deletionMarker = (group: number): string => `deleting-group-${group}`
 export const isDeletionMarker = (name: string): boolean => /^deleting-group-\d+$/.test(name)
 
-export type CreateMachine = (signal: AppliedSignal) => StateMachine
+export type CreateMachine = (kv: Ports['kv'], signal: AppliedSignal) => StateMachine
 
-export type SlotPorts = Pick<Ports, 'kv' | 'disk' | 'clock' | 'logger' | 'crash'>
+export type SlotPorts = Pick<Ports, 'kv' | 'disk' | 'clock' | 'logger' | 'probe' | 'crash'>
 
 export interface SlotOptions {
   readonly self: NodeId
@@ -41,6 +41,8 @@ export class GroupSlot {
   readonly #server: GroupServer
   readonly #marker: string
   #local: LocalGroup<RaftGroup> | undefined
+  /** The store access of the replica that is open, or being opened. */
+  #kv: ReplicaKv | undefined
   #progress: 'behind' | 'catchingUp' | 'caughtUp' = 'behind'
   #prefersLocal = false
   #unassignedTicks = 0
@@ -133,10 +135,18 @@ export class GroupSlot {
     const { id } = this
     const { signal } = this.access
     const { host, store, self } = this.#options
-    const machine = this.#createMachine(signal)
+    this.#kv = new ReplicaKv(this.#ports.kv)
+    const machine = this.#createMachine(this.#kv, signal)
     const isRestored = host.unclaimedGroups().includes(id)
     const { group, serving } = host.addGroup({ id, machine, store, members, isInitial: true })
-    await serving
+    try {
+      await serving
+    } catch (error) {
+      if (!(error instanceof LeftoverReplica)) throw error
+      this.#ports.logger.log('warn', 'deleting the remains of an earlier replica', { group: id })
+      await this.#delete()
+      return await this.#open(members)
+    }
     const local = new LocalGroup(this.#ports, group, signal)
     await local.loadCounters()
     this.#local = local
@@ -147,7 +157,7 @@ export class GroupSlot {
   }
 
   async #delete(): Promise<void> {
-    const { disk, kv, logger } = this.#ports
+    const { disk, kv, logger, probe } = this.#ports
     const keys = new GroupKeys(this.id)
     this.access.switchTo(this.remote)
     this.#server.remove(this.id)
@@ -155,10 +165,14 @@ export class GroupSlot {
     this.#local = undefined
     if (!(await disk.exists(this.#marker))) await (await disk.open(this.#marker, 'create')).close()
     await disk.syncDirectory('')
+    probe.reached('replica.meta-drop-marked')
     // Fails the replica's pending proposals, which completes the switch before the state is touched.
     await this.#options.host.removeGroup(this.id)
+    await this.#kv?.revoke()
+    this.#kv = undefined
     await clearPairs(kv, { range: keys.all(), record: keys.applied })
     await kv.write([{ key: keys.barrier, value: undefined }], { sync: true })
+    probe.reached('replica.meta-state-cleared')
     await disk.remove(this.#marker)
     await disk.syncDirectory('')
     logger.log('info', 'deleted a replica that is no longer assigned to this node', { group: this.id })

@@ -186,7 +186,7 @@ export class MetaClientSimulation {
     const server = this.#rpc.serverFor(life)
     const client = this.#rpc.clientFor({ nodeId: self, bootEpoch: life.incarnation }, life)
     const groups = new ClusterGroups(ports, { self, host, routes, store: 'durable', server, client, electionTimeoutMs: 1_000 })
-    const { access } = groups.add(GROUP, (signal) => createMetaMachine('data', GROUP, 0, 1, ports.kv, signal))
+    const { access } = groups.add(GROUP, (kv, signal) => createMetaMachine('data', GROUP, 0, 1, kv, signal))
     const workload = new ClientWorkload(this.world, life, ports, access, this.#progress)
     this.#workloads.push(workload)
     return { host, workload, components: [server, host, groups, ...(FOUNDERS.includes(self) ? [] : [workload])] }
