@@ -30,16 +30,7 @@ import {
   SteadyClockSync,
   UsedTokens,
 } from '#meta'
-import type {
-  DiskReserve,
-  EntryCopies,
-  FileLogOptions,
-  LogStore,
-  RaftGroup,
-  RaftHost,
-  RaftHostLimits,
-  ReplicaModes,
-} from '#raft'
+import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
 import { AllNodes, type JoinService } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'

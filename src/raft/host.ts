@@ -160,6 +160,11 @@ export class RaftHost implements Component {
     return this.#hub?.disks.isSlow(node) === true
   }
 
+  /** The factor by which to stretch timeouts that wait for a commit, because a disk is slow. */
+  get timeoutFactor(): number {
+    return this.#hub?.disks.timeoutFactor ?? 1
+  }
+
   /** Whether this node's disk has stopped responding while that of a peer works. */
   get isHung(): boolean {
     return this.#hub?.disks.isHung === true

@@ -5,11 +5,12 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
+import { AdaptiveDeadlines } from '#contract/client/cluster/adaptive-deadlines'
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import { NO_LEADER } from './append-lanes.ts'
 
-/** Timeout per node, after which the next one is tried. */
+/** Timeout per node, after which the next one is tried. It grows for a node that misses it, also across calls. */
 const CALL_TIMEOUT_MS = 5_000
 const RETRY_MS = 100
 const TOTAL_TIMEOUT_MS = 10_000
@@ -40,7 +41,7 @@ export class LogCalls {
   readonly #options: LogCallsOptions
 
   constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, options: LogCallsOptions) {
-    this.#client = client
+    this.#client = new AdaptiveDeadlines(client, clock)
     this.#clock = clock
     this.#options = options
   }

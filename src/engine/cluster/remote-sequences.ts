@@ -13,6 +13,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import { arrayOf, isBoolean, isCount, objectOf, type Shape } from '#base/text/json-shape'
+import { AdaptiveDeadlines } from '#contract/client/cluster/adaptive-deadlines'
 import type { RpcClient, UnaryHandler } from '#contract/client/cluster/rpc'
 import type { LogId } from '#contract/client/engine-client'
 import { encodeForget, encodeRelease, type Release } from '../log/state/sequence-table.ts'
@@ -59,7 +60,7 @@ export class RemoteSequences {
   readonly #releases = new Map<LogId, { readonly releases: Release[]; readonly known: Promise<readonly boolean[]> }>()
 
   constructor(client: Pick<RpcClient, 'unary'>, clock: Clock, options: RemoteSequencesOptions) {
-    this.#client = client
+    this.#client = new AdaptiveDeadlines(client, clock)
     this.#clock = clock
     this.#options = options
   }

@@ -5,8 +5,9 @@ import { errorOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { Applier } from '../applier.ts'
 import { Conditions } from '../conditions.ts'
-import { type ConfChange, hasVote, membersOf } from '../core/conf-change.ts'
+import { type ConfChange, membersOf } from '../core/conf-change.ts'
 import {
+  type ConfState,
   type Entry,
   type GroupId,
   type LogIndex,
@@ -140,8 +141,8 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     return membersOf(this.#restored().conf).filter((node) => node !== this.#options.node)
   }
 
-  get votingPeers(): readonly NodeId[] {
-    return this.peers.filter((node) => hasVote(this.#restored().conf, node))
+  get conf(): ConfState {
+    return this.#restored().conf
   }
 
   get isIdleLeader(): boolean {

@@ -113,9 +113,10 @@ export class Forwarder {
     this.#failWhere(({ to }) => to === node)
   }
 
-  tick(): void {
+  /** `timeoutFactor` stretches the request timeout. */
+  tick(timeoutFactor: number): void {
     this.#tick++
-    const oldest = this.#tick - this.#options.responseTicks
+    const oldest = this.#tick - timeoutFactor * this.#options.responseTicks
     this.#failWhere(({ tick }) => tick < oldest)
     this.#options.proposals.abandon(oldest, 0)
   }

@@ -13,18 +13,18 @@ import {
   TERM_NONE,
   type Term,
 } from '../core/message.ts'
-import type { PeerDisks } from './peer-disks.ts'
 import type { PendingProposals, ProposalWaiter } from '../pending-proposals.ts'
 import type { ReadWaiters } from '../read-waiters.ts'
 import type { StateMachine } from '../state-machine.ts'
 import type { PeerMessage, PeerRefusal, ProposeRequest, ProposeResponse, ReadResponse, RequestNumber } from '../wire/peer-message.ts'
 import type { CatchUpPiece } from './catch-up-throttle.ts'
 import { Forwarder } from './forwarder.ts'
+import type { PeerDisks } from './peer-disks.ts'
 import { StateHashes } from './state-hashes.ts'
 
 /** A group's connection to its peers. */
 export interface PeerLink {
-  readonly disks: Pick<PeerDisks, 'fasterPeers' | 'isSlow'>
+  readonly disks: Pick<PeerDisks, 'fasterPeers' | 'isSlow' | 'timeoutFactor'>
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
   /** The group needs ticks again. */
@@ -169,7 +169,7 @@ export class GroupPeers {
   }
 
   tick(): void {
-    this.#forwarder.tick()
+    this.#forwarder.tick(this.link.disks.timeoutFactor)
   }
 
   /** Must be called for every applied entry. */

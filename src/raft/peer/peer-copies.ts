@@ -10,6 +10,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
+import { AdaptiveDeadlines } from '#contract/client/cluster/adaptive-deadlines'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
 import type { GroupId, LogIndex, NodeId } from '../core/message.ts'
 import type { EntryCopies } from '../log-store.ts'
@@ -36,7 +37,7 @@ export interface CopiedLogs {
 export class PeerCopies implements EntryCopies {
   readonly #ports: Pick<Ports, 'clock' | 'logger'>
   readonly #node: NodeId
-  readonly #client: RpcClient
+  readonly #client: AdaptiveDeadlines
   readonly #server: RpcServer
   readonly #restored: Counter
   /** By group and index, so that concurrent readers share one fetch. */
@@ -50,7 +51,7 @@ export class PeerCopies implements EntryCopies {
   ) {
     this.#ports = ports
     this.#node = node
-    this.#client = client
+    this.#client = new AdaptiveDeadlines(client, ports.clock)
     this.#server = server
     this.#restored = ports.metrics.counter(
       'robustmq_raft_entries_restored_total',

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Compares this node's disk with those of its peers (D-1681). A node whose disk is slow tells the voters of its groups at every tick, and
+// Compares this node's disk with those of its peers (D-1681). A node whose disk is slow tells the other members of its groups at every tick, and
 // they respond with their own latency. Healthy nodes exchange nothing.
 //
-// A slow node is *stalled* if a peer is much faster. If all disks are slow, none is, so leadership stays where it is. The verdict only
+// A slow node is *stalled* if a peer that could replace it is much faster. If all disks are slow, none is, so leadership stays where it is. The verdict only
 // decides who leads: no commit, vote or read relies on it.
 import type { Logger } from '#base/port/logger'
-import type { NodeId } from '../core/message.ts'
+import { hasVote, membersOf } from '../core/conf-change.ts'
+import type { ConfState, NodeId } from '../core/message.ts'
 import type { DiskHealth } from '../disk/disk-monitor.ts'
 import type { DiskMessage } from '../wire/peer-message.ts'
 
@@ -13,6 +14,8 @@ import type { DiskMessage } from '../wire/peer-message.ts'
 const FASTER_FACTOR = 4
 /** A peer's report is valid for this many election timeouts. */
 const REPORT_TIMEOUTS = 2
+/** A commit takes up to two syncs, so requests get this many times their usual timeout while any disk is slow. */
+const SLOW_TIMEOUT_FACTOR = 5
 const NO_NODES: readonly NodeId[] = Object.freeze([])
 
 export interface PeerDisksOptions {
@@ -20,8 +23,8 @@ export interface PeerDisksOptions {
   readonly local: DiskHealth
   readonly logger: Logger
   readonly electionTicks: number
-  /** The other voters of this node's groups. */
-  readonly voters: () => readonly NodeId[]
+  /** The configurations of this node's groups. */
+  readonly confs: () => readonly ConfState[]
   readonly send: (to: NodeId, message: DiskMessage) => void
   /** Called when a node has joined `fasterPeers`. */
   readonly onFasterPeer: () => void
@@ -38,6 +41,8 @@ export class PeerDisks {
   isSupported: () => boolean = () => false
   readonly #options: PeerDisksOptions
   readonly #reports = new Map<NodeId, Report>()
+  /** The nodes that are told of a slow disk, and those of them that it is compared with. */
+  #members = NO_NODES
   #voters = NO_NODES
   #slowTicks = 0
   #isStalled = false
@@ -65,6 +70,10 @@ export class PeerDisks {
     return this.#options.local.isSlow || (this.#reports.size > 0 && [...this.#reports.values()].some(({ isSlow }) => isSlow))
   }
 
+  get timeoutFactor(): number {
+    return this.isAnySlow ? SLOW_TIMEOUT_FACTOR : 1
+  }
+
   /** `node` may be this one. */
   isSlow(node: NodeId): boolean {
     return node === this.#options.node ? this.#options.local.isSlow : this.#reports.get(node)?.isSlow === true
@@ -81,22 +90,32 @@ export class PeerDisks {
   onMessage(from: NodeId, { kind, latencyMs }: DiskMessage): void {
     const { local, send } = this.#options
     this.#reports.set(from, { latencyMs, isSlow: kind === 'slowDisk', ageTicks: 0 })
-    if (kind === 'slowDisk' && !(local.isSlow && this.#voters.includes(from)))
+    if (kind === 'slowDisk' && !(local.isSlow && this.#members.includes(from)))
       send(from, { kind: 'diskLatency', latencyMs: local.latencyMs })
   }
 
   #announce(): void {
-    const { local, electionTicks, voters, send } = this.#options
+    const { local, electionTicks, send } = this.#options
     if (!this.isSupported()) return
-    // Listing the voters visits every group.
-    if (this.#slowTicks++ % electionTicks === 0) this.#voters = voters()
-    for (const to of this.#voters) send(to, { kind: 'slowDisk', latencyMs: local.latencyMs })
+    if (this.#slowTicks++ % electionTicks === 0) this.#findPeers()
+    for (const to of this.#members) send(to, { kind: 'slowDisk', latencyMs: local.latencyMs })
+  }
+
+  /** An engine is compared with the engines that it votes with, not with meta-only nodes. A node without a vote is compared with all voters. */
+  #findPeers(): void {
+    const { node, confs } = this.#options
+    const all = confs()
+    const own = all.filter((conf) => hasVote(conf, node))
+    const others = (nodes: readonly NodeId[]): readonly NodeId[] => [...new Set(nodes)].filter((other) => other !== node)
+    this.#members = others(all.flatMap(membersOf))
+    this.#voters = others((own.length > 0 ? own : all).flatMap(({ voters, outgoing }) => [...voters, ...outgoing]))
   }
 
   #compare(): void {
     const { local, logger, onFasterPeer } = this.#options
     if (!local.isSlow && !this.#isStalled) return
-    const faster = [...this.#reports].flatMap(([node, { latencyMs }]) => (latencyMs * FASTER_FACTOR <= local.latencyMs ? node : []))
+    const latencyOf = (node: NodeId): number => this.#reports.get(node)?.latencyMs ?? Number.POSITIVE_INFINITY
+    const faster = this.#voters.filter((node) => latencyOf(node) * FASTER_FACTOR <= local.latencyMs)
     // Without an overdue operation, the peers may merely have recovered from a common stall a moment earlier.
     const isStalled = local.isSlow && (this.#isStalled || (local.isOverdue && faster.length > 0))
     if (isStalled && !this.#isStalled)

@@ -10,9 +10,8 @@ import type { Logger } from '#base/port/logger'
 import type { PeerTransport, TransportHandler } from '#base/port/peer-transport'
 import type { Probe } from '#base/port/probe'
 import type { Random } from '#base/port/random'
-import type { GroupId, LogStart, NodeId } from '../core/message.ts'
+import type { ConfState, GroupId, LogStart, NodeId } from '../core/message.ts'
 import { type DiskHealth, HEALTHY_DISK } from '../disk/disk-monitor.ts'
-import { PeerDisks } from './peer-disks.ts'
 import { refuseLostLog } from '../member/lost-log-marker.ts'
 import type { StateMachine } from '../state-machine.ts'
 import { decodeFrame } from '../wire/message-codec.ts'
@@ -21,13 +20,13 @@ import { CatchUpThrottle } from './catch-up-throttle.ts'
 import { DiskAdmission, type DiskQuota } from './disk-admission.ts'
 import type { PeerLink } from './group-peers.ts'
 import { Outbox } from './outbox.ts'
+import { PeerDisks } from './peer-disks.ts'
 import { GroupTicker, type TickedGroup } from './quiescence/group-ticker.ts'
 import { SnapshotExchange, type SnapshotGroup } from './snapshot-exchange.ts'
 
 /** A group as the hub sees it. */
 export interface PeerGroup extends SnapshotGroup, TickedGroup {
-  /** The other members that vote. */
-  readonly votingPeers: readonly NodeId[]
+  readonly conf: ConfState
   onMessage(from: NodeId, message: PeerMessage): void
   unreachable(node: NodeId): void
   /** The node's process has exited. */
@@ -89,7 +88,7 @@ export class PeerHub implements TransportHandler {
       local: ports.diskHealth ?? HEALTHY_DISK,
       logger: ports.logger,
       electionTicks: ports.electionTicks,
-      voters: () => [...new Set([...this.#groups.values()].flatMap(({ votingPeers }) => votingPeers))],
+      confs: () => Array.from(this.#groups.values(), ({ conf }) => conf),
       send: this.#send,
       // A quiescent leader decides only at a tick whether to hand over.
       onFasterPeer: () => this.#groups.forEach(({ id }) => void this.ticker.wake(id)),

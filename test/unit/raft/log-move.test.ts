@@ -80,3 +80,19 @@ test('a start finds the log where it is, and one of two copies that a crash has 
   assert.deepEqual(third.machine.commands, ['d'])
   assert.deepEqual(placesOf(third), [false, true])
 })
+
+test('a group that is removed while its log moves is left in neither store', async () => {
+  const [durable, retained] = [new FakeLogStore(), new FakeLogStore()]
+  const host = new RaftHost(fakePorts().ports, { durable, retained }, { nodeId: 1 })
+  await host.start()
+  await host.addGroup({ id: 1, machine: new RecordingMachine(), store: 'retained' }).serving
+  durable.manual = true
+  const moving = host.locations.move(1, 'durable')
+  await settled()
+  const removing = host.removeGroup(1)
+  await settled()
+  durable.manual = false
+  durable.complete()
+  await Promise.all([moving, removing])
+  assert.deepEqual([durable.content.has(1), retained.content.has(1), host.groups()], [false, false, []])
+})

@@ -5,7 +5,7 @@ import { isPlatformError } from '../../../src/base/error.ts'
 import { ERROR_CODES } from '../../../src/base/error-code.ts'
 import { CONF_NONE } from '../../../src/raft/core/message.ts'
 import type { RecoveredGroup } from '../../../src/raft/log-store.ts'
-import { bootstrapWrite, checkLogMatchesState, newGroup } from '../../../src/raft/restore.ts'
+import { bootstrapWrite, checkLogMatchesState, LeftoverReplica, newGroup, newReplicatedGroup } from '../../../src/raft/restore.ts'
 
 /** Group 7 with entries 11 to 20, of which 15 are known to be committed. */
 const RECOVERED: RecoveredGroup = {
@@ -53,4 +53,18 @@ test('a new group has this node as its only voter and nothing else', () => {
     hardState: { term: 0, vote: 0, commit: 0 },
     start: { index: 0, term: 0, conf: { ...CONF_NONE, voters: [2] } },
   })
+})
+
+test('inconsistent data is a leftover only if all of it predates the index at which the node rejoined the group', () => {
+  const isLeftover = (recovered: RecoveredGroup, applied: number, joinIndex: number): boolean => {
+    try {
+      checkLogMatchesState(recovered, applied, joinIndex)
+    } catch (error) {
+      return error instanceof LeftoverReplica
+    }
+    return assert.fail('the data is inconsistent')
+  }
+  const noLog = newReplicatedGroup(7, 1, [])
+  assert.deepEqual([isLeftover(noLog, 434, 434), isLeftover(noLog, 434, 433), isLeftover(noLog, 434, 0)], [true, false, false])
+  assert.deepEqual([isLeftover(RECOVERED, 0, 21), isLeftover(RECOVERED, 0, 20)], [true, false])
 })

@@ -43,6 +43,37 @@ test('R40 who has what a snapshot holds says so to the leader, which would offer
   assert.deepEqual(answered, [OFFER])
 })
 
+test('a snapshot that arrives after its replica was replaced is discarded, and none of the old replica is sent', async () => {
+  const calls: string[] = []
+  const replicaOf = (): SnapshotGroup => ({
+    id: 1,
+    machine: Object.assign(new RecordingMachine(), { snapshot: async () => assert.fail(String(calls.push('snapshot'))) }),
+    offer: () => OFFER,
+    snapshotDone: () => {},
+    wouldInstall: () => true,
+    offered: async () => void calls.push('offered'),
+  })
+  const dropped = replicaOf()
+  let current = dropped
+  const disk = new SimDisk()
+  const ports = {
+    ...fakePorts().ports,
+    nodeId: 2,
+    transport: new Wire().transport(2),
+    disk,
+    throttle: new CatchUpThrottle(new HandClock()),
+  }
+  const exchange = new SnapshotExchange(ports, () => current)
+  await exchange.open()
+  const chunks = (async function* () {
+    current = replicaOf()
+    yield Buffer.from('state')
+  })()
+  await exchange.receive(1, encodeSnapshotHeader({ group: 1, offer: OFFER }), chunks)
+  exchange.send(dropped, 1, OFFER.start.conf)
+  assert.deepEqual([calls, disk.paths()], [[], []])
+})
+
 const CHUNK = Buffer.alloc(256 * 1024)
 const CHUNKS = 8
 const LEARNER = 4
@@ -56,10 +87,7 @@ function openSender() {
     for await (const chunk of chunks) assert.equal(chunk, CHUNK)
   }
   const transport = { ...new Wire().transport(1), sendSnapshot }
-  const exchange = new SnapshotExchange(
-    { ...fakePorts().ports, nodeId: 1, transport, disk: new SimDisk(), throttle },
-    (id) => groups[id],
-  )
+  const exchange = new SnapshotExchange({ ...fakePorts().ports, nodeId: 1, transport, disk: new SimDisk(), throttle }, (id) => groups[id])
   async function* chunks(): AsyncGenerator<Buffer> {
     for (let count = 0; count < CHUNKS; count++) yield CHUNK
   }

@@ -147,6 +147,7 @@ export class LogHosting {
     const { log, isAbandoned } = stripe.machine
     // A removal deletes the data anyway.
     if (isAbandoned) return
+    this.#ports.probe.reached('raft.replica.leftover')
     this.#ports.logger.log('warn', 'deleting the remains of an earlier replica', { log })
     if (this.#table.remote(log) === undefined) this.#table.setRemote(log, this.#cluster.follow(log))
     await this.#drop(stripe)

@@ -44,7 +44,7 @@ export class ClusterGroups implements Component {
     this.#ticks = new PeriodicTask(ports.clock, TICK_MS, async () => this.#tick())
     this.#connectionOptions = {
       client: options.client,
-      proposalTicks: Math.ceil((PROPOSAL_TIMEOUTS * options.electionTimeoutMs) / TICK_MS),
+      proposalTicks: () => Math.ceil((options.host.timeoutFactor * PROPOSAL_TIMEOUTS * options.electionTimeoutMs) / TICK_MS),
       onStatus: (from, status) => this.#slots.get(status.group)?.remote.onStatus(from, status),
     }
     options.server.register(GROUP_SERVICE, this.#server.rpcService())

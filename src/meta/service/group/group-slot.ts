@@ -26,7 +26,7 @@ export type SlotPorts = Pick<Ports, 'kv' | 'disk' | 'clock' | 'logger' | 'probe'
 
 export interface SlotOptions {
   readonly self: NodeId
-  readonly host: Pick<RaftHost, 'addGroup' | 'removeGroup' | 'unclaimedGroups'>
+  readonly host: Pick<RaftHost, 'addGroup' | 'removeGroup' | 'unclaimedGroups' | 'timeoutFactor'>
   readonly routes: GroupRoutes
   readonly store: 'durable' | 'ephemeral'
 }

@@ -33,7 +33,7 @@ interface Pending {
 export interface HostConnectionOptions {
   readonly client: Pick<RpcClient, 'duplex'>
   /** The timeout of proposals. Reads have none while their host leads, as on a local replica. */
-  readonly proposalTicks: number
+  readonly proposalTicks: () => number
   readonly onStatus: (from: HostConnection, status: wire.LeaderStatus) => void
 }
 
@@ -84,7 +84,7 @@ export class HostConnection implements DuplexListener {
       return
     }
     const isProposal = operation.kind === 'propose'
-    const ticksLeft = isProposal ? this.#options.proposalTicks : Number.POSITIVE_INFINITY
+    const ticksLeft = isProposal ? this.#options.proposalTicks() : Number.POSITIVE_INFINITY
     this.#pending.set(id, { group, isProposal, call, parts: [], ticksLeft })
   }
 

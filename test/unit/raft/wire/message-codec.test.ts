@@ -99,6 +99,8 @@ const peerMessage: fc.Arbitrary<FrameMessage> = fc.oneof(
     removed: fc.array(group),
   }),
   record({ kind: kind('nodeHeartbeatResponse'), session: uint, version: uint }),
+  record({ kind: kind('slowDisk'), latencyMs: uint }),
+  record({ kind: kind('diskLatency'), latencyMs: uint }),
   record({ kind: kind('stateHash'), group, index: uint, hash: fc.nat(2 ** 32 - 1) }),
 )
 

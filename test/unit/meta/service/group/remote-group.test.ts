@@ -49,7 +49,11 @@ async function setUp() {
     return pipe(() => served)
   }
   const connect = () =>
-    new HostConnection(1, { client: { duplex }, proposalTicks: PROPOSAL_TICKS, onStatus: (from, status) => remote.onStatus(from, status) })
+    new HostConnection(1, {
+      client: { duplex },
+      proposalTicks: () => PROPOSAL_TICKS,
+      onStatus: (from, status) => remote.onStatus(from, status),
+    })
   const connection = connect()
   const propose = (command: RawCommand) =>
     new Promise((resolve, failed) => remote.propose(encodeEntry([command]), { committed: (_index, reply) => resolve(reply), failed }))

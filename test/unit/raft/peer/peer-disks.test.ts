@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ConfState } from '../../../../src/raft/core/message.ts'
+import { PeerDisks } from '../../../../src/raft/peer/peer-disks.ts'
+import { fakePorts } from '../fakes.ts'
+
+const confOf = (voters: readonly number[], learners: readonly number[] = []): ConfState => ({
+  voters,
+  learners,
+  outgoing: [],
+  learnersNext: [],
+})
+
+/** Node 1 is meta-only, and 2 to 4 are engines. */
+function setUp(isSupported = true) {
+  const root = confOf([1], [2, 3, 4])
+  const sent: string[] = []
+  const nodes = [1, 2, 3, 4].map((node) => {
+    const local = { latencyMs: 0, isSlow: false, isOverdue: false, isHung: false }
+    const disks: PeerDisks = new PeerDisks({
+      node,
+      local,
+      logger: fakePorts().ports.logger,
+      electionTicks: 10,
+      confs: () => (node === 1 ? [root] : [root, confOf([2, 3, 4])]),
+      send: (to, message) => {
+        sent.push(message.kind)
+        at(to).disks.onMessage(node, message)
+      },
+      onFasterPeer: () => {},
+    })
+    disks.isSupported = () => isSupported
+    return { local, disks }
+  })
+  const at = (node: number) => nodes[node - 1] as (typeof nodes)[number]
+  const setLatency = (node: number, latencyMs: number, isOverdue = latencyMs > 0): void =>
+    void Object.assign(at(node).local, { latencyMs, isSlow: latencyMs > 0, isOverdue })
+  const tick = (count = 2): void => {
+    for (let done = 0; done < count; done++) for (const { disks } of nodes) disks.tick()
+  }
+  return { sent, setLatency, tick, of: (node: number) => at(node).disks }
+}
+
+test('a slow engine yields to the other engines until it recovers, and all members know that it is slow', () => {
+  const { sent, setLatency, tick, of } = setUp()
+  tick()
+  assert.deepEqual(sent, [])
+  setLatency(2, 2_000)
+  tick()
+  assert.deepEqual([of(2).isStalled, of(2).fasterPeers], [true, [3, 4]])
+  assert.deepEqual([of(1).isSlow(2), of(3).isSlow(2), of(3).isSlow(4)], [true, true, false])
+  setLatency(2, 0)
+  tick(21)
+  assert.deepEqual([of(2).isStalled, of(2).fasterPeers, of(3).isSlow(2), of(3).timeoutFactor], [false, [], false, 1])
+})
+
+test('if all engines are slow none is stalled, even beside a fast meta node or when it is the last to recover', () => {
+  const { setLatency, tick, of } = setUp()
+  for (const engine of [2, 3, 4]) setLatency(engine, 1_000 * engine)
+  tick()
+  assert.deepEqual([of(2).isStalled, of(3).isStalled, of(4).isStalled], [false, false, false])
+  setLatency(2, 0)
+  setLatency(3, 0)
+  setLatency(4, 4_000, false)
+  tick()
+  assert.equal(of(4).isStalled, false)
+})
+
+test('nothing is sent while a member runs a release that cannot decode it', () => {
+  const { sent, setLatency, tick, of } = setUp(false)
+  setLatency(2, 2_000)
+  tick()
+  assert.deepEqual([sent, of(2).isStalled], [[], false])
+})
