@@ -47,6 +47,8 @@ export class RecordBatch {
   readonly topics: readonly string[]
   /** Unused bytes after `bytes` in the same allocation. */
   readonly spareBytes: number
+  /** How long the producer waits for the outcome of appending this batch; 0 if it does not say. Not part of `bytes`. */
+  appendTimeoutMs = 0
   #isSealed: boolean
   #view: DataView | undefined
   /** Offset of each topic's length field. */

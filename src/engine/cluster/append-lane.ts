@@ -23,6 +23,8 @@ interface PendingAppend {
   batch: RecordBatch
   readonly done: (outcome: AppendOutcome) => void
   readonly sinceMs: number
+  /** When the producer stops waiting for the outcome. */
+  readonly deadlineMs: number
   /** A leader may have received the batch. */
   isSent: boolean
   /** Blocks this batch and all later ones. */
@@ -88,19 +90,36 @@ export class AppendLane {
   }
 
   /**
-   * Fails the whole queue if its oldest batch predates `beforeMs`. Publishers retry failed batches, so later ones must not be stored
-   * first. Unsent batches are rejected; the outcome of sent ones is unknown.
+   * Fails the queue if its oldest batch predates `beforeMs`. The sent batches stay while a producer still waits for one of them, because
+   * its retry after an unknown outcome would be a duplicate.
    */
-  abort(beforeMs: number, reason: 'busy' | 'stopping' | 'removed'): void {
-    const [oldest] = this.#waiting
-    if (oldest === undefined || oldest.sinceMs >= beforeMs) return
+  expire(beforeMs: number, nowMs: number): void {
+    const waiting = this.#waiting
+    if ((waiting[0]?.sinceMs ?? beforeMs) >= beforeMs) return
+    if (!waiting.some(({ isSent, deadlineMs }) => isSent && deadlineMs > nowMs)) {
+      this.abort('busy')
+      return
+    }
+    const unsent = waiting.find(({ isSent }) => !isSent)
+    if (unsent === undefined || unsent.sinceMs >= beforeMs) return
+    // No leader has seen these numbers, and the next batch must follow the sent ones without a gap.
+    this.#lastNumber = unsent.number - 1
+    for (const { done } of this.#take(unsent, Number.POSITIVE_INFINITY)) done({ kind: 'rejected', reason: 'busy' })
+  }
+
+  /**
+   * Fails the whole queue. Publishers retry failed batches, so later ones must not be stored first. Unsent batches are rejected; the
+   * outcome of sent ones is unknown.
+   */
+  abort(reason: 'busy' | 'stopping' | 'removed'): void {
     this.#sentCount = 0
     for (const { isSent, done } of this.#waiting.splice(0))
       done(isSent && reason !== 'removed' ? { kind: 'unknown' } : { kind: 'rejected', reason })
   }
 
   #add(batch: RecordBatch, done: PendingAppend['done'], sinceMs: number, isDeferred: boolean): PendingAppend {
-    const waiting = { boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs, isSent: false, isDeferred }
+    const deadlineMs = sinceMs + batch.appendTimeoutMs
+    const waiting = { boot: this.#boot(), number: ++this.#lastNumber, batch, done, sinceMs, deadlineMs, isSent: false, isDeferred }
     this.#waiting.push(waiting)
     return waiting
   }
@@ -129,7 +148,7 @@ export class AppendLane {
       const isBusy = reply.kind === 'rejected' && reply.reason === 'busy'
       for (const { done } of this.#take(append, isBusy ? Number.POSITIVE_INFINITY : 1)) done(reply)
       this.#send()
-    } else if (reply.kind === 'refused' && reply.reason === 'fenced') this.abort(Number.POSITIVE_INFINITY, 'busy')
+    } else if (reply.kind === 'refused' && reply.reason === 'fenced') this.abort('busy')
     else if (attempt === this.#attempt) this.#isHeld = true
   }
 

@@ -16,8 +16,10 @@ export const NO_LEADER: NodeId = 0
 const POLL_MS = 20
 /** Leadership transfers take milliseconds, so a refused lane retries after 1, 2, 4, 8 and 16 ms. */
 const FIRST_RETRY_MS = 1
-/** Pending batches fail after this long, so that publishers never wait forever for a leader. */
-const APPEND_TIMEOUT_MS = 10_000
+/** Pending batches fail after this long without a leader that accepts them, so that publishers never wait forever. */
+const NO_LEADER_TIMEOUT_MS = 10_000
+/** A leader that has accepted a batch gets longer: its disk may be slow, and a publisher's retry would be a duplicate (D-1662). */
+const COMMIT_TIMEOUT_MS = 60_000
 /** How long a log remembers a will message's sequence, by which it rejects late messages. */
 const WILL_SEQUENCE_TTL_MS = 60_000
 
@@ -44,6 +46,8 @@ interface Route {
   leader: NodeId
   /** The lane is held until the log has taken the fences. */
   lacksFences: boolean
+  /** When the pending batches were first found without a leader that accepts them. Reset by a successful append. */
+  refusedAtMs: number | undefined
   /** Time of the last batch that may contain a will message. */
   sequenceAtMs: number
   /** Delay of the next fast retry; polling takes over at POLL_MS. Reset by a successful append. */
@@ -101,12 +105,12 @@ export class AppendLanes {
     this.#routes.delete(log)
     this.#busy.delete(log)
     route?.retry?.cancel()
-    route?.lane.abort(Number.POSITIVE_INFINITY, 'removed')
+    route?.lane.abort('removed')
   }
 
   /** Fails all pending batches. */
   abandon(reason: 'busy' | 'stopping'): void {
-    for (const { lane } of this.#busy.values()) lane.abort(Number.POSITIVE_INFINITY, reason)
+    for (const { lane } of this.#busy.values()) lane.abort(reason)
   }
 
   /** Fails all pending batches and closes the streams. */
@@ -133,9 +137,12 @@ export class AppendLanes {
   }
 
   readonly #poll = (): void => {
-    const tooOldMs = this.#clock.monotonic() - APPEND_TIMEOUT_MS
+    const nowMs = this.#clock.monotonic()
     for (const [log, route] of this.#busy) {
-      route.lane.abort(tooOldMs, 'busy')
+      if (route.lane.isHeld) route.refusedAtMs ??= nowMs
+      const lacksLeader = nowMs - (route.refusedAtMs ?? nowMs) >= NO_LEADER_TIMEOUT_MS
+      route.lane.expire(nowMs - (lacksLeader ? NO_LEADER_TIMEOUT_MS : COMMIT_TIMEOUT_MS), nowMs)
+      if (route.lane.isEmpty) route.refusedAtMs = undefined
       if (route.lane.isEmpty && !route.lacksFences) this.#busy.delete(log)
       else this.#dispatch(log, route)
     }
@@ -177,7 +184,10 @@ export class AppendLanes {
       const { leader } = route
       const reply = (given: LeaderReply): void => {
         answerLane(given)
-        if (given.kind === 'appended') route.retryMs = FIRST_RETRY_MS
+        if (given.kind === 'appended') {
+          route.retryMs = FIRST_RETRY_MS
+          route.refusedAtMs = undefined
+        }
         if (lane.isHeld) this.#retrySoon(log, route)
       }
       const replica = leader === node ? replicaOf(log) : undefined
@@ -189,6 +199,7 @@ export class AppendLanes {
       lane,
       leader: NO_LEADER,
       lacksFences: false,
+      refusedAtMs: undefined,
       sequenceAtMs: Number.NEGATIVE_INFINITY,
       retryMs: FIRST_RETRY_MS,
       retry: undefined,

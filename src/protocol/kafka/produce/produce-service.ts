@@ -61,6 +61,8 @@ interface Entry {
   readonly index: number
   /** A view of the request buffer, invalid after `releaseBytes`. Once appended, a view of the log's copy. */
   batch: Buffer
+  /** When the request times out. */
+  readonly deadlineMs: number
   /** An error found before validation. */
   refusal: BatchRefusal | undefined
   /** The result so far. */
@@ -110,15 +112,17 @@ export class ProduceService {
 
   /** Does not retain the request during the write, which would promote it to V8's old generation (D-837). */
   answer(request: Request, call: Call): Promise<Response | undefined> {
-    const { acks, timeoutMs, transactionalId } = request
-    return this.#answer(entriesOf(request, call.caller, this.#deps.transactions), { acks, timeoutMs, transactionalId }, call)
+    const { acks, transactionalId } = request
+    const timeoutMs = Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max)
+    const byTopic = entriesOf(request, this.#deps.ports.clock.monotonic() + timeoutMs, call.caller, this.#deps.transactions)
+    return this.#answer(byTopic, { acks, timeoutMs, transactionalId }, call)
   }
 
   async #answer(byTopic: readonly TopicEntries[], request: Omit<Request, 'topics'>, call: Call): Promise<Response | undefined> {
     const entries: Entry[] = []
     for (const topic of byTopic) for (const entry of topic.entries) entries.push(entry)
     const completion = new Completion()
-    const timer = this.#deps.ports.clock.after(Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max), completion.reach)
+    const timer = this.#deps.ports.clock.after(request.timeoutMs, completion.reach)
     this.#store(entries, request.transactionalId, call, completion)
     await completion.reached
     timer.cancel()
@@ -233,13 +237,14 @@ export class ProduceService {
   /** Calls `done` when the entry has its result, unless it returns a refusal. */
   #append(entry: Entry, fields: Checked, caller: Caller, done: () => void): BatchRefusal | undefined {
     if (fields instanceof BatchRefusal) return fields
-    const { store, topics, traffic } = this.#deps
+    const { ports, store, topics, traffic } = this.#deps
     const { index, batch } = entry
     const topic = this.#topicOf(entry)
     const log = topic && topics.logOf(topic, index)
     if (topic === undefined || log === undefined) return NO_LOG
     const packed = packedBatch(topic.name, fields, batch, { from: BATCH_AT.attributes, crc: batch.readUInt32BE(BATCH_AT.crc) })
     entry.batch = packed.bytes.subarray(packed.recordsEnd - batch.length, packed.recordsEnd)
+    packed.appendTimeoutMs = Math.ceil(entry.deadlineMs - ports.clock.monotonic())
     traffic.note(packed)
     store.append(log, packed, (outcome) => {
       if (outcome.kind === 'appended') this.#stored(entry, topic, log, fields, outcome.basePosition)
@@ -314,13 +319,14 @@ function refusalOfTopic(name: string, acks: number, { permissions }: Caller): Ba
   return permissions.may('write', 'topic', name) ? undefined : NOT_ALLOWED
 }
 
-function entriesOf({ acks, topics, transactionalId }: Request, caller: Caller, transactions: ProduceTransactions): readonly TopicEntries[] {
+function entriesOf({ acks, topics, transactionalId }: Request, deadlineMs: number, caller: Caller, transactions: ProduceTransactions): readonly TopicEntries[] {
   return topics.map(({ name, partitions }) => {
     const refusal = refusalOfTopic(name, acks, caller)
     const entries = partitions.map(({ index, records }) => ({
       name,
       index,
       batch: records ?? EMPTY,
+      deadlineMs,
       refusal: refusal ?? (isTransactional(records ?? EMPTY) ? refusalOfTransaction(transactions, transactionalId, caller) : undefined),
       result: { index, error: KAFKA_ERROR.requestTimedOut },
     }))

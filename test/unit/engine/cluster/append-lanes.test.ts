@@ -114,3 +114,67 @@ test('beside nodes of an earlier version a node writes under the boot of its pro
   await append('will', ATTRIBUTE.sequence)
   assert.deepEqual([fences.boot, stored, asked], [1_000, ['will'], []])
 })
+
+/** A leader that holds every batch until `commit`, and that the lanes stop seeing while `leader.node` is 0. */
+function openStalledLanes() {
+  const clock = new HandClock()
+  const leader = { node: 1 }
+  const proposed = new Map<number, () => void>()
+  const outcomes: string[] = []
+  const lanes = new AppendLanes({} as RpcClient, clock, {
+    whenForwarded: (_topics, done) => done(),
+    node: 1,
+    fences: { boot: 1, areAcceptedBy: () => true, sendTo: () => undefined },
+    leaderOf: () => leader.node,
+    replicaOf: () => ({
+      appendNumbered: ({ number }, _batch, done) => void proposed.set(number, () => done({ kind: 'appended', basePosition: number })),
+    }),
+  })
+  const append = (topic: string, appendTimeoutMs = 0): void => {
+    const builder = new RecordBatchBuilder()
+    builder.append(builder.topic(topic), 1, 7, 0, -1, Buffer.alloc(0), Buffer.alloc(0), 0, 0)
+    lanes.append(3, Object.assign(builder.build(), { appendTimeoutMs }), ({ kind }) => outcomes.push(`${topic} ${kind}`))
+  }
+  const commit = (): readonly number[] => {
+    for (const reply of proposed.values()) reply()
+    return [...proposed.keys()]
+  }
+  return { clock, leader, outcomes, append, commit }
+}
+
+test('a batch outlasts a slow leader for a minute, and a missing one for ten seconds', () => {
+  const cases = [
+    { node: 1, stallMs: 59_000, expected: 'a appended' },
+    { node: 1, stallMs: 61_000, expected: 'a unknown' },
+    { node: 0, stallMs: 11_000, expected: 'a unknown' },
+  ]
+  for (const { node, stallMs, expected } of cases) {
+    const { clock, leader, outcomes, append, commit } = openStalledLanes()
+    append('a')
+    leader.node = node
+    clock.pass(stallMs)
+    commit()
+    assert.deepEqual(outcomes, [expected])
+  }
+})
+
+test("a sent batch waits for a leader until its producer's timeout, while unsent ones are rejected and leave no gap", () => {
+  const { clock, leader, outcomes, append, commit } = openStalledLanes()
+  append('impatient', 5_000)
+  append('patient', 30_000)
+  leader.node = 0
+  clock.pass(100)
+  append('unsent', 30_000)
+  clock.pass(25_000)
+  assert.deepEqual(outcomes.splice(0), ['unsent rejected'])
+  append('next', 30_000)
+  leader.node = 1
+  clock.pass(100)
+  assert.deepEqual(commit(), [1, 2, 3])
+  assert.deepEqual(outcomes.splice(0), ['impatient appended', 'patient appended', 'next appended'])
+
+  append('late', 30_000)
+  leader.node = 0
+  clock.pass(30_100)
+  assert.deepEqual(outcomes, ['late unknown'])
+})
