@@ -25,8 +25,8 @@ const CONNECTOR = z
     lastError: z.object({ message: z.string(), at: TIME.optional() }).optional(),
     lag: z
       .object({
-        records: z.number().int().describe('Backlog in messages, including other topics in the same logs.'),
-        seconds: z.number().describe('Age of the oldest buffered message.'),
+        records: z.number().int().describe('Backlog in messages, including other topics in the same logs and records behind an open Kafka transaction.'),
+        seconds: z.number().describe('Age of the oldest buffered message, or time spent waiting for an open Kafka transaction.'),
       })
       .optional(),
     rate: z.number().optional().describe('Messages forwarded in the last second.'),

@@ -30,8 +30,9 @@ export function deliveryProblems(name: string, supervisor: Watched): readonly st
 
 export function lagProblems(name: string, supervisor: Watched, nowMs: number): readonly string[] {
   const { definition } = supervisor
-  const { oldestMs = nowMs, isAtRisk = false } = supervisor.stats() ?? {}
+  const { oldestMs = nowMs, isAtRisk = false, isHeld = false } = supervisor.stats() ?? {}
   if (isAtRisk) return [`retention will soon remove messages that connector '${name}' has not forwarded`]
   if (definition === undefined || definition.source !== undefined || nowMs - oldestMs <= definition.batch.waitMs + LAG_MS_MAX) return []
-  return [`connector '${name}' is ${Math.floor((nowMs - oldestMs) / 60_000)} minutes behind: check its target and its rate`]
+  const advice = isHeld ? 'it waits for an open Kafka transaction, see robustmq ctl kafka-transactions list' : 'check its target and its rate'
+  return [`connector '${name}' is ${Math.floor((nowMs - oldestMs) / 60_000)} minutes behind: ${advice}`]
 }

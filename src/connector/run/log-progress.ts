@@ -7,6 +7,8 @@ export class LogProgress implements Origin {
   readonly log: LogId
   /** The next offset to read. */
   next: Position
+  /** Since when an open transaction has held back the record at `next`, in ms since 1970. */
+  heldSinceMs: number | undefined
   /** Buffered records in offset order. The one at `#head` is the first unfinished. */
   #open: StoredRecord[] = []
   #head = 0

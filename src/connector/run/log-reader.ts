@@ -14,7 +14,7 @@ import type { ShardStore } from '#messaging'
 import { LogProgress } from './log-progress.ts'
 import { type RecordContext, StoredRecord } from './stored-record.ts'
 
-export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read'>
+export type ReadStore = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read'>
 
 export interface ReaderOwner {
   /** Free buffer capacity. */
@@ -76,10 +76,11 @@ export class LogReader {
     return [...this.#progress.values()].filter(({ log }) => this.#store.describe(log) !== undefined)
   }
 
-  /** Records in the logs that are still to be read, those of other topics in the same logs included. */
+  /** Records in the logs that are still to be read, including those of other topics in the same logs and those behind an open transaction. */
   get unread(): number {
     let count = 0
-    for (const { log, next } of this.progress) count += Math.max(0, this.#store.extent(log).end - next)
+    const store = this.#store
+    for (const { log, next } of this.progress) count += Math.max(0, store.extent(log).end + (store.heldBack?.(log) ?? 0) - next)
     return count
   }
 
@@ -129,7 +130,10 @@ export class LogReader {
         progress = new LogProgress(log, 0)
         this.#progress.set(log, progress)
       }
-      if (progress.next >= this.#store.extent(log).end) continue
+      const isAtEnd = progress.next >= this.#store.extent(log).end
+      const isHeld = isAtEnd && description.partition !== undefined && (this.#store.heldBack?.(log) ?? 0) > 0
+      progress.heldSinceMs = isHeld ? (progress.heldSinceMs ?? this.#clock.realtime()) : undefined
+      if (isAtEnd) continue
       if (this.#owner.freeBytes <= 0 || this.#isStopped) return false
       await this.#readPage(progress)
       hasRead = true

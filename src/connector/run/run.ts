@@ -19,6 +19,8 @@ export interface RunStats {
   readonly unread: number
   /** When the oldest message that is not written was stored, ms since 1970. Undefined when there is none. */
   readonly oldestMs: number | undefined
+  /** That message is behind an open Kafka transaction, and `oldestMs` is when the connector reached the transaction. */
+  readonly isHeld?: boolean
   /** Retention will soon remove messages that were not forwarded. */
   readonly isAtRisk: boolean
 }

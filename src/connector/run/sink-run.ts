@@ -42,7 +42,7 @@ export type PublishMessage = (message: OutgoingMessage, owner: PublishOwner, tag
 export interface RunServices {
   readonly ports: Pick<Ports, 'clock' | 'random' | 'hashing' | 'disk' | 'sources' | 'backends'>
   readonly logger: Logger
-  readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'logOf' | 'append' | keyof ShardSequences>
+  readonly store: Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'logOf' | 'append' | keyof ShardSequences>
   readonly frame: RecordContext & { encode: ConstructorParameters<typeof DeadLetters>[3] }
   /** Where dead letters are stored. */
   readonly storage: StorageType
@@ -156,7 +156,8 @@ export class SinkRun implements Run, ReaderOwner {
   }
 
   stats(): RunStats {
-    const times = this.#reader.progress.flatMap(({ oldest: record }) => (record === undefined ? [] : [record.timeMs]))
+    const { progress } = this.#reader
+    const times = progress.flatMap(({ oldest, heldSinceMs }) => oldest?.timeMs ?? heldSinceMs ?? [])
     const oldestMs = times.length === 0 ? undefined : Math.min(...times)
     return {
       trouble: this.#status.trouble,
@@ -168,6 +169,7 @@ export class SinkRun implements Run, ReaderOwner {
       buffered: this.#buffered,
       unread: this.#reader.unread,
       oldestMs,
+      isHeld: oldestMs !== undefined && progress.some(({ heldSinceMs }) => heldSinceMs === oldestMs),
       isAtRisk:
         oldestMs !== undefined &&
         (this.#reader.isAtRisk || this.#services.ports.clock.realtime() - oldestMs > this.#services.retentionMs * AT_RISK),

@@ -181,6 +181,8 @@ export interface EngineClient {
   positionAt(log: LogId, timeMs: number): Promise<Position>
   /** First position kept and end of a log. For consumers, a partition ends at the first record of its oldest open transaction. */
   extent(log: LogId): { readonly first: Position; readonly end: Position }
+  /** The number of positions after that end, which open transactions hold back. Lag and backlog figures include them. */
+  heldBack(log: LogId): number
   /**
    * Makes `extent` and reads reflect everything acknowledged before the call. Only logs that other nodes host need this: their extents
    * lag unless this node writes or subscribes to the new records. Logs without a leader are skipped.

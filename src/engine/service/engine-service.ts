@@ -404,6 +404,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
     return this.#table.extent(log)
   }
 
+  heldBack(log: LogId): number {
+    const { stableEnd, end } = this.#table.offsetsOf(log)
+    return end - stableEnd
+  }
+
   async refreshExtents(logs: readonly LogId[]): Promise<void> {
     await this.#cluster?.catchUp(logs.filter((log) => this.#table.remote(log) !== undefined))
   }

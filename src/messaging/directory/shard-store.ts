@@ -53,6 +53,8 @@ export interface ShardStore extends ShardSequences {
   /** Finds the position for a timestamp. */
   positionAt(log: LogId, timeMs: number): Promise<Position>
   extent(log: LogId): { readonly first: Position; readonly end: Position }
+  /** Absent in a backend without transactions. */
+  heldBack?(log: LogId): number
   /** Absent in a backend whose extents never lag. */
   refreshExtents?(logs: readonly LogId[]): Promise<void>
   attach(sink: TailSink): void

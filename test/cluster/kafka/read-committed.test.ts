@@ -106,6 +106,10 @@ test('aborted and undecided records reach only read-uncommitted Kafka consumers'
     assert.deepEqual([lastStableOffset, highWatermark, String(records).match(/v-\w+/g)], [1, 4, ['v-first']])
   }
   assert.deepEqual(await searched(), ['v-first'])
+  await eventually(async () => {
+    const { lag } = (await api.ask('GET', '/connectors/hook')) as { readonly lag: { readonly records: number; readonly seconds: number } }
+    assert.deepEqual([lag.records, lag.seconds > 0], [3, true])
+  })
   const late = await subscribe(broker, 'late')
 
   await committed.commit()

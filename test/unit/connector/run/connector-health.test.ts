@@ -16,6 +16,7 @@ it('a connector lags once a message has waited five minutes beyond batch_time', 
   assert.deepEqual(lagProblems('c', keeperWith({}), 960_000), [])
   assert.deepEqual(lagProblems('c', keeperWith({ oldestMs: 0 }), 900_000), [])
   assert.match(lagProblems('c', keeperWith({ oldestMs: 0 }), 960_000).join(), /'c' is 16 minutes behind/)
+  assert.match(lagProblems('c', keeperWith({ oldestMs: 0, isHeld: true }), 960_000).join(), /waits for an open Kafka transaction/)
 })
 
 it('a run of ten dead letters is a problem', () => {
