@@ -31,6 +31,7 @@ function rig(filter?: string) {
   /** Values that were handed to the logs, in order. */
   const appended: (string | null)[] = []
   const answers: ((outcome: AppendOutcome) => void)[] = []
+  const timeoutsMs: number[] = []
   const waits: { resolve(): void; reject(error: Error): void }[] = []
   const wait = (): Promise<void> => new Promise((resolve, reject) => waits.push({ resolve, reject }))
   const append = (_log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void): void => {
@@ -39,6 +40,7 @@ function rig(filter?: string) {
     cursor.next()
     appended.push(...messagesIn(batch.bytes.subarray(cursor.payloadStart, cursor.end)).map(({ value }) => value))
     answers.push(done)
+    timeoutsMs.push(batch.appendTimeoutMs)
     clock.nowMs += cost.ms
   }
   const makeLog = (index: number): LogId => {
@@ -67,7 +69,7 @@ function rig(filter?: string) {
     await settled(clock)
     for (const done of answers.splice(0)) done(outcome)
   }
-  return { service, cost, clock, logs, caller, alarm, standing: liveness, appended, answers, waits, makeLog, send, answerAll }
+  return { service, cost, clock, logs, caller, alarm, standing: liveness, appended, answers, timeoutsMs, waits, makeLog, send, answerAll }
 }
 
 const numbered = (sequence: number, epoch = 0): Buffer => sentBatch([String(sequence)], { producer: 5, epoch, sequence })
@@ -220,4 +222,14 @@ test('a transactional batch needs a transactional id, and reaches no log before 
   const topics = [{ name: 'orders', partitions: [{ index: 0, records }] }]
   const response = await service.answer({ transactionalId: 'app', acks: -1, timeoutMs: TIMEOUT_MS, topics }, caller.call(12))
   assert.deepEqual([response?.topics[0]?.partitions[0]?.error, appended], [notEnoughReplicas, []])
+})
+
+test('a log is told how much of the timeout of its request is left', async () => {
+  const { clock, alarm, send, timeoutsMs, answerAll } = rig()
+  alarm.raise()
+  void send(sentBatch(['a']))
+  clock.pass(4_000)
+  alarm.clear()
+  await answerAll()
+  assert.deepEqual(timeoutsMs, [TIMEOUT_MS - 4_000])
 })
