@@ -144,7 +144,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
     const rounds = this.#retention.rounds(machines, segments)
     const { scrubbed = NO_SCRUB_TARGETS, topicCacheBytes } = options
     this.#maintenance = new Maintenance(machines, rounds, { ...ports, logger }, metricsOf, topics, scrubbed, topicCacheBytes)
-    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#feed.unpacker)
+    const isUpgraded = cluster?.supportsFormat9 ?? (() => true)
+    this.#compactor = new Compactor({ ...ports, logger }, this.#partitionRegistry, this.#maintenance, this.#feed.unpacker, isUpgraded)
     const wiring = { table: this.#table, meta, partitions: this.#partitionRegistry, unpacker: this.#feed.unpacker, metricsOf }
     this.archives = options.archives && createArchiving(ports, options.archives, wiring, this.#maintenance, () => this.#cluster)
     this.#diskSpace = options.diskSpace && this.#createSpaceReclaimer(options.diskSpace, logger, segments)

@@ -7,8 +7,9 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { Archiving } from '../archive/archiving.ts'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
 import type { LogReads } from '../cluster/remote-reads.ts'
-import { FilterSet, FilterSetCache } from '../log/read/filter-set.ts'
+import { FilterSetCache } from '../log/read/filter-set.ts'
 import { positionAt } from '../log/read/time-index.ts'
+import { readForCopy } from '../log/replica/backfill.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { LogTable } from './log-table.ts'
@@ -64,7 +65,7 @@ export class LogReader implements LogReads {
   async readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult> {
     const machine = this.#stripeOf(log)?.machine
     if (machine === undefined) return { batches: [], next: from, atEnd: true, from }
-    return await machine.catchUp.readMatching(new FilterSet('all'), from, bytesMax)
+    return await readForCopy(machine, from, bytesMax, async () => await this.#cluster?.requireCaughtUp([log]))
   }
 
   readKey(request: KeyReadRequest): Promise<ReadResult> {

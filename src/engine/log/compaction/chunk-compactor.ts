@@ -16,11 +16,10 @@ import { type Chunk, encodeChunk } from '../store/key-layout.ts'
 import { encodeInline } from '../store/reference.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import { belongsTo, type RecordPredicate } from '../transaction/aborted-index.ts'
+import type { Survivors } from './survivors.ts'
 
 /** A step ends when it reaches either limit. */
 const STEP = { chunks: 256, bytes: 1024 * 1024 } as const
-
-export type KeepPredicate = (position: Position, key: MessageKey | undefined, isTombstone: boolean) => boolean
 
 export interface CompactionStepResult {
   readonly keptBytes: number
@@ -66,20 +65,21 @@ export class ChunkCompactor {
     for (const batch of await this.#read(chunks)) {
       cursor.reset(batch)
       while (cursor.next()) {
-        if (cursor.packed !== undefined) await this.#slicer.run(this.#compactRecord(batch, cursor, keeps, isAborted))
+        const isMessages = cursor.packed !== undefined && !isMarker(cursor.packed)
+        if (isMessages) await this.#slicer.run(this.#compactRecord(batch, cursor, keeps, isAborted))
       }
     }
   }
 
-  /** Keeps only the messages that `keeps` accepts. Resolves when that is durable and the Raft entries may be released. */
-  async compact(chunks: readonly Chunk[], keeps: KeepPredicate): Promise<CompactionStepResult> {
+  /** Keeps only the survivors. Resolves when that is durable and the Raft entries may be released. */
+  async compact(chunks: readonly Chunk[], survivors: Survivors): Promise<CompactionStepResult> {
     const batches = await this.#read(chunks)
     const isAborted = await this.#abortedIn(chunks)
     const operations: KvOperation[] = []
     const result = { keptBytes: 0, leftFilesBytes: 0, leftStoreBytes: 0 }
     for (const chunk of chunks) {
       const own = batches.filter(({ basePosition }) => basePosition >= chunk.base && basePosition < chunk.end)
-      const { run, isChanged } = await this.#runOf(chunk, own, keeps, isAborted)
+      const { run, isChanged } = await this.#runOf(chunk, own, survivors, isAborted, operations)
       const isInFiles = chunk.extent?.count !== 0
       if (!isChanged && !isInFiles) {
         result.keptBytes += chunk.bytes
@@ -97,24 +97,27 @@ export class ChunkCompactor {
     return result
   }
 
-  /** Builds the run of a chunk's survivors, if there are any. Records keep their positions and counts. */
+  /** Builds the run of a chunk's survivors, if there are any. Records keep their positions and counts. Adds the removal of index rows to `operations`. */
   async #runOf(
     chunk: Chunk,
     batches: readonly RecordBatch[],
-    keeps: KeepPredicate,
+    survivors: Survivors,
     isAborted: RecordPredicate,
+    operations: KvOperation[],
   ): Promise<{ run: RecordBatch | undefined; isChanged: boolean }> {
     const builder = this.#builder
     const cursor = new RecordCursor()
     const keepsOfRecord = (delta: number, key: MessageKey | undefined, isTombstone: boolean): boolean =>
-      keeps(cursor.position + delta, key, isTombstone)
+      survivors.keeps(cursor.position + delta, key, isTombstone)
     let isChanged = false
     for (const batch of batches) {
       cursor.reset(batch)
       while (cursor.next()) {
         const { packed } = cursor
         const name = must(batch.topics[cursor.topic], 'a record has a topic of its batch')
-        const left = packed === undefined ? 'all' : await this.#slicer.run(this.#compactRecord(batch, cursor, keepsOfRecord, isAborted))
+        let left: Remainder = 'all'
+        if (isMarker(packed)) left = this.#compactMarker(cursor, survivors, isAborted, operations)
+        else if (packed !== undefined) left = await this.#slicer.run(this.#compactRecord(batch, cursor, keepsOfRecord, isAborted))
         isChanged ||= left !== 'all'
         if (left === 'all') builder.copy(batch, cursor, builder.topic(name), chunk.base)
         else if (left !== 'none' && packed !== undefined)
@@ -146,13 +149,21 @@ export class ChunkCompactor {
   }
 
   /**
-   * Consumers need the marker of an aborted transaction to stop discarding the producer's records, and the log's last marker to reach
-   * the end offset. Other markers are dropped (D-1203).
+   * Consumers need the log's last marker to reach the end offset, and that of an aborted transaction while they may still meet its
+   * records. Other markers are dropped at once (D-1203).
    */
+  #compactMarker(marker: RecordCursor, survivors: Survivors, isAborted: RecordPredicate, operations: KvOperation[]): 'all' | 'none' {
+    const { position } = marker
+    if (position >= this.#machine.stableEnd - 1) return 'all'
+    if (!isAborted(marker)) return 'none'
+    if (survivors.keepsAbortMarker(position)) return 'all'
+    operations.push(this.#machine.aborted.removalOf(position))
+    return 'none'
+  }
+
   *#compactRecord(batch: RecordBatch, record: RecordCursor, keeps: KeepsMessage, isAborted: RecordPredicate): Sliced<Remainder> {
     yield
-    const { packed, position, payloadStart, end } = record
-    if (isMarker(packed)) return isAborted(record) || position >= this.#machine.stableEnd - 1 ? 'all' : 'none'
+    const { payloadStart, end } = record
     if (isAborted(record)) return 'none'
     return yield* this.#format.compact(batch.bytes.subarray(payloadStart, end), keeps)
   }

@@ -6,7 +6,7 @@ import { readUint64, uint64Bytes } from '#base/binary/bytes'
 import type { Position } from '#contract/client/engine-client'
 import { corruptLog } from '../store/key-layout.ts'
 
-/** A range [first, end) with tombstones. The messages that they delete were removed by `sinceMs`. */
+/** A range [first, end) with tombstones or abort markers. The messages that they delete were removed by `sinceMs`. */
 export interface Tombstones {
   readonly first: Position
   readonly end: Position

@@ -27,6 +27,8 @@ export interface CompactionDeps {
   readonly files: SegmentStore
   /** Called when a pass has removed values that must not remain anywhere on the disk. */
   readonly onErased?: () => void
+  /** False while a replica of an older version could copy aborted records whose index row is gone. */
+  readonly expiresMarkers: () => boolean
   /** The maximum number of keys per pass. */
   readonly keysMax?: number
 }
@@ -136,14 +138,15 @@ export class LogCompaction {
     const { tombstones } = this.#state
     const expiredMs = clock.realtime() - tombstoneMs
     const isArchived = this.#machine.archive.series.length > 0
-    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived })
+    const expiresMarkers = this.#deps.expiresMarkers()
+    const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived, expiresMarkers })
     const sum = { before: 0, kept: 0, leftFiles: 0, leftStore: 0 }
     for (let from: Position | undefined = 0; from < to; ) {
       const at: Position = from
       from = await step(async () => {
         const chunks = await compactor.next(at, to)
         const next = chunks.at(-1)?.end ?? to
-        const result = await compactor.compact(chunks, (position, key, isTombstone) => survivors.keeps(position, key, isTombstone))
+        const result = await compactor.compact(chunks, survivors)
         for (const { bytes } of chunks) sum.before += bytes
         sum.kept += result.keptBytes
         sum.leftFiles += result.leftFilesBytes

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides which messages survive a compaction pass, and tracks the surviving tombstones.
+// Decides which messages survive a compaction pass, and tracks the surviving tombstones. Abort markers count as tombstones.
 import type { Position } from '#contract/client/engine-client'
 import type { MessageKey } from '#contract/client/partition-client'
 import type { Tombstones } from './compaction-state.ts'
@@ -21,6 +21,7 @@ export interface SurvivorRules {
   readonly expiredMs: number
   /** Packs may have older values, which no pass can remove. Tombstones then stay. */
   readonly isArchived: boolean
+  readonly expiresMarkers: boolean
 }
 
 export class Survivors {
@@ -34,10 +35,19 @@ export class Survivors {
 
   /** Must be called in log order. A message without a key stays. */
   keeps(position: Position, key: MessageKey | undefined, isTombstone: boolean): boolean {
-    const { latest, to, last, tombstones, expiredMs, isArchived } = this.#rules
+    const { latest, to, isArchived } = this.#rules
     if (position >= to || key === undefined) return true
     if (latest.get(key) > position) return false
-    if (!isTombstone || isArchived) return true
+    return !isTombstone || isArchived || this.#keepsTombstone(position)
+  }
+
+  /** A marker expires like a tombstone, counting from the pass that removed its transaction's records (D-1203). */
+  keepsAbortMarker(position: Position): boolean {
+    return position >= this.#rules.to || !this.#rules.expiresMarkers || this.#keepsTombstone(position)
+  }
+
+  #keepsTombstone(position: Position): boolean {
+    const { last, tombstones, expiredMs } = this.#rules
     let at = 0
     while (at < tombstones.length && (tombstones[at] as Tombstones).end <= position) at++
     if (position !== last && (tombstones[at]?.sinceMs ?? Number.POSITIVE_INFINITY) <= expiredMs) return false

@@ -128,6 +128,7 @@ export class CatchUpReader {
       this.#log.requireLocal(from)
       const first = this.#firstFrom(from)
       const { neededFrom } = this.#log
+      const { removals } = this.#log.aborted
       const progress = begin(filters, first, bytesMax, recordsMax)
       while (!progress.full && progress.at < this.#endFor(asStored) && !this.#log.isAbandoned && replacement.count === count) {
         if (progress.at >= this.#log.tail.first) this.#readTail(progress)
@@ -140,7 +141,7 @@ export class CatchUpReader {
       // Retention or eviction may have overtaken the read and left the result incomplete.
       if (this.#firstFrom(from) !== first || replacement.count !== count) continue
       // Records may have moved into the store, and their entries may have gone before they were read.
-      if (this.#log.neededFrom !== neededFrom) continue
+      if (this.#log.neededFrom !== neededFrom || this.#log.aborted.removals !== removals) continue
       // The replica may have become partial during the read.
       this.#log.requireLocal(from)
       if (!asStored && progress.batches.some(hasPacked)) await this.#unpack(progress, first, aborted)
@@ -164,8 +165,9 @@ export class CatchUpReader {
   async fetch(positions: readonly Position[]): Promise<RecordBatch[]> {
     for (;;) {
       const { neededFrom } = this.#log
+      const { removals } = this.#log.aborted
       const batches = await this.#log.replacement.read(() => this.#fetch(positions))
-      if (this.#log.neededFrom === neededFrom) return batches
+      if (this.#log.neededFrom === neededFrom && this.#log.aborted.removals === removals) return batches
     }
   }
 

@@ -14,6 +14,7 @@ import { InlineChunkBuilder } from '../store/inline-chunk-builder.ts'
 import { removalOf } from '../store/key-layout.ts'
 import { addRecordKeys } from '../store/record-keys.ts'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
+import { withoutAborted } from '../transaction/aborted-index.ts'
 
 const PAGE_BYTES = 1024 * 1024
 /** Chunks removed in one write. */
@@ -21,9 +22,21 @@ const CHUNKS_STEP = 256
 
 /** A replica that has all records. Rejects with notReady when none answers. */
 export interface FullReplica {
-  /** Records of all topics, as `EngineClient.read` gives them with `asStored`. */
+  /** Records of all topics, as `EngineClient.read` gives them with `asStored`, and the aborted transactions among them. */
   readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult>
   positionAt(log: LogId, timeMs: number): Promise<Position>
+}
+
+/** Serves `FullReplica.readAll`. `catchUp` resolves when this replica has everything committed. */
+export async function readForCopy(machine: StripeMachine, from: Position, bytesMax: number, catchUp: () => Promise<void>): Promise<ReadResult> {
+  for (;;) {
+    const { removals } = machine.aborted
+    const page = await machine.catchUp.readMatching(new FilterSet('all'), from, bytesMax)
+    // A stale replica may take a transaction for open that the others have aborted and compacted.
+    if (machine.stableEnd < page.next) await catchUp()
+    const aborted = await machine.aborted.overlapping(from, page.next)
+    if (machine.aborted.removals === removals) return aborted.length === 0 ? page : { ...page, aborted }
+  }
 }
 
 export class Backfill {
@@ -63,7 +76,10 @@ export class Backfill {
       return 'whole'
     }
     const page = await source.readAll(log, this.#at, PAGE_BYTES)
-    return await replacement.runExclusive(() => this.#storePage(own, page))
+    // The index came from the leader, which may have compacted more than the source. Records without a row would count as committed.
+    const forgotten = await this.#machine.aborted.forgotten(page.aborted ?? [])
+    const batches = forgotten.length === 0 ? page.batches : withoutAborted(page.batches, forgotten, page.next)
+    return await replacement.runExclusive(() => this.#storePage(own, { ...page, batches }))
   }
 
   get #assignment(): PartialReplica | undefined {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and prunes a replica's index of aborted transactions, and filters their records out of batches (D-1202).
 import { must } from '#base/assert'
-import type { Kv } from '#base/port/kv'
+import type { Kv, KvOperation } from '#base/port/kv'
 import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { AbortedTransaction, Position } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -14,17 +14,29 @@ import { decodeAbortedRow, type TransactionTable } from './transaction-table.ts'
 const PAGE_ROWS = { first: 16, later: 1000 } as const
 
 export class AbortedIndex {
-  readonly #kv: Pick<Kv, 'scan'>
+  readonly #kv: Pick<Kv, 'get' | 'scan'>
   readonly #table: TransactionTable
   readonly #tail: Tail
   readonly #writer: StateWriter | undefined
+  #removals = 0
 
   /** A replica without a `writer` has no index, and must read remotely wherever `mayOverlap` is true. */
-  constructor(kv: Pick<Kv, 'scan'>, table: TransactionTable, tail: Tail, writer: StateWriter | undefined) {
+  constructor(kv: Pick<Kv, 'get' | 'scan'>, table: TransactionTable, tail: Tail, writer: StateWriter | undefined) {
     this.#kv = kv
     this.#table = table
     this.#tail = tail
     this.#writer = writer
+  }
+
+  /** Counts the rows that compaction has removed. If it changes between a read of records and their lookup, the read must be repeated. */
+  get removals(): number {
+    return this.#removals
+  }
+
+  /** Forgets a transaction whose records an earlier compaction pass has removed. The caller writes the returned operation. */
+  removalOf(marker: Position): KvOperation {
+    this.#removals++
+    return { key: this.#table.abortedKey(marker), value: undefined }
   }
 
   /** Whether an aborted transaction ends at or after `from`. Costs no read. */
@@ -48,6 +60,16 @@ export class AbortedIndex {
       }
       if (pairs.length < limit) return found
     }
+  }
+
+  /** Those of another replica's aborted transactions that this index should list, but has lost to compaction. */
+  async forgotten(transactions: readonly AbortedTransaction[]): Promise<readonly AbortedTransaction[]> {
+    const { abortedTo } = this.#table
+    const applied = transactions.filter(({ last }) => last < abortedTo)
+    if (applied.length === 0) return []
+    await this.#writer?.flush()
+    const rows = await Promise.all(applied.map(({ last }) => this.#kv.get(this.#table.abortedKey(last))))
+    return applied.filter((_, at) => rows[at] === undefined)
   }
 
   /** Forgets the transactions whose markers precede `start`, which must be durable. Call within `Replacement.runExclusive`. */

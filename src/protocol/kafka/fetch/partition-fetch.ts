@@ -113,6 +113,8 @@ export class PartitionFetch {
       if (topic.filter === undefined && from < this.#extent.first) this.isFull = true
       if (this.isFull || !batches.every((batch) => this.#take(batch, budget))) return
       this.#next = next
+      // The next page may come from a replica that has compacted the marker away. The consumer would then discard committed records.
+      if (this.bytes > 0 && aborted?.some(({ last }) => last >= next)) this.isFull = true
       if (topic.filter !== undefined && this.bytes === 0) reader.noteEmpty(topic, log, offset, next)
       if (batches.length === 0 && clock.monotonic() >= untilMs) return
     }

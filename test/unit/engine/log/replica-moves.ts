@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a replica of a test cluster is told to keep, and how it gets the records that it lacks.
 import assert from 'node:assert/strict'
-import { FilterSet } from '../../../../src/engine/log/read/filter-set.ts'
 import { positionAt } from '../../../../src/engine/log/read/time-index.ts'
-import { Backfill, type FullReplica } from '../../../../src/engine/log/replica/backfill.ts'
+import { Backfill, type FullReplica, readForCopy } from '../../../../src/engine/log/replica/backfill.ts'
 import { GROUP, type Replica, type StripeCluster } from './stripe-cluster.ts'
 
 export async function order(cluster: StripeCluster, holding: 'newest' | 'filling', node = 4): Promise<void> {
@@ -15,12 +14,13 @@ export async function order(cluster: StripeCluster, holding: 'newest' | 'filling
   await cluster.until(() => isDone, 'the order is committed')
 }
 
-export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500): Promise<void> {
+/** Copies from the leader, unless a `source` is given. */
+export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500, source?: Replica): Promise<void> {
   const { machine } = replica.stripe
   if (machine.entries !== undefined) await passing(cluster, replica.host.locations.move(GROUP, 'retained'))
   const others: FullReplica = {
     readAll: async (_log, from, bytesMax) =>
-      (await cluster.led()).stripe.machine.catchUp.readMatching(new FilterSet('all'), from, Math.min(bytesMax, pageBytes)),
+      readForCopy((source ?? (await cluster.led())).stripe.machine, from, Math.min(bytesMax, pageBytes), async () => {}),
     positionAt: async (_log, timeMs) => positionAt((await cluster.led()).stripe.machine, timeMs),
   }
   const filling = new Backfill(machine)

@@ -19,6 +19,7 @@ class Partition {
   readonly cluster: StripeCluster
   /** By position. */
   readonly written: string[] = []
+  isUpgraded = true
   #number = 0
 
   constructor(seed = 1) {
@@ -43,10 +44,22 @@ class Partition {
     await this.cluster.until(() => [...this.cluster.replicas.values()].every(isAtRest), 'all is stored')
   }
 
+  /** Writes a transaction with one message, and aborts it. */
+  async abort(text: string): Promise<void> {
+    const { stripe } = await this.cluster.led()
+    const owner = { producer: 1, epoch: 0, coordinatorEpoch: 0 }
+    const marker = () => packedBatch('t', ['=marker'], { producer: 1, transaction: 'abort' })
+    await passing(this.cluster, stripe.transactions.begin(owner, marker))
+    await passing(this.cluster, new Promise((done) => stripe.append(packedBatch('t', [text], { producer: 1, transaction: 'data' }), done)))
+    await passing(this.cluster, stripe.transactions.end({ ...owner, isCommit: false }, marker))
+    this.written.push(text, '=marker')
+  }
+
   /** As after a start: all that is known of earlier passes comes from the store. */
   compact(replica: Replica, rules: Partial<Compaction> = {}, keysMax = KEYS_MAX, step: Step = (work) => work()): Promise<number> {
     const files = { pressure: () => ({ bytes: 0, freedBytes: 0, holders: [] }), reclaim: () => replica.reclaim() }
-    const compaction = new LogCompaction(replica.stripe.machine, { kv: replica.kv, clock: replica.clock, files, keysMax })
+    const deps = { kv: replica.kv, clock: replica.clock, files, keysMax, expiresMarkers: () => this.isUpgraded }
+    const compaction = new LogCompaction(replica.stripe.machine, deps)
     return passing(this.cluster, compaction.run({ ...EAGER, ...rules }, new JsonFormat(), step))
   }
 
@@ -207,6 +220,28 @@ describe('compaction', () => {
     await cluster.agreed()
     fourth.stripe.machine.tail.evictStored(partition.written.length)
     assert.deepEqual(await partition.shown(fourth), ['1 b=1', '4 a=3', '5 d=1', '6 c=2'])
+  })
+
+  test('a replica whose index has lost an aborted transaction copies none of its records from one that has compacted less', async () => {
+    const { partition, replica } = await written(['a=1'])
+    const { cluster } = partition
+    const isIndexed = async (): Promise<boolean> => (await passing(cluster, replica.stripe.machine.aborted.overlapping(0, 4))).length > 0
+    await partition.abort('a=aborted')
+    await partition.write(['b=1'])
+    for (const isUpgraded of [false, true]) {
+      partition.isUpgraded = isUpgraded
+      await partition.write(['b=2'])
+      for (const _ of ['removes the records', 'may remove the marker']) await partition.compact(replica, { tombstoneMs: 0 })
+      assert.equal(await isIndexed(), !isUpgraded)
+    }
+    await order(cluster, 'newest')
+    const fourth = cluster.begin(4)
+    await passing(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+    await order(cluster, 'filling')
+    await cluster.agreed()
+    await fill(cluster, fourth, 100, cluster.replica((replica.id % 3) + 1))
+    await cluster.agreed()
+    assert.deepEqual(await partition.shown(fourth), ['0 a=1', '3 b=1', '4 b=2', '5 b=2'])
   })
 
   for (let seed = 1; seed <= SEEDS; seed++)

@@ -9,6 +9,8 @@ import { recordsOf, settled } from '../../engine-node.ts'
 import { JsonFormat, packedBatch } from '../../packed-samples.ts'
 import { partitionOf } from './partition-node.ts'
 
+const compacted = (tombstoneMs: number) => ({ compaction: { lagMinMs: 0, tombstoneMs, dirtyRatioMin: 0 } })
+
 async function setUp(policy: Partial<PartitionRetentionPolicy> = {}, isArchived = false) {
   const node = await ArchivingNode.start(isArchived ? [{ filter: 't', archive: 'cold', keepLocal: SECOND }] : [])
   node.engine.useFormat(new JsonFormat())
@@ -47,6 +49,7 @@ test('readers stop at the oldest open transaction and skip aborted records, also
   await begin(2)
   assert.deepEqual([await append('=a'), await send(1, '=aborted'), await append('=b'), await send(2, '=c')], [0, 1, 2, 3])
   assert.deepEqual(node.engine.partitions.offsetsOf(log), { first: 0, stableEnd: 1, end: 4 })
+  assert.equal(node.engine.heldBack(log), 3)
   assert.deepEqual((await node.engine.register('t')).at(-1), { log, position: 1 })
   assert.equal(await node.engine.positionAt(log, 1e12), 1)
   await end(1, false)
@@ -111,7 +114,7 @@ test('a log that was restored without a marker does not commit those records wit
 })
 
 test('aborted and undecided values replace nothing in a compacted partition', async () => {
-  const { node, begin, end, send, values, stored } = await setUp({ compaction: { lagMinMs: 0, tombstoneMs: 0, dirtyRatioMin: 0 } })
+  const { node, begin, end, send, values, stored } = await setUp(compacted(60 * SECOND))
   for (const [sequence, text] of ['k=old', 'k=committed', 'k=aborted'].entries()) {
     await begin(1)
     await send(1, text, sequence)
@@ -125,6 +128,24 @@ test('aborted and undecided values replace nothing in a compacted partition', as
   await end(1, true)
   await node.pass(3 * SECOND)
   assert.deepEqual([await values(), await stored()], [['open'], [5, 6, 7]])
+})
+
+test('abort markers and their index rows expire like tombstones, except the last record of the log', async () => {
+  const { node, log, begin, end, send, append, values, stored } = await setUp(compacted(5 * SECOND))
+  const abortedRows = async () => (await node.node.kv.scan(keysOfKind(log, 'v'))).length - 2
+  await append('k=committed')
+  for (const sequence of [0, 1, 2]) {
+    await begin(1)
+    await send(1, 'k=aborted', sequence)
+    await end(1, false)
+  }
+  await node.pass(3 * SECOND)
+  assert.deepEqual([await stored(), await abortedRows()], [[0, 2, 4, 6], 3])
+  await node.pass(6 * SECOND)
+  assert.deepEqual([await stored(), await abortedRows()], [[0, 6], 1])
+  await append('l=later')
+  await node.pass(9 * SECOND)
+  assert.deepEqual([await values(), await stored(), await abortedRows()], [['committed', 'later'], [0, 7], 0])
 })
 
 test('archives get only committed messages, and retention then prunes the index', async () => {

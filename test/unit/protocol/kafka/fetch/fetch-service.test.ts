@@ -56,11 +56,11 @@ function rig(filter?: string) {
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
   const begin = (
     offsets: readonly number[],
-    { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12, waitMsMax = WAIT_MS, sessionEpoch = -1 } = {},
+    { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12, waitMsMax = WAIT_MS, sessionEpoch = -1, isolation = 0 } = {},
   ) => {
     const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
     const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
-    const plain = { replica: -1, isolation: 0, session: 0, sessionEpoch, forgotten: [], rack: '' }
+    const plain = { replica: -1, isolation, session: 0, sessionEpoch, forgotten: [], rack: '' }
     const request = {
       ...plain,
       waitMsMax,
@@ -345,4 +345,12 @@ test('partitions are read concurrently once the first batch is taken, if their l
       order,
     )
   }
+})
+
+test('a read-committed response ends with a page that lacks the marker of an aborted transaction', async () => {
+  const { logs, begin, produce } = rig()
+  for (const value of ['a', 'b', 'c']) produce(0, value)
+  logs.aborted = [{ producer: 1, first: 0, last: 1 }]
+  assert.deepEqual(offsetsOf(await begin([0], { isolation: 1 })()), [[0]])
+  assert.deepEqual(offsetsOf(await begin([1], { isolation: 1 })()), [[1, 2]])
 })

@@ -64,6 +64,8 @@ export class FakeLogs {
   readonly logs = new Map<LogId, { first: number; end: number; batches: RecordBatch[] }>()
   readonly reads: ReadRequest[] = []
   readonly expected: LogId[] = []
+  /** Reported with every page. */
+  aborted: ReadResult['aborted']
   onRead = (): void => {}
   #grown: (log: LogId) => void = () => {}
 
@@ -100,7 +102,7 @@ export class FakeLogs {
     const from = Math.max(first, request.from)
     const batch = this.logs.get(request.log)?.batches.find(({ basePosition, recordCount }) => basePosition + recordCount > from)
     const next = batch === undefined ? end : batch.basePosition + batch.recordCount
-    return { batches: batch === undefined ? [] : [batch], next, atEnd: next === end, from }
+    return { batches: batch === undefined ? [] : [batch], next, atEnd: next === end, from, ...(this.aborted && { aborted: this.aborted }) }
   }
 
   add(log: LogId, batch: RecordBatch, appendTimeMs = 1): void {
