@@ -25,7 +25,10 @@ const CONNECTOR = z
     lastError: z.object({ message: z.string(), at: TIME.optional() }).optional(),
     lag: z
       .object({
-        records: z.number().int().describe('Backlog in messages, including other topics in the same logs and records behind an open Kafka transaction.'),
+        records: z
+          .number()
+          .int()
+          .describe('Backlog in messages, including other topics in the same logs and records behind an open Kafka transaction.'),
         seconds: z.number().describe('Age of the oldest buffered message, or time spent waiting for an open Kafka transaction.'),
       })
       .optional(),

@@ -33,6 +33,8 @@ export function lagProblems(name: string, supervisor: Watched, nowMs: number): r
   const { oldestMs = nowMs, isAtRisk = false, isHeld = false } = supervisor.stats() ?? {}
   if (isAtRisk) return [`retention will soon remove messages that connector '${name}' has not forwarded`]
   if (definition === undefined || definition.source !== undefined || nowMs - oldestMs <= definition.batch.waitMs + LAG_MS_MAX) return []
-  const advice = isHeld ? 'it waits for an open Kafka transaction, see robustmq ctl kafka-transactions list' : 'check its target and its rate'
+  const advice = isHeld
+    ? 'it waits for an open Kafka transaction, see robustmq ctl kafka-transactions list'
+    : 'check its target and its rate'
   return [`connector '${name}' is ${Math.floor((nowMs - oldestMs) / 60_000)} minutes behind: ${advice}`]
 }

@@ -48,7 +48,12 @@ keep_local = "1s"
   const cluster = await MetaCluster.startLayout(context, layout, { settings, config, settingsOf })
   const ctl = (...words: readonly string[]): Promise<void> =>
     run('ctl', ...words, '--set', `data_path=${cluster.directoryOf(1)}`, '--set', `http_port=${cluster.process(1).httpPort}`)
-  const kafka = new kafkajs.Kafka({ brokers: [bootstrap], logLevel: kafkajs.logLevel.NOTHING, connectionTimeout: 60_000, retry: { retries: 10 } })
+  const kafka = new kafkajs.Kafka({
+    brokers: [bootstrap],
+    logLevel: kafkajs.logLevel.NOTHING,
+    connectionTimeout: 60_000,
+    retry: { retries: 10 },
+  })
   const [admin, producer] = [kafka.admin(), kafka.producer({ transactionalId: 'app', transactionTimeout: 900_000 })]
   for (const client of [admin, producer]) {
     context.after(() => client.disconnect())

@@ -5,9 +5,8 @@ import { type TestContext, test } from 'node:test'
 import { FIND_COORDINATOR } from '../../../src/protocol/kafka/group/message/member-messages.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { until } from '../eventually.ts'
-import type { MetaCluster } from '../meta-cluster.ts'
-import { startSplitCluster } from '../nodes/split-cluster.ts'
-import { ServerProcess, temporaryDirectory } from '../server-process.ts'
+import { MetaCluster } from '../meta-cluster.ts'
+import { freePort, ServerProcess, temporaryDirectory } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { runKcat } from './kcat.ts'
 import { WireClient } from './wire-client.ts'
@@ -15,6 +14,7 @@ import { WireProducer } from './wire-producer.ts'
 
 const NAMES = ['one', 'two', 'three']
 const PARTITIONS = [0, 1, 2, 3]
+const settings = ['engine.stripes=1', 'meta.data_groups=1']
 
 async function run(...words: readonly string[]): Promise<void> {
   const command = await ServerProcess.run(words)
@@ -76,11 +76,13 @@ async function backUpAndCompare(context: TestContext, cluster: MetaCluster, kafk
 }
 
 test('a backup that is collected from split roles', async (context) => {
-  const { cluster, brokers } = await startSplitCluster(context)
-  await backUpAndCompare(context, cluster, Number(brokers[0].bootstrap.split(':')[1]))
+  const port = await freePort()
+  const settingsOf = (node: number): string[] => (node === 1 ? [`kafka.port=${port}`] : [])
+  const layout = { founders: ['meta,broker'], joiners: ['engine'] }
+  await backUpAndCompare(context, await MetaCluster.startLayout(context, layout, { settings, settingsOf }), port)
 })
 
 test('the image of a cluster node that has every log', async (context) => {
-  const { cluster, kafkaPortOf } = await startKafkaCluster(context)
+  const { cluster, kafkaPortOf } = await startKafkaCluster(context, { settings })
   await backUpAndCompare(context, cluster, kafkaPortOf(1))
 })

@@ -28,7 +28,12 @@ export interface FullReplica {
 }
 
 /** Serves `FullReplica.readAll`. `catchUp` resolves when this replica has everything committed. */
-export async function readForCopy(machine: StripeMachine, from: Position, bytesMax: number, catchUp: () => Promise<void>): Promise<ReadResult> {
+export async function readForCopy(
+  machine: StripeMachine,
+  from: Position,
+  bytesMax: number,
+  catchUp: () => Promise<void>,
+): Promise<ReadResult> {
   for (;;) {
     const { removals } = machine.aborted
     const page = await machine.catchUp.readMatching(new FilterSet('all'), from, bytesMax)

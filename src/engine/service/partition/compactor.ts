@@ -23,7 +23,13 @@ export class Compactor {
   readonly #erased = new Set<WalResidence>()
   #isRunning = false
 
-  constructor(ports: EnginePorts, registry: PartitionRegistry, maintenance: Maintenance, unpacker: Unpacker, expiresMarkers: () => boolean) {
+  constructor(
+    ports: EnginePorts,
+    registry: PartitionRegistry,
+    maintenance: Maintenance,
+    unpacker: Unpacker,
+    expiresMarkers: () => boolean,
+  ) {
     this.#ports = ports
     this.#registry = registry
     this.#maintenance = maintenance

@@ -319,7 +319,12 @@ function refusalOfTopic(name: string, acks: number, { permissions }: Caller): Ba
   return permissions.may('write', 'topic', name) ? undefined : NOT_ALLOWED
 }
 
-function entriesOf({ acks, topics, transactionalId }: Request, deadlineMs: number, caller: Caller, transactions: ProduceTransactions): readonly TopicEntries[] {
+function entriesOf(
+  { acks, topics, transactionalId }: Request,
+  deadlineMs: number,
+  caller: Caller,
+  transactions: ProduceTransactions,
+): readonly TopicEntries[] {
   return topics.map(({ name, partitions }) => {
     const refusal = refusalOfTopic(name, acks, caller)
     const entries = partitions.map(({ index, records }) => ({

@@ -56,7 +56,15 @@ function rig(filter?: string) {
   /** `offsets`: by partition. `result` is undefined while the fetch waits. */
   const begin = (
     offsets: readonly number[],
-    { bytesMin = 1, bytesMax = 1 << 30, partitionBytesMax = 1 << 30, version = 12, waitMsMax = WAIT_MS, sessionEpoch = -1, isolation = 0 } = {},
+    {
+      bytesMin = 1,
+      bytesMax = 1 << 30,
+      partitionBytesMax = 1 << 30,
+      version = 12,
+      waitMsMax = WAIT_MS,
+      sessionEpoch = -1,
+      isolation = 0,
+    } = {},
   ) => {
     const epochs = { leaderEpoch: -1, lastFetchedEpoch: -1, firstOffset: -1 }
     const partitions = offsets.map((offset, index) => ({ index, offset, bytesMax: partitionBytesMax, ...epochs }))
