@@ -15,6 +15,7 @@ import {
   ADMIN_SERVICE,
   type AddressBook,
   AdminService,
+  ClockCheckpoints,
   ClockSync,
   type ClockSyncView,
   ClusterClock,
@@ -93,7 +94,7 @@ export function composeMember(
   cluster: ClusterLinks,
 ): readonly Component[] {
   const { server, transport, client, book, bootEpoch, workers } = cluster
-  const clock = new ClusterClock(basePorts.clock)
+  const clock = new ClusterClock(basePorts.clock, { isStandalone: false, holdMs: config.meta.clockJumpHold })
   const ports = { ...basePorts, clock }
   const { metaAddrs, nodeId, join, roles } = config
   const founders = metaAddrs.map(({ node }) => node).filter((node) => !join || node !== nodeId)
@@ -104,7 +105,6 @@ export function composeMember(
   const others = (): readonly number[] => members().filter((node) => node !== nodeId)
   const directory = new MemberDirectory(ports, config, service, { book, transport, signal: metadata.signal, members })
   const controller = composeController(ports, config, service, metadata.group, directory, { host, others, server, client })
-  const time = composeTime(clock, ports, service, cluster, { self: nodeId, leader: () => metadata.group.status().leader, others })
   const rolesOf: Placement['rolesOf'] = (node) => placement.rolesOf(node)
   const leads = (): boolean => metadata.group.isLeader
   const roster = new Roster(clock, service.tables, { self: nodeId, liveness: controller, members, rolesOf, leads })
@@ -128,14 +128,15 @@ export function composeMember(
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf, queries: nodes }
   const placed = { ...all, ...logViewOf(engine, replicas), holdings: holdingsOf(service, engine) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
+  const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   serveMembership(server, config, view, service, placed, placement)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
   const [adminView, barrier] = [viewOf(view, host, messaging), messaging.transactionBarrier]
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, { ...cluster, groupRoutes, others, barrier })
   const { engineShortage, isMoving } = placement
-  const watched = { ...adminView, engineShortage, isMoving, components: [...messaging.components, ...backups.components] }
-  const health = composeHealth(ports, config, alarms, nodes, watched, host, cluster.relays)
+  const watched = { ...adminView, engineShortage, isMoving, components: [...time, ...messaging.components, ...backups.components] }
+  const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
@@ -153,14 +154,32 @@ export function composeMember(
   ]
 }
 
-/** The timer clock is set from the agreed wall time, so it starts second. */
+const timeViewOf = (
+  self: number,
+  others: ClockSyncView['others'],
+  root: RaftGroup,
+  host: RaftHost,
+  { machineOf }: Placement,
+): ClockSyncView => ({
+  self,
+  others,
+  machineOf,
+  leader: () => root.status().leader,
+  isNewCluster: () => host.isFirstStart,
+})
+
+/** In start order: the agreed time is checked against the checkpoint, and the timer clock is set from the result. */
 const composeTime = (
   clock: ClusterClock,
   { logger }: Ports,
-  { duties }: MetaService,
+  service: MetaService,
   links: ClusterLinks,
   view: ClockSyncView,
-): readonly Component[] => [new ClockSync(clock, logger, links, view), new SteadyClockSync(clock, duties, links, view)]
+): readonly Component[] => [
+  new ClockCheckpoints(clock, service.tables, () => view.leader() === view.self && service.supportsFormat9),
+  new ClockSync(clock, logger, links, view),
+  new SteadyClockSync(clock, service.duties, links, view),
+]
 
 /** What the broker needs of the cluster. `others` leaves out meta-only nodes, which take no part in messaging. */
 const brokerDepsOf = (

@@ -5,15 +5,17 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { hasDurableLogs, isBrokerOnly } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
+import type { ProtocolFactory } from '#broker'
 import { checksumOfEntry } from '#contract/record/packed-batch'
 import { isBatch } from '#engine'
-import { DiskReserve, FileLogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
+import { ClockCheckpoints, ClusterClock } from '#meta'
+import { DiskReserve, FileLogStore, type LogStore, MemoryLogStore, PeerCopies, RaftHost } from '#raft'
 import { AllNodes } from '#server'
 import { ConfiguredArchives } from '#storage'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
 import { composeHealth } from '../wiring/health.ts'
-import { archiveOptions, type NodeArchives } from './archives.ts'
+import { type ArchiveDeps, archiveOptions, type NodeArchives } from './archives.ts'
 import { composeBackups } from './backups.ts'
 import { composeEngine } from './engine.ts'
 import { type ClusterLinks, composeMember } from './member.ts'
@@ -76,15 +78,31 @@ export function composeNode(
   const stores = { segments, copies, reserve, archives, cacheDisk: basePorts.disk, random: basePorts.random }
   const first = [...storage.components, ...(reserve ? [reserve] : []), archives]
   if (cluster !== undefined) return [...first, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
+  return [...first, ...composeStandalone(ports, config, view, host, stores, alarms, protocols)]
+}
+
+function composeStandalone(
+  basePorts: Ports,
+  config: Config,
+  view: NodeView,
+  host: RaftHost,
+  stores: ArchiveDeps & { readonly segments: LogStore },
+  alarms: Alarms,
+  protocols: readonly ProtocolFactory[],
+): readonly Component[] {
+  const { segments, archives } = stores
+  const clock = new ClusterClock(basePorts.clock, { isStandalone: true, holdMs: config.meta.clockJumpHold })
+  const ports = { ...basePorts, clock }
   const meta = composeMeta(ports, config, host)
+  const time = new ClockCheckpoints(clock, meta.tables, () => true)
   const engine = composeEngine(ports, config, host, meta, segments, undefined, archiveOptions(stores, config, meta))
   const nodes = new AllNodes(config.nodeId, ports.clock)
   const messaging = composeMessaging(ports, config, meta, engine, archives, nodes, alarms, protocols)
   const adminView = viewOf(view, host, messaging)
   const backups = composeBackups(ports, config, host, meta, engine, archives, nodes)
-  const watched = { ...adminView, components: [...messaging.components, ...backups.components] }
+  const watched = { ...adminView, components: [time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const routes = [...messaging.routes, ...meta.routes(), ...backups.routes, ...health.routes]
   const { server, access } = composeAdmin(ports, config, adminView, nodes, meta.tables, routes, messaging)
-  return [...first, ...server, host, meta, ...access, ...messaging.components, ...backups.components, ...health.components]
+  return [...server, host, meta, time, ...access, ...messaging.components, ...backups.components, ...health.components]
 }

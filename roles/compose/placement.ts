@@ -81,6 +81,7 @@ export interface Placement {
   readonly placeLog: PlacementPlanner['place']
   /** A member that has not reported its roles counts as having all. */
   readonly rolesOf: (node: number) => readonly string[]
+  readonly machineOf: (node: number) => string
   /** Why the logs have fewer copies than the size of the cluster suggests, if they do. */
   readonly engineShortage: () => string | undefined
   /** Whether the local replica of a group is not a member yet, or no longer. */
@@ -156,6 +157,7 @@ export function composePlacement(
     admin: new ManualPlacement(table, nodes, { firstLogGroup: GROUP.log, queries: groups.queries, root, replicas, clusterVersion }),
     placeLog: (log) => planner.place(log),
     rolesOf: (node) => nodes.rolesOf(node),
+    machineOf: (node) => nodes.machineOf(node),
     engineShortage: () => nodes.engineShortage(),
     isMoving,
     fullNodes: () => nodes.fullEngines(),

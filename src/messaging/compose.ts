@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Wires up the publish and consume paths that protocols and connectors share.
+
 import type { Config } from '#base/config/schema'
+import { expiryTime } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { MetaClient } from '#contract/client/meta-client'
@@ -79,7 +81,7 @@ export function composeMessaging(
     meta,
     settings,
     () => metrics.unretained,
-    () => clock.realtime(),
+    () => expiryTime(clock),
   )
   const lagTracker = new LagTracker(config.metaAddrs.length > 0)
   const publisher = new Publisher(store, clock, () => router.invalidate(), retainedQuota, lagTracker, metrics.answered, ports.memory)

@@ -2,6 +2,7 @@
 // The only source of time, so that all higher layers run unchanged in the simulator's virtual time.
 import type { Coalescer } from '../async/coalescing.ts'
 import type { IdleFastPath } from '../async/idle-fast-path.ts'
+import type { Hold } from '../clock-hold.ts'
 
 export interface Timer {
   /** Does nothing if the timer has fired. */
@@ -11,7 +12,7 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds since an arbitrary point; never goes back. */
   monotonic(): number
-  /** Milliseconds since 1970-01-01T00:00:00Z; may jump either way. */
+  /** Milliseconds since 1970-01-01T00:00:00Z; may jump either way. Stamp data with it, but expire data by `expiryTime`. */
   realtime(): number
   /** Fires once, at least `delayMs` from now. */
   after(delayMs: number, fire: () => void): Timer
@@ -23,4 +24,15 @@ export interface Clock {
   readonly fastPath?: IdleFastPath | undefined
   /** Makes fewer, larger turns out of steady input from many clients. */
   readonly coalescer?: Coalescer | undefined
+  /** Set on a clock that guards stored data against jumps of the time. */
+  readonly expiry?: ExpiryClock | undefined
 }
+
+export interface ExpiryClock {
+  expiryTime(): number
+  /** Undefined while `expiryTime` equals `realtime`. */
+  hold(): Hold | undefined
+}
+
+/** The time by which stored data expires. It equals `realtime`, except that it follows a jump only after a hold. */
+export const expiryTime = (clock: Pick<Clock, 'realtime' | 'expiry'>): number => clock.expiry?.expiryTime() ?? clock.realtime()

@@ -5,7 +5,7 @@ import { z } from 'zod'
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { isValidFilter } from '#base/topic-filter'
 import { type MessageClient, type NewMessage, PAGE_BYTES_MAX } from '#contract/client/message-client'
@@ -32,7 +32,7 @@ export function retainedRoutes(meta: RetainedMeta, messages: MessageClient, cloc
   const share = new LoopShare(clock)
   const params = z.object({ topic: z.string() })
   const find = async (topic: string): Promise<RetainedValue> => {
-    const [found] = await meta.retained(topic, undefined, 1, clock.realtime())
+    const [found] = await meta.retained(topic, undefined, 1, expiryTime(clock))
     // A wildcard in `topic` could match another topic's message.
     if (found?.topic !== topic) throw new PlatformError(ERROR_CODES.notFound, `'${topic}' has no retained message`)
     return found
@@ -106,7 +106,7 @@ const bulkDeleteRoute = (meta: RetainedMeta, messages: MessageClient, clock: Clo
       let after: string | undefined
       do {
         await share.enter()
-        const values = await meta.retained(request.query.topic, after, PAGE_LIMIT_MAX, clock.realtime())
+        const values = await meta.retained(request.query.topic, after, PAGE_LIMIT_MAX, expiryTime(clock))
         const topics = values.map(({ topic }) => topic)
         await operation.apply(topics, String, (topic) => messages.publish(removalOf(topic)))
         after = topics.at(-1)
@@ -121,7 +121,7 @@ async function readPage(meta: RetainedMeta, clock: Clock, share: LoopShare, { to
   let next = after
   do {
     // The meta service limits pages by size, so one read may return fewer messages than requested.
-    const values = await meta.retained(topic, next, limit - data.length, clock.realtime())
+    const values = await meta.retained(topic, next, limit - data.length, expiryTime(clock))
     for (const value of values) {
       await share.enter()
       data.push(shownOf(value, payload))

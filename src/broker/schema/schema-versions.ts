@@ -7,7 +7,7 @@
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 import { identityOf, type SchemaReference, type SchemaSource } from './schema-identity.ts'
 import { SCHEMA_TYPES, type SchemaType } from './schema-languages.ts'
@@ -193,7 +193,7 @@ export class SchemaVersions {
 
   /** Removes the entries of erased versions once later ones show that their numbers are taken. */
   async #sweep(): Promise<void> {
-    const beforeMs = this.#clock.realtime() - ERASED_KEPT_MS
+    const beforeMs = expiryTime(this.#clock) - ERASED_KEPT_MS
     for (const [key, { subject, version, id = Number(key), schema, erasedMs = 0 }] of [...this.#table.entries]) {
       if (schema !== '' || erasedMs > beforeMs || Number(key) === this.#serialMax || id === this.#idMax) continue
       const newest = this.#bySubject.get(subject)?.[0]

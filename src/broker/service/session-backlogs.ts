@@ -3,7 +3,7 @@
 // saved cursors. Reading changes nothing.
 import { LoopShare } from '#base/async/loop-share'
 import { FilterList } from '#base/collection/filter-list'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { LogBacklog, QueuedPage } from '#contract/client/directory/session-directory'
 import type { Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
@@ -81,7 +81,7 @@ export class SessionBacklogs {
     if (filters.length === 0) return []
     const logs = this.#store.logs().flatMap(({ id, topic }) => (topic === undefined || owed.first(topic) !== undefined ? [id] : []))
     await this.#store.refreshExtents?.(logs)
-    const nowMs = this.#clock.realtime()
+    const nowMs = expiryTime(this.#clock)
     const cursorsByLog = new Map(cursors.map((cursor) => [cursor.log, cursor]))
     return logs.map((log) => {
       const cursor = cursorsByLog.get(log)

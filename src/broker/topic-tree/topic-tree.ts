@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The cluster's topic tree, read one page of one level at a time (D-1330). A page merges the stored topics, the retained messages and
 // what each broker has received lately. Brokers watch their traffic under a lease, which every read starts or renews.
-import type { Clock, Timer } from '#base/port/clock'
+import { type Clock, expiryTime, type Timer } from '#base/port/clock'
 import type { Random } from '#base/port/random'
 import { isInternalTopic } from '#base/topic-filter'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
@@ -94,7 +94,7 @@ export class TopicTree {
 
   async #readStored(range: LevelRange): Promise<readonly TopicChild[]> {
     const { clock, topics, meta } = this.#deps
-    const sources = await Promise.all([topics.topicLevel(range), retainedLevel(meta, range, clock.realtime())])
+    const sources = await Promise.all([topics.topicLevel(range), retainedLevel(meta, range, expiryTime(clock))])
     return mergeChildren(sources.flat(), range)
   }
 }

@@ -8,6 +8,8 @@ import type { DelayedEntry } from './delayed-client.ts'
 export interface TimerClock {
   /** In whole ms. Equal to the wall time until a wall clock is set. */
   now(): number
+  /** The duration to store for a timer that starts now. It is longer if this clock will jump before the timer is due. */
+  acrossHold(durationMs: number): number
   /** Converts a stored time for display. */
   toWallTime(timeMs: number): number
 }

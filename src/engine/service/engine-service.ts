@@ -7,7 +7,7 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Timer } from '#base/port/clock'
+import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isString } from '#base/text/json-shape'
@@ -541,7 +541,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
   #scheduleRetention(): void {
     if (this.#stopping) return
     this.#retentionTimer = this.#ports.clock.after(this.#retentionIntervalMs, () => {
-      this.#maintenance.retain(this.#ports.clock.realtime(), this.archives).then(
+      this.#maintenance.retain(expiryTime(this.#ports.clock), this.archives).then(
         () => this.#scheduleRetention(),
         (error: Error) => this.#ports.crash(error),
       )

@@ -2,7 +2,7 @@
 // Measures a view, the records of a log that match a filter. Offsets alone cannot: the log also holds other topics' messages and expired
 // ones, which consumers never get.
 import { LoopShare } from '#base/async/loop-share'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 
@@ -41,7 +41,7 @@ export class ViewScanner {
     const cached = this.#ends.get(key)
     const known = cached !== undefined && cached.next <= end ? cached : undefined
     let last = (await this.#lastIn(log, filter, Math.max(first, known?.next ?? 0), end)) ?? known?.last
-    if (last !== undefined && last.expiryMs <= this.#clock.realtime()) last = await this.#lastIn(log, filter, first, last.end)
+    if (last !== undefined && last.expiryMs <= expiryTime(this.#clock)) last = await this.#lastIn(log, filter, first, last.end)
     remember(this.#ends, key, { next: end, last })
     return Math.max(first, last?.end ?? 0)
   }
@@ -50,7 +50,7 @@ export class ViewScanner {
   async count(log: LogId, filter: string, from: Position, end: Position): Promise<number> {
     const key = `${log} ${from} ${filter}`
     const known = this.#counts.get(key)
-    let tally = known !== undefined && known.next <= end && known.firstExpiryMs > this.#clock.realtime() ? known : emptyAt(from)
+    let tally = known !== undefined && known.next <= end && known.firstExpiryMs > expiryTime(this.#clock) ? known : emptyAt(from)
     for (let left = COUNT_PAGES_MAX; left > 0 && tally.next < end; left--) tally = await this.#readPage(log, filter, tally, end)
     remember(this.#counts, key, tally)
     return tally.next >= end ? tally.count : Math.max(1, Math.round((tally.count * (end - from)) / (tally.next - from)))
@@ -69,7 +69,7 @@ export class ViewScanner {
     await this.#share.enter()
     const from = tally.next
     const page = await this.#store.read({ log, from, filters: [filter], ...PAGE, recordsMax: Math.min(PAGE.recordsMax, to - from) })
-    const nowMs = this.#clock.realtime()
+    const nowMs = expiryTime(this.#clock)
     const cursor = new RecordCursor()
     let { count, firstExpiryMs, last } = tally
     for (const batch of page.batches) {

@@ -189,7 +189,8 @@ export class DelayedMessages {
     this.#arriving++
     this.#pendingBytes += sizeBytes
     try {
-      const key = await this.#meta.put(message, this.#duties.clock.now() + Math.round(delaySeconds * 1000), packetId, epoch)
+      const { clock } = this.#duties
+      const key = await this.#meta.put(message, clock.now() + clock.acrossHold(Math.round(delaySeconds * 1000)), packetId, epoch)
       if (packetId !== undefined) this.#receipts.add(publisher)
       return { kind: 'scheduled', key }
     } catch (error) {

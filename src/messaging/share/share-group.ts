@@ -2,7 +2,7 @@
 // A shared subscription owned by this broker. Dispatches each record to one member, and tracks the records held by offline members.
 import { assert, must } from '#base/assert'
 import { messageOf } from '#base/error'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -334,7 +334,7 @@ export class ShareGroup implements ShareSink, JoinedGroup {
     const { position } = cursor
     if (this.#excluded !== undefined && this.#takeExcluded(this.#excluded, log, position)) return true
     // The message expired in the backlog [MQTT-3.3.2-5].
-    if (cursor.expiryMs !== 0 && cursor.expiryMs <= this.#services.clock.realtime()) {
+    if (cursor.expiryMs !== 0 && cursor.expiryMs <= expiryTime(this.#services.clock)) {
       this.#services.metrics.droppedExpired.add(1)
       this.#emitDropped('expired', 1, batch.topics[cursor.topic])
       this.finish(log, position)

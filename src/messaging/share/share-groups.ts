@@ -4,7 +4,7 @@ import { must } from '#base/assert'
 import { lowest } from '#base/collection/lowest'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Timer } from '#base/port/clock'
+import { expiryTime, type Timer } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { Random } from '#base/port/random'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -407,7 +407,7 @@ export class ShareGroups implements ShareRegistry {
 
   /** Deletes groups that have been empty for longer than the retention period. */
   #sweep(): void {
-    const nowMs = this.#services.clock.realtime()
+    const nowMs = expiryTime(this.#services.clock)
     for (const entry of [...this.#byName.values()]) {
       if (entry.emptySinceMs !== undefined && nowMs - entry.emptySinceMs >= this.#emptyMsMax) this.#end(entry)
     }

@@ -159,10 +159,15 @@ export class NodeProfiles implements Component {
     const { voters } = this.#view.conf()
     const able = this.members().filter((node) => (kind === 'log' ? this.#has(node, 'engine') : voters.includes(node)))
     return able.map((id) => {
-      const { machine = `node ${id}`, isFull = false, keepsAll = false } = this.#profiles.entries.get(String(id)) ?? {}
+      const { isFull = false, keepsAll = false } = this.#profiles.entries.get(String(id)) ?? {}
       const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown: this.#deadSinceMs.has(id) }
-      return { id, machine, isFull, keepsAll: keepsAll && kind === 'log', ...state }
+      return { id, machine: this.machineOf(id), isFull, keepsAll: keepsAll && kind === 'log', ...state }
     })
+  }
+
+  /** A node that has not reported its address counts as a machine of its own. */
+  machineOf(node: NodeId): string {
+    return this.#profiles.entries.get(String(node))?.machine ?? `node ${node}`
   }
 
   /** The engines that have reported their roles. Empty until a quorum of the metadata has. */

@@ -5,7 +5,7 @@ import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Timer } from '#base/port/clock'
+import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { CataloguedLog, LogCatalogue, LogCreation, LogDirectory } from '#contract/client/cluster/log-catalogue'
@@ -378,7 +378,7 @@ export class MetaService implements MetaClient, Component {
   async #collect(): Promise<void> {
     try {
       await this.#collectLeftovers()
-      await this.#retained.collect(this.#ports.clock.realtime(), () => this.#state === 'stopping')
+      await this.#retained.collect(expiryTime(this.#ports.clock), () => this.#state === 'stopping')
       await this.exclusive.collect(() => this.#state === 'stopping')
     } catch (error) {
       if (!isPlatformError(error)) throw error

@@ -70,6 +70,13 @@ export const CLUSTER = section(
 
 /** In [meta]. */
 export const META_TIMING = {
+  clockJumpHold: duration({
+    default: '1h',
+    min: '0s',
+    max: '30d',
+    reload: true,
+    text: 'How long retention and expiry keep to the previous time after the time has jumped by more than 5 minutes, or by more than a day across a restart. "0s" accepts a jump at once.',
+  }),
   heartbeatInterval: duration({
     default: '100ms',
     min: '10ms',

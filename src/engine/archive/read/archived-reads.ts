@@ -5,6 +5,7 @@
 // Local records are read first and packs afterwards: a record that leaves the disk in between is in a pack by then.
 
 import { must } from '#base/assert'
+import { expiryTime } from '#base/port/clock'
 import type { KeyReadRequest, Position, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { Pack } from '../../log/archived/pack.ts'
@@ -167,7 +168,7 @@ export class ArchivedReads {
   /** Hides expired records and those of deleted topics, which remain until their whole pack is dropped. */
   #hiddenIn({ archive, log }: StripeMachine): Exclusion {
     const plan = this.#context.plan()
-    const nowMs = this.#context.clock.realtime()
+    const nowMs = expiryTime(this.#context.clock)
     const expires = expiresByAge(this.#context, log)
     return ({ topics, appendTimeMs }) => {
       const ageMs = nowMs - appendTimeMs

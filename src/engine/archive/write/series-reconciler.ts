@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reconciles series with the topic settings. A log's leader opens and closes series and drops expired packs.
+
+import { expiryTime } from '#base/port/clock'
 import type { Position } from '#contract/client/engine-client'
 import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
@@ -98,7 +100,7 @@ export class SeriesReconciler {
     const cached = this.#expiries.get(series)
     const ageMs = cached?.plan === plan ? cached.ageMs : plan.longestAgeMs(series.selection, series.archive)
     const isExpired = ({ to, newestMs }: Pack): boolean =>
-      to <= machine.tables.trim.position || (expiresByAge(this.#context, machine.log) && newestMs < clock.realtime() - ageMs)
+      to <= machine.tables.trim.position || (expiresByAge(this.#context, machine.log) && newestMs < expiryTime(clock) - ageMs)
     if (cached?.plan === plan && cached.revision === revision && !isExpired(cached.oldest)) return
     const list = new PackList(kv, machine)
     await list.upToDate()

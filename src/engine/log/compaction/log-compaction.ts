@@ -3,7 +3,7 @@
 // positions, as far as memory allows, and then rewrites the log from its start. A pass can be aborted between steps; the next one
 // starts with the same keys.
 import { must } from '#base/assert'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { Kv } from '#base/port/kv'
 import type { Position } from '#contract/client/engine-client'
 import type { Compaction, PackedFormat } from '#contract/client/partition-client'
@@ -94,7 +94,7 @@ export class LogCompaction {
     const { log } = this.#store
     const dirty = this.#dirty
     const bound = Math.min(this.#machine.storedStableEnd, this.#machine.retainedUpTo, this.#machine.archive.unarchivedFrom)
-    const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : this.#deps.clock.realtime() - lagMinMs - CHUNK_SPAN_MS_MAX
+    const newestMs = lagMinMs === 0 ? Number.POSITIVE_INFINITY : expiryTime(this.#deps.clock) - lagMinMs - CHUNK_SPAN_MS_MAX
     while (dirty.to < bound) {
       const chunks = await step(async () => await log.chunks(await log.chunkBaseAt(dirty.to), bound, CHUNKS_STEP))
       if (chunks === undefined) return false
@@ -110,7 +110,7 @@ export class LogCompaction {
   }
 
   #isDue({ dirtyRatioMin, lagMaxMs = Number.POSITIVE_INFINITY, tombstoneMs }: Compaction): boolean {
-    const nowMs = this.#deps.clock.realtime()
+    const nowMs = expiryTime(this.#deps.clock)
     const { bytes, oldestMs } = this.#dirty
     // Retention may have removed clean records since the last pass.
     const allBytes = Math.min(this.#state.cleanBytes + bytes, this.#store.writer.storedBytes)
@@ -136,7 +136,7 @@ export class LogCompaction {
     if (keyMap === undefined) return undefined
     const { to } = keyMap
     const { tombstones } = this.#state
-    const expiredMs = clock.realtime() - tombstoneMs
+    const expiredMs = expiryTime(clock) - tombstoneMs
     const isArchived = this.#machine.archive.series.length > 0
     const expiresMarkers = this.#deps.expiresMarkers()
     const survivors = new Survivors({ ...keyMap, last: this.#machine.end - 1, tombstones, expiredMs, isArchived, expiresMarkers })

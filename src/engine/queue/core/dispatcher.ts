@@ -2,7 +2,9 @@
 // The leader's logic for all queues of one log, without I/O. A step is `begin`, any number of inputs, and `finish`, which returns one
 // Raft entry and the effects to perform once it is committed. The dispatcher is ahead of the table by that entry, so it is discarded if
 // the entry fails.
+
 import { must } from '#base/assert'
+import type { Hold } from '#base/clock-hold'
 import { Heap } from '#base/collection/heap'
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
@@ -14,7 +16,7 @@ import { type ClientEndpoint, costOf, type Operation, type OperationOf, type Que
 import { EntryBuilder, type QueueRecord } from './entry-builder.ts'
 import type { QueueLimit, QueueLimits } from './limits.ts'
 import { type Message, RecordCache } from './message.ts'
-import { type LogState, Queue } from './queue.ts'
+import { type LogState, Queue, stampOf } from './queue.ts'
 import { QueueDispatcher, type Task } from './queue-dispatcher.ts'
 import type { RangeOutput } from './range/range-dispatcher.ts'
 import { RangeQueues } from './range/range-queues.ts'
@@ -117,8 +119,9 @@ export class Dispatcher {
     return this.#wakeups.peek()?.atMs ?? Number.POSITIVE_INFINITY
   }
 
-  begin(nowMs: number): void {
+  begin(nowMs: number, hold?: Hold): void {
     this.#log.nowMs = nowMs
+    this.#log.hold = hold
     while (this.wakeAtMs <= nowMs) {
       const { uid, atMs } = this.#wakeups.pop() as Wakeup
       const target = this.#touch(uid)
@@ -310,7 +313,7 @@ export class Dispatcher {
     if (target === undefined) attachment.emit({ kind: 'deleted', query: operation.query })
     else if (operation.kind === 'peek') this.#output.peeks.push({ client: attachment.client, operation })
     else {
-      if (operation.kind === 'acquire' || operation.isUse) target.usedMs = this.#log.nowMs
+      if (operation.kind === 'acquire' || operation.isUse) target.usedMs = stampOf(this.#log)
       if (operation.kind === 'stats') target.query(operation.query, attachment)
       else target.query(operation.query, attachment, session.holder(operation.holder), operation.count)
     }

@@ -9,7 +9,7 @@ import { costOf, type OperationOf, type QueueEvent } from '../protocol.ts'
 import { ConsumerSet } from './consumer-set.ts'
 import type { Delay } from './grace.ts'
 import { deliveryOf, type Message } from './message.ts'
-import type { LogState, Queue, QueueRead } from './queue.ts'
+import { type LogState, type Queue, type QueueRead, stampOf } from './queue.ts'
 import { type Attachment, Consumer, type Holder } from './session.ts'
 
 /** Work for the caller of the core, who reports the outcome. A queue has at most one read and one call to its owner in flight. */
@@ -59,7 +59,7 @@ export class QueueDispatcher {
   constructor(queue: Queue, log: LogState) {
     this.queue = queue
     this.#log = log
-    this.usedMs = log.nowMs
+    this.usedMs = stampOf(log)
   }
 
   get consumerCount(): number {
@@ -102,7 +102,7 @@ export class QueueDispatcher {
     holder.session.consumers.delete(row.id)
     this.#consumers?.delete(consumer)
     if (this.consumerCount === 0) this.#consumers = undefined
-    this.usedMs = this.#log.nowMs
+    this.usedMs = stampOf(this.#log)
     this.#log.entry.add({ kind: 'consumerEnded', uid: row.uid, serial: row.serial })
   }
 

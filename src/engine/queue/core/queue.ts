@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The messages of one queue, as the leader has them: the committed state plus the open entry. A message moves from the backlog to being
 // leased, requeued or a dead letter, and is finally settled. Each move is recorded in the entry.
+
 import { must } from '#base/assert'
+import { acrossHold, type Hold } from '#base/clock-hold'
 import { Heap } from '#base/collection/heap'
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
@@ -20,11 +22,16 @@ export interface LogState {
   readonly entry: EntryBuilder
   readonly cache: RecordCache
   unsettled: number
+  /** The expiry time of the current step. */
   nowMs: number
+  hold?: Hold | undefined
   /** The last time at which a session was known to be without a connection. */
   detachedMs: number
   onLimit(limit: QueueLimit, queue: Queue): void
 }
+
+/** The wall time of the current step, which is ahead of `nowMs` during a hold. */
+export const stampOf = ({ nowMs, hold }: LogState): number => nowMs + (hold?.aheadMs ?? 0)
 
 export interface QueueRead {
   readonly priority: number
@@ -155,7 +162,7 @@ export class Queue {
 
   /** Returns false if the message is refused. A duplicate counts as stored. */
   enqueue({ priority, ttlMs, origin, headers, payload }: OperationOf<'enqueue'>): boolean {
-    const { entry, cache, nowMs } = this.#log
+    const { entry, cache, nowMs, hold } = this.#log
     const { overflow, priorityMax = 0, messageTtlMs = UNLIMITED } = this.settings
     if (origin !== undefined) {
       const last = this.#origins?.get(origin.id) ?? 0
@@ -167,8 +174,14 @@ export class Queue {
       return false
     }
     if (origin !== undefined) this.#recordOrigin(origin.id, origin.sequence)
-    const dueMs = Math.ceil(nowMs + Math.min(ttlMs ?? UNLIMITED, messageTtlMs))
-    const record = { position: entry.end, storedMs: nowMs, expiresMs: Number.isSafeInteger(dueMs) ? dueMs : 0, headers, payload }
+    const dueMs = Math.ceil(nowMs + acrossHold(Math.min(ttlMs ?? UNLIMITED, messageTtlMs), hold))
+    const record = {
+      position: entry.end,
+      storedMs: stampOf(this.#log),
+      expiresMs: Number.isSafeInteger(dueMs) ? dueMs : 0,
+      headers,
+      payload,
+    }
     const level = Math.min(priority, priorityMax)
     const backlog = this.#backlogOf(level) ?? this.#addBacklog(level)
     entry.append(backlog.topic, record)

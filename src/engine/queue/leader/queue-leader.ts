@@ -4,7 +4,7 @@
 import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import { errorOf, isPlatformError, messageOf } from '#base/error'
-import type { Timer } from '#base/port/clock'
+import { type Timer, expiryTime } from '#base/port/clock'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { NodeId } from '#base/port/peer-transport'
@@ -70,7 +70,7 @@ export class QueueLeader {
       onLimit: (limit, queue) => this.#onLimit(limit, queue),
       onSessionTimeout: (node) => this.#limitLog.log('session', node, { log: log.id, node }),
     }
-    this.#dispatcher = new Dispatcher(log.table, log.end, deps.ports.clock.realtime(), deps.limits, listener, log.source)
+    this.#dispatcher = new Dispatcher(log.table, log.end, expiryTime(deps.ports.clock), deps.limits, listener, log.source)
     this.#submit(() =>
       this.#dispatcher.endSessions(({ node, boot }) => deps.boot === undefined || (node === deps.node && boot !== deps.boot)),
     )
@@ -154,7 +154,7 @@ export class QueueLeader {
   readonly #step = (): void => {
     if (this.#state === 'stopped') return
     const { clock } = this.#deps.ports
-    this.#dispatcher.begin(clock.realtime())
+    this.#dispatcher.begin(expiryTime(clock), clock.expiry?.hold())
     this.#entryBytes = 0
     while (this.#inbox.size > 0 && this.#entryBytes < ENTRY_BYTES) this.#inbox.shift()?.()
     if (clock.monotonic() >= this.#tickAtMs) this.#tick()
@@ -198,7 +198,7 @@ export class QueueLeader {
   #armTimer(): void {
     const { clock } = this.#deps.ports
     const nowMs = clock.monotonic()
-    const atMs = Math.min(this.#tickAtMs, nowMs + this.#dispatcher.wakeAtMs - clock.realtime())
+    const atMs = Math.min(this.#tickAtMs, nowMs + this.#dispatcher.wakeAtMs - expiryTime(clock))
     if (this.#state === 'stopped' || (this.#timer !== undefined && this.#timer.atMs <= atMs)) return
     this.#timer?.handle.cancel()
     const handle = clock.after(Math.max(0, Math.ceil(atMs - nowMs)), () => {

@@ -5,7 +5,7 @@
 import { sleep } from '#base/async/sleep'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Clock, Timer } from '#base/port/clock'
+import { type Clock, expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
@@ -253,7 +253,7 @@ export class ClusterShares implements ShareRegistry, ClusterGroupDeps {
   }
 
   nowMs(): number {
-    return this.#clock.realtime()
+    return expiryTime(this.#clock)
   }
 
   dropped({ name }: SharedFilter, topic: string): void {

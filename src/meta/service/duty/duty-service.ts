@@ -8,7 +8,7 @@ import type { DelayedEntry } from '#contract/client/delayed-client'
 import type { DueQueue, DutyClient, NoticeKind, NoticeListener, SessionRef, SessionTimer } from '#contract/client/duty-client'
 import type { BrokerIdentity } from '#contract/record/session'
 import { decodeSessionRef, dueOfKey } from '../../codec/index-codec.ts'
-import { SteadyClock } from '../../controller/steady-clock.ts'
+import { SteadyClock } from '../../controller/clock/steady-clock.ts'
 import { scanPages } from '../../scan.ts'
 import { delayedEntryOf } from '../delayed-service.ts'
 import { DueScan } from './due-scan.ts'
@@ -41,7 +41,7 @@ export class DutyService implements DutyClient {
       decode: delayedEntryOf,
     })
     const repeat = (task: () => Promise<unknown>) => new PeriodicTask(clock, POLL_MS, () => task().then(() => undefined, ignoreFailure))
-    this.#tasks = [...groups.map((group) => repeat(() => group.refresh())), repeat(async () => leadsRoot() && this.clock.saveOffset())]
+    this.#tasks = [...groups.map((group) => repeat(() => group.refresh())), repeat(async () => leadsRoot() && this.clock.reconcile())]
   }
 
   /** Idempotent. */

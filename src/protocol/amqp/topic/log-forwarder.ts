@@ -8,7 +8,7 @@ import type { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import { Sleeper } from '#base/async/sleep'
 import { isPlatformError } from '#base/error'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ShardStore } from '#messaging'
@@ -180,7 +180,7 @@ export class LogForwarder {
     const { topics, cursors, clock } = this.#deps
     const { position } = page.record
     try {
-      const routed = topics.route(page, clock.realtime())
+      const routed = topics.route(page, expiryTime(clock))
       if (routed === undefined) return
       const origin = cursors.originOf(this.#log, position)
       for (const target of routed.targets)

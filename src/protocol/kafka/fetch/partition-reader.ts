@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a partition as Kafka batches: as produced or, for a view, converted from the matching MQTT messages.
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import type { AbortedTransaction, EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { BATCH_AT, isControl } from '../record/kafka-batch.ts'
@@ -47,7 +47,7 @@ export class PartitionReader {
     }
     const request = { log, from, filters: [filter], ...VIEW_READ, bytesMax: Math.min(bytesMax, VIEW_READ.bytesMax) }
     const { batches, next } = await this.#store.read(request)
-    const nowMs = this.#clock.realtime()
+    const nowMs = expiryTime(this.#clock)
     return { batches: batches.flatMap((batch) => this.#views.of(id, log, batch, nowMs)), next }
   }
 

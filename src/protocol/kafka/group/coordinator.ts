@@ -8,6 +8,7 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, messageOf, type PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { expiryTime } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import type { KvShard } from '#contract/client/kv-client'
 import type { Brokers } from '../cluster/brokers.ts'
@@ -293,7 +294,7 @@ export class Coordinator implements Component {
   #expire(group: LoadedGroup): void {
     const { members, offsets, staged } = group
     if (!staged.isEmpty) return
-    const nowMs = this.#context.ports.clock.realtime()
+    const nowMs = expiryTime(this.#context.ports.clock)
     const beforeMs = nowMs - this.settings.offsetsRetention
     const unusedMs = members.size === 0 ? nowMs - group.usedAtMs : 0
     if (unusedMs >= UNUSED_MS_MAX && group.topicIds.length === 0) void this.delete(group)

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The transaction coordinator: runs transitions, stores them, and only then writes to partitions and groups. Once a second it also
 // takes over the slots of failed nodes, repeats missing markers and aborts transactions that have timed out.
+
 import { waitAtMost } from '#base/async/deadline'
 import { PeriodicTask } from '#base/async/periodic-task'
 import { sleep } from '#base/async/sleep'
 import { inTurns } from '#base/async/turns'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
+import { expiryTime } from '#base/port/clock'
 import type { Counter } from '#base/port/metrics'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { CoordinatorContext } from '../group/coordinator.ts'
@@ -240,7 +242,7 @@ export class TransactionCoordinator implements Component {
   }
 
   async #expire(): Promise<void> {
-    const beforeMs = this.#nowMs() - this.#context.config().kafka.transactionalIdExpiry
+    const beforeMs = expiryTime(this.#context.ports.clock) - this.#context.config().kafka.transactionalIdExpiry
     for (const slot of this.slots.loaded) {
       await inTurns(this.#context.ports.clock, slot.states, ([id, state]) => {
         if (!isOpen(state) && state.updatedAtMs < beforeMs) slot.delete(id)

@@ -15,7 +15,7 @@ import type { BrokerEvents } from '#broker'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
 import type { SessionRef } from '#contract/client/duty-client'
 import type { MetaClient } from '#contract/client/meta-client'
-import type { BrokerIdentity, Session, SessionKey, Will } from '#contract/record/session'
+import { type BrokerIdentity, EXPIRY_NEVER, type Session, type SessionKey, type Will } from '#contract/record/session'
 import { expiryDueMs, IMMEDIATELY, willDueMs } from '#contract/record/session-deadlines'
 import type { ShardStore, ShareRegistry } from '#messaging'
 import { nameOf, SessionDuties, warnUnsettled } from './session-duties.ts'
@@ -127,10 +127,17 @@ export class OfflineSessions {
   }
 
   async #close({ session, keepWill, nowMs }: Disconnect): Promise<boolean> {
-    const { tenant, clientId, epoch, expirySeconds } = session
+    const { tenant, clientId, epoch } = session
+    const expirySeconds = Math.min(Math.ceil(this.#meta.duties.clock.acrossHold(session.expirySeconds * 1000) / 1000), EXPIRY_NEVER)
     const written = await this.#meta.closeSession({ tenant, clientId, epoch, nowMs, expirySeconds, keepWill })
     if (written.kind === 'fenced') return false
-    await this.#runImmediate({ ...session, owner: undefined, disconnectedAtMs: nowMs, will: keepWill ? session.will : undefined })
+    await this.#runImmediate({
+      ...session,
+      owner: undefined,
+      expirySeconds,
+      disconnectedAtMs: nowMs,
+      will: keepWill ? session.will : undefined,
+    })
     return true
   }
 

@@ -5,7 +5,7 @@
 // is delivered live (it is at or past `since`, or in a newer log), or if its topic had a live message while the feed ran.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import type { Clock } from '#base/port/clock'
+import { type Clock, expiryTime } from '#base/port/clock'
 import { hasWildcard } from '#base/topic-filter'
 import type { LogPosition } from '#contract/client/engine-client'
 import type { MetaClient, RetainedReader, RetainedValue } from '#contract/client/meta-client'
@@ -144,7 +144,7 @@ export class RetainedFeed {
   async #sendPage(read: RetainedReader): Promise<boolean> {
     if (this.#closed) return false
     const count = Math.min(PAGE_MAX, Math.max(1, this.#outlet.credit))
-    const { values, isLast } = await read(this.#after === '' ? undefined : this.#after, count, this.#source.clock.realtime())
+    const { values, isLast } = await read(this.#after === '' ? undefined : this.#after, count, expiryTime(this.#source.clock))
     if (this.#closed) return false
     for (const value of values) {
       if (!this.#isLive(value) && !this.#outlet.offerRetained(this.subscription, value)) {

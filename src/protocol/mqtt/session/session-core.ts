@@ -4,6 +4,7 @@
 
 import { sleep } from '#base/async/sleep'
 import { LazyMap } from '#base/collection/lazy-map'
+import { expiryTime } from '#base/port/clock'
 import { type Access, DeliverySample, type MessageSpans } from '#broker'
 import type { AppendOutcome, LogId, Position } from '#contract/client/engine-client'
 import { exactly, type Loss } from '#contract/client/loss'
@@ -187,7 +188,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
 
   /** Reports and returns whether the message has expired [MQTT-3.3.2-5]. */
   #isExpired(batch: RecordBatch, { expiryMs, topic }: RecordCursor): boolean {
-    if (expiryMs === 0 || expiryMs > this.context.clock.realtime()) return false
+    if (expiryMs === 0 || expiryMs > expiryTime(this.context.clock)) return false
     reportExpired(this, batch.topics[topic] as string)
     return true
   }
@@ -339,7 +340,7 @@ export class SessionCore implements Subscriber, ConsumerSink, RetainedOutlet, Pu
     const { maxAge, maxMessages } = config.offline
     if (maxAge === Number.POSITIVE_INFINITY && maxMessages === Number.POSITIVE_INFINITY && !router.limitsOffline) return undefined
     const isCounted = maxMessages !== Number.POSITIVE_INFINITY || router.countsOffline(this.filters())
-    return { maxAge, maxMessages, isCounted, nowMs: clock.realtime(), ofTopic: (topic) => router.offlineLimit(topic) }
+    return { maxAge, maxMessages, isCounted, nowMs: expiryTime(clock), ofTopic: (topic) => router.offlineLimit(topic) }
   }
 
   dropped(reason: OfflineReason, count: number): void {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the records behind leases.
+import { expiryTime } from '#base/port/clock'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
 import type { RocketmqContext } from '../context.ts'
@@ -12,7 +13,7 @@ export async function fetchRecords(
   positions: readonly Position[],
 ): Promise<ReadonlyMap<Position, StoredRecord>> {
   const records = new Map<Position, StoredRecord>()
-  const nowMs = ports.clock.realtime()
+  const nowMs = expiryTime(ports.clock)
   const cursor = new RecordCursor()
   for (const batch of await engine.fetch(log, positions))
     for (cursor.reset(batch); cursor.next(); ) {

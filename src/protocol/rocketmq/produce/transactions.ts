@@ -66,7 +66,8 @@ export class Transactions implements Component {
     if (this.#open.count >= transactionsMax) throw new StatusError('TOO_MANY_REQUESTS', 'rocketmq.transactions_max is reached')
     if (this.#open.bytes + bytes > OPEN_BYTES_MAX) throw new StatusError('TOO_MANY_REQUESTS', 'open transactions already hold 1 GiB')
     this.#count(1, bytes)
-    const id = transactionIdOf(this.#nowMs + Math.ceil(transactionTimeout), ports.random.bytes(NONCE_BYTES).toString('hex'))
+    const expiresMs = this.#nowMs + this.#context.meta.duties.clock.acrossHold(Math.ceil(transactionTimeout))
+    const id = transactionIdOf(expiresMs, ports.random.bytes(NONCE_BYTES).toString('hex'))
     const dueMs = this.#nowMs + (firstCheckMs || transactionCheckInterval)
     const transaction = {
       id,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All stories of clusters that serve MQTT clients.
+import { CLOCK_STORIES } from './clock-stories.ts'
 import { DISK_STORIES } from './disk-stories.ts'
 import { FEED_STORIES } from './feed-stories.ts'
 import { LATE_STORIES } from './late-stories.ts'
@@ -23,4 +24,5 @@ export const BROKER_STORIES: readonly BrokerStory[] = [
   ...DISK_STORIES,
   ...LINK_STORIES,
   ...FEED_STORIES,
+  ...CLOCK_STORIES,
 ]

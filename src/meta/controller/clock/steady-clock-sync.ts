@@ -8,8 +8,8 @@ import type { Component } from '#base/component'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
-import { FieldReader } from '../codec/field-reader.ts'
-import { FieldWriter } from '../codec/field-writer.ts'
+import { FieldReader } from '../../codec/field-reader.ts'
+import { FieldWriter } from '../../codec/field-writer.ts'
 import type { ClockSyncView } from './clock-sync.ts'
 import type { ClusterClock } from './cluster-clock.ts'
 import { DRIFT_MS_MAX, type SteadyClock } from './steady-clock.ts'
@@ -26,6 +26,8 @@ interface Reading {
   readonly ageMs: number
 }
 
+type LeaderView = Pick<ClockSyncView, 'self' | 'leader'>
+
 interface ClockOwner {
   readonly clock: SteadyClock
   start(): Promise<void>
@@ -36,12 +38,12 @@ export class SteadyClockSync implements Component {
   readonly #wall: ClusterClock
   readonly #owner: ClockOwner
   readonly #client: Pick<RpcClient, 'unary'>
-  readonly #view: ClockSyncView
+  readonly #view: LeaderView
   readonly #rounds: PeriodicTask
   /** The clock's time at age 0. Undefined while it rests on this machine's unconfirmed wall time. */
   #originMs: number | undefined
 
-  constructor(wall: ClusterClock, owner: ClockOwner, rpc: { server: RpcServer; client: Pick<RpcClient, 'unary'> }, view: ClockSyncView) {
+  constructor(wall: ClusterClock, owner: ClockOwner, rpc: { server: RpcServer; client: Pick<RpcClient, 'unary'> }, view: LeaderView) {
     this.#wall = wall
     this.#owner = owner
     this.#client = rpc.client

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClusterClock, SteadyClockSync } from '#meta'
-import { ManualClock } from '../../raft/log/manual-clock.ts'
-import { createMetaNode, NOW_MS } from '../meta-node.ts'
-import { RpcMesh } from '../rpc-mesh.ts'
+import { ManualClock } from '../../../raft/log/manual-clock.ts'
+import { createMetaNode, NOW_MS } from '../../meta-node.ts'
+import { RpcMesh } from '../../rpc-mesh.ts'
 
 const DAY_MS = 86_400_000
 
@@ -17,10 +17,11 @@ async function createCluster() {
     const machine = new ManualClock()
     machines.unshift(machine)
     machine.set(wallMs)
-    const wall = new ClusterClock(machine)
+    const wall = new ClusterClock(machine, { isStandalone: false, holdMs: 0 })
+    wall.restore(undefined)
     if (isAgreed) wall.agree(wallMs)
     const { duties } = meta.another(() => false, wall)
-    await new SteadyClockSync(wall, duties, mesh.endpoint(self), { self, leader: () => 1, others: () => [] }).start()
+    await new SteadyClockSync(wall, duties, mesh.endpoint(self), { self, leader: () => 1 }).start()
     return { wall, timers: duties.clock }
   }
   const pass = async (seconds: number): Promise<void> => {

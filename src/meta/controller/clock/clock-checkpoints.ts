@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+// Stores the trusted time in the metadata, so that a starting node notices a wrong clock and a restart neither ends nor restarts a hold.
+// Raises the alarm while expiry is on hold.
+import type { Alarms } from '#base/alarms'
+import { PeriodicTask } from '#base/async/periodic-task'
+import type { Component } from '#base/component'
+import type { Config } from '#base/config/schema'
+import { ignoreFailure } from '#base/error'
+import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { ClusterClock } from './cluster-clock.ts'
+import type { Checkpoint, Jump } from './trusted-time.ts'
+
+const LAST = 'last'
+const ROUND_MS = 1_000
+/** A checkpoint that is this far from the trusted time is replaced. */
+const AGE_MS_MAX = 60_000
+
+export class ClockCheckpoints implements Component {
+  readonly name = 'clock-checkpoints'
+  readonly #clock: ClusterClock
+  readonly #table: ClusterTable<Checkpoint>
+  readonly #rounds: PeriodicTask
+
+  /** `isWriter` is true on the metadata leader. */
+  constructor(clock: ClusterClock, tables: ClusterTables, isWriter: () => boolean) {
+    this.#clock = clock
+    this.#table = tables.table('clock-checkpoint', readCheckpoint)
+    this.#rounds = new PeriodicTask(clock, ROUND_MS, async () => (isWriter() ? await this.#save().catch(ignoreFailure) : undefined))
+  }
+
+  async start(): Promise<void> {
+    await this.#table.watch(() => undefined)
+    this.#clock.restore(this.#table.entries.get(LAST))
+    this.#rounds.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#rounds.stop()
+  }
+
+  reload({ meta }: Config): void {
+    this.#clock.holdMs = meta.clockJumpHold
+  }
+
+  reportAlarms(alarms: Alarms): void {
+    const { jump } = this.#clock
+    alarms.report('clock_jump', jump && describe(jump))
+  }
+
+  async #save(): Promise<void> {
+    const { isAgreed, checkpoint } = this.#clock
+    if (!isAgreed || checkpoint === undefined) return
+    const stored = this.#table.entries.get(LAST)
+    const isCurrent =
+      stored !== undefined &&
+      Math.abs(checkpoint.timeMs - stored.timeMs) < AGE_MS_MAX &&
+      (checkpoint.heldMs === undefined) === (stored.heldMs === undefined)
+    if (!isCurrent) await this.#table.put(LAST, checkpoint)
+  }
+}
+
+function describe({ sizeMs, leftMs }: Jump): string {
+  const hours = (Math.abs(sizeMs) / 3_600_000).toFixed(1)
+  const jump = sizeMs > 0 ? `jumped ${hours} h forward, or all nodes were down that long` : `jumped ${hours} h backward`
+  return `the time has ${jump}; retention and expiry keep to the previous time for another ${Math.ceil(leftMs / 60_000)} min: correct the clock if it is wrong, or see meta.clock_jump_hold`
+}
+
+function readCheckpoint(value: unknown): Checkpoint | undefined {
+  const { timeMs, heldMs } = (value ?? {}) as Partial<Record<keyof Checkpoint, unknown>>
+  return typeof timeMs === 'number' ? { timeMs, ...(typeof heldMs === 'number' && { heldMs }) } : undefined
+}
