@@ -31,7 +31,7 @@ export const CLOCK_STORIES: readonly BrokerStory[] = DIRECTIONS.flatMap(([direct
   {
     name: `wrong clock: one machine of two is a month ${direction}, and both restart`,
     nodes: 2,
-    settings: [...RETENTION, SHORT_HOLD, 'engine.default_replicas=2'],
+    settings: [...RETENTION, SHORT_HOLD],
     play: (stage) => keepBacklog(stage, [stage.random.pick(stage.cluster.nodes())], stepMs, () => restartAll(stage)),
   },
   ...[1, 3].flatMap((nodes): readonly BrokerStory[] => {
