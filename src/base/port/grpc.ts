@@ -18,9 +18,9 @@ export interface GrpcService {
 
 export interface GrpcHandler {
   onCall(method: string, call: GrpcCall, request: Buffer): void
-  /** `requests` ends when the client half-closes or the call is cancelled. */
+  /** `requests` ends when the client half-closes or the call is cancelled. A client that sends far ahead gets RESOURCE_EXHAUSTED. */
   onStream(method: string, call: GrpcCall, requests: AsyncIterable<Buffer>): void
-  /** Reports a change in the bytes of incomplete requests and unsent responses. */
+  /** Reports a change in the bytes of incomplete or queued requests and unsent responses. */
   onBuffered(change: number): void
   /** While true, incomplete requests fail with RESOURCE_EXHAUSTED. */
   readonly isOverBudget: boolean
@@ -31,6 +31,7 @@ export interface GrpcCall {
   readonly deadlineMs: number
   /** Whether the client has not yet taken earlier responses. */
   readonly isCongested: boolean
+  readonly headerBytes: number
   header(name: string): string | undefined
   /** Called once, when the call has ended in any way. */
   onClose(listener: () => void): void

@@ -4,6 +4,7 @@
 import protobuf, { type Field, type IField, type Reader, type Root, type Type } from 'protobufjs/light.js'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { createScanner, type ScanLimits, type ScanResult } from './message-scan.ts'
 
 /** A message to encode. Any field may be omitted, and then decodes as its default. */
 export type MessageInit<T> = T extends Buffer | string | number | boolean
@@ -14,6 +15,8 @@ export interface MessageCodec<T> {
   encode(message: MessageInit<T>): Buffer
   /** Skips unknown fields and returns `bytes` fields as views into the input. Throws `invalid` on malformed input. */
   decode(bytes: Buffer): T
+  /** Checks untrusted input before it is decoded. Throws if it is malformed. */
+  scan(bytes: Buffer, limits: ScanLimits): ScanResult
 }
 
 const EMPTY = Buffer.alloc(0)
@@ -31,7 +34,7 @@ export class ProtoFile {
       codec ??= compile(this.#root.lookupType(name))
       return codec
     }
-    return { encode: (message) => compiled().encode(message), decode: (bytes) => compiled().decode(bytes) }
+    return { encode: (message) => compiled().encode(message), decode: (bytes) => compiled().decode(bytes), scan: (bytes, limits) => compiled().scan(bytes, limits) }
   }
 }
 
@@ -43,7 +46,13 @@ export const unknownValue = (what: string, value: number): PlatformError =>
   malformed(`unknown ${what} ${value}; check that the nodes run compatible versions`)
 
 function compile<T>(type: Type): MessageCodec<T> {
+  const scanners = new WeakMap<ScanLimits, (bytes: Buffer) => ScanResult>()
   return {
+    scan(bytes, limits) {
+      const scanner = scanners.get(limits) ?? createScanner(type, limits)
+      scanners.set(limits, scanner)
+      return scanner(bytes)
+    },
     encode: (message) => type.encode(message as object).finish() as Buffer,
     decode(bytes) {
       const reader = new protobuf.BufferReader(bytes)

@@ -3,7 +3,7 @@
 import type { Access } from '#broker'
 import type { Settings } from '#contract/proto/generated/rocketmq'
 import type { MessageCodec, MessageInit } from '#contract/proto/message-codec'
-import { StatusError } from './status.ts'
+import { decodeRequest } from './request-limits.ts'
 
 /** One authenticated call. */
 export interface Caller {
@@ -15,6 +15,8 @@ export interface Caller {
   readonly isClosed: boolean
   /** Whether the call's connection must not be given more memory. */
   readonly isOverBudget: boolean
+  /** Counts memory against the budget until the call ends, or releases it if negative. Throws a StatusError if there is no room. */
+  readonly charge: (bytes: number) => void
   /** Calls the listener when `isClosed` becomes true. Returns a function that removes it. */
   whenClosed(listener: () => void): () => void
 }
@@ -28,20 +30,12 @@ export interface Method {
 /** Answers the settings that a consumer sends on its telemetry stream. `caller` stays open as long as the stream. */
 export type ConsumerSettings = (settings: Settings, caller: Caller) => Promise<MessageInit<Settings>>
 
-export function decodeRequest<Request>(codec: MessageCodec<Request>, bytes: Buffer): Request {
-  try {
-    return codec.decode(bytes)
-  } catch {
-    throw new StatusError('BAD_REQUEST', 'the request is not a valid Protobuf message of this method')
-  }
-}
-
 export const unary = <Request, Response>(
   name: string,
   request: MessageCodec<Request>,
   response: MessageCodec<Response>,
   handle: (request: Request, caller: Caller) => Promise<MessageInit<NoInfer<Response>>>,
-): Method => ({ name, handle: async (bytes, caller) => [response.encode(await handle(decodeRequest(request, bytes), caller))] })
+): Method => ({ name, handle: async (bytes, caller) => [response.encode(await handle(decodeRequest(request, bytes, caller.charge), caller))] })
 
 /** A method with a response stream, which is sent at once. */
 export const streaming = <Request, Response>(
@@ -49,4 +43,4 @@ export const streaming = <Request, Response>(
   request: MessageCodec<Request>,
   response: MessageCodec<Response>,
   handle: (request: Request, caller: Caller) => Promise<readonly MessageInit<NoInfer<Response>>[]>,
-): Method => ({ name, handle: async (bytes, caller) => (await handle(decodeRequest(request, bytes), caller)).map(response.encode) })
+): Method => ({ name, handle: async (bytes, caller) => (await handle(decodeRequest(request, bytes, caller.charge), caller)).map(response.encode) })

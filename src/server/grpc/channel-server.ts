@@ -2,7 +2,7 @@
 // Implements the gRPC port with grpc-js. Each channel has a server of its own, because grpc-js does not tell a handler which injected
 // connection a call came from.
 import { constants, type ServerHttp2Stream } from 'node:http2'
-import { Duplex } from 'node:stream'
+import { Duplex, Readable } from 'node:stream'
 import { Server, ServerCredentials, type ServerDuplexStream, type ServerWritableStream, status } from '@grpc/grpc-js'
 import type { GrpcCall, GrpcHandler, ServeGrpc } from '#base/port/grpc'
 import type { Channel } from '#base/port/network'
@@ -10,6 +10,7 @@ import { http2ServersOf, interceptStreams, transportOf, widenWindows } from './h
 
 const WINDOW_BYTES = 1 << 20
 const QUEUED_BYTES_MAX = 1 << 20
+const QUEUE_ENTRY_BYTES = 128
 const KEEPALIVE_MS = 60_000
 const CLOSE_GRACE_MS = 1_000
 
@@ -33,7 +34,7 @@ export const serveGrpc: ServeGrpc = (channel, service, handler) => {
     server.register(pathOf(method), onCall, unchanged, unchanged, 'serverStream')
   }
   for (const method of service.bidirectionalMethods) {
-    const onStream = (call: BidirectionalCall): void => handler.onStream(method, new Call(call, handler), requestsOf(call))
+    const onStream = (call: BidirectionalCall): void => handler.onStream(method, new Call(call, handler), requestsOf(call, handler))
     server.register(pathOf(method), onStream, unchanged, unchanged, 'bidi')
   }
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
@@ -93,12 +94,39 @@ function meterRequests(stream: ServerHttp2Stream, isBidirectional: boolean, hand
   })
 }
 
-async function* requestsOf(call: BidirectionalCall): AsyncIterable<Buffer> {
-  try {
-    yield* call.iterator({ destroyOnReturn: false })
-  } catch (error) {
-    if (!call.cancelled) throw error
+/** Queues a stream's requests within the budget. Left to itself, grpc-js would read 16 requests of any size ahead. */
+function requestsOf(call: BidirectionalCall, handler: GrpcHandler): AsyncIterable<Buffer> {
+  const queue = new Readable({ objectMode: true, read: () => {} })
+  let queuedBytes = 0
+  let isOpen = true
+  const account = (bytes: number): void => {
+    queuedBytes += bytes
+    if (bytes !== 0) handler.onBuffered(bytes)
   }
+  const close = (): void => {
+    if (isOpen) queue.push(null)
+    isOpen = false
+  }
+  call.on('data', (request: Buffer) => {
+    if (!isOpen) return
+    if (queuedBytes > QUEUED_BYTES_MAX || (queuedBytes > 0 && handler.isOverBudget)) {
+      close()
+      return transportOf(call).sendStatus({ code: status.RESOURCE_EXHAUSTED, details: 'too many requests are waiting on this stream' })
+    }
+    account(QUEUE_ENTRY_BYTES + request.length)
+    queue.push(request)
+  })
+  call.on('end', close).on('cancelled', () => {
+    close()
+    account(-queuedBytes)
+  })
+  return (async function* () {
+    for await (const request of queue as AsyncIterable<Buffer>) {
+      if (call.cancelled) return
+      account(-QUEUE_ENTRY_BYTES - request.length)
+      yield request
+    }
+  })()
 }
 
 class Call implements GrpcCall {
@@ -119,6 +147,12 @@ class Call implements GrpcCall {
 
   get isCongested(): boolean {
     return this.#unsentBytes > QUEUED_BYTES_MAX
+  }
+
+  get headerBytes(): number {
+    let bytes = 0
+    for (const [name, value] of Object.entries(this.#call.metadata.getMap())) bytes += name.length + value.length
+    return bytes
   }
 
   header(name: string): string | undefined {

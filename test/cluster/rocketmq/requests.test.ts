@@ -149,11 +149,24 @@ const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: Rocketm
     assert.equal(StatusResponse.decode(answer.subarray(5)).status.message, 'OK')
     await until(() => stream.readableEnded)
   },
-  'an idle telemetry stream holds no memory, and ends cleanly at shutdown': async (client, node) => {
+  'a request with millions of messages is refused before they are decoded': async (client) => {
+    const { code } = await client.status('SendMessage', Buffer.alloc(6_000_000, Buffer.of(0x0a, 0)), SHOP)
+    assert.equal(code, CODE.PAYLOAD_TOO_LARGE)
+  },
+  'the topics that a telemetry stream keeps count against the budget until it ends': async (client, node) => {
+    const topics = Array.from({ length: 10_000 }, (_, at) => ({ name: `t${at}` }))
+    const stream = client.open('Telemetry', SHOP)
+    stream.write(grpcFrame(TelemetryCommand.encode({ settings: { clientType: CLIENT_TYPE.producer, publishing: { topics } } })))
+    await once(stream, 'data')
+    await untilMetric(node.process, BUFFERED, (bytes) => bytes > 100 * topics.length)
+    stream.end()
+    await untilMetric(node.process, BUFFERED, (bytes) => bytes === 0)
+  },
+  'an idle telemetry stream holds little memory, and ends cleanly at shutdown': async (client, node) => {
     const stream = client.open('Telemetry', SHOP)
     stream.write(grpcFrame(TelemetryCommand.encode({ settings: { clientType: CLIENT_TYPE.producer } })))
     await once(stream, 'data')
-    await untilMetric(node.process, BUFFERED, (bytes) => bytes === 0)
+    await untilMetric(node.process, BUFFERED, (bytes) => bytes < 8192)
     const ended = once(stream, 'trailers').finally(() => stream.end())
     assert.equal(await node.process.stop(), 0)
     assert.equal((await ended)[0]['grpc-status'], '0')

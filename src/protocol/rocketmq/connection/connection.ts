@@ -32,12 +32,15 @@ const SHUTDOWN_GRACE_MS = 5_000
 const CACHED_LOGINS_MAX = 256
 /** A connection may hold this much even while the pool is full. */
 const RESERVED_BYTES = 64 * 1024
+/** The objects of an open call, besides its headers and requests. */
+const CALL_BYTES = 4 * 1024
+/** Only the client ends a stream, so a connection whose streams hold more than this is closed while the pool stays full. */
+const STREAM_BYTES_MAX = 1024 * 1024
 
 export class RocketmqConnection implements ClientConnection, ChannelHandler, GrpcHandler, PoolUser {
   /** Taken from the latest authenticated call, like `userName`. */
   clientId: string | undefined
   userName: string | undefined
-  stalledSinceMs = Number.POSITIVE_INFINITY
   readonly #deps: ConnectionDeps
   readonly #channel: Channel
   readonly #session: GrpcSession
@@ -48,8 +51,12 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
   readonly #cadence = new InputCadence()
   /** Incomplete requests and unsent responses. */
   #bufferedBytes = 0
-  /** Requests that are being handled. */
+  #bufferedSinceMs = Number.POSITIVE_INFINITY
+  /** Open calls with their requests, encoded and decoded. */
   #requestBytes = 0
+  /** The part of `#requestBytes` that streams hold, and since when it has exceeded its limit. */
+  #streamBytes = 0
+  #streamsOverSinceMs = Number.POSITIVE_INFINITY
   #isClosed = false
   #onClosed: (() => void) | undefined
 
@@ -86,14 +93,14 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
 
   onCall(method: string, call: GrpcCall, request: Buffer): void {
     const { methods } = this.#deps
-    this.#dispatch(method, call, request.length, async (caller) => {
+    this.#dispatch(method, call, request, async (caller) => {
       for (const response of await must(methods.get(method), 'only these methods are served').handle(request, caller)) call.write(response)
     })
   }
 
   onStream(method: string, call: GrpcCall, requests: AsyncIterable<Buffer>): void {
     const { telemetry, ports } = this.#deps
-    this.#dispatch(method, call, 0, (caller) => {
+    this.#dispatch(method, call, undefined, (caller) => {
       // A stream presents its token only once, and must not outlive it.
       const expiry = ports.clock.after(caller.login.sasl.expiresAtMs - ports.clock.realtime(), () => caller.close())
       return telemetry.serve(call, requests, caller).finally(() => expiry.cancel())
@@ -102,10 +109,14 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
 
   onBuffered(change: number): void {
     // Completing a request or taking a response counts as progress.
-    if (change < 0 || this.#bufferedBytes === 0) this.stalledSinceMs = this.#deps.ports.clock.monotonic()
+    if (change < 0 || this.#bufferedBytes === 0) this.#bufferedSinceMs = this.#deps.ports.clock.monotonic()
     this.#bufferedBytes += change
-    if (this.#bufferedBytes === 0) this.stalledSinceMs = Number.POSITIVE_INFINITY
+    if (this.#bufferedBytes === 0) this.#bufferedSinceMs = Number.POSITIVE_INFINITY
     this.#deps.pool.change(change)
+  }
+
+  get stalledSinceMs(): number {
+    return Math.min(this.#bufferedSinceMs, this.#streamsOverSinceMs)
   }
 
   get isOverBudget(): boolean {
@@ -140,18 +151,22 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     this.evict()
   }
 
-  /** A bug must stop the process, where grpc-js would only fail the call. */
-  #dispatch(method: string, call: GrpcCall, bytes: number, handle: (caller: OpenCall) => Promise<void>): void {
-    this.#run(method, call, bytes, handle).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
+  /** `request` is undefined for a stream. A bug must stop the process, where grpc-js would only fail the call. */
+  #dispatch(method: string, call: GrpcCall, request: Buffer | undefined, handle: (caller: OpenCall) => Promise<void>): void {
+    this.#run(method, call, request, handle).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
   }
 
-  async #run(method: string, call: GrpcCall, bytes: number, handle: (caller: OpenCall) => Promise<void>): Promise<void> {
+  async #run(method: string, call: GrpcCall, request: Buffer | undefined, handle: (caller: OpenCall) => Promise<void>): Promise<void> {
     let caller: OpenCall | undefined
-    this.#addRequestBytes(bytes)
+    let heldBytes = 0
+    const charge = (bytes: number): void => {
+      this.#charge(bytes, request === undefined)
+      heldBytes += bytes
+    }
     try {
-      if (this.isOverBudget) throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of requests and responses are in flight')
+      charge(CALL_BYTES + call.headerBytes + (request?.length ?? 0))
       const credentials = credentialsOf(call)
-      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this)
+      caller = new OpenCall(call, credentials.clientId, this.#loginFor(credentials), this, charge)
       this.#calls.add(caller)
       await caller.login.verified
       if (this.clientId === undefined) this.#loginTimer.cancel()
@@ -166,7 +181,7 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
       this.#logRefusal(`a RocketMQ ${method} call failed`, { code: status.code, reason: status.message, user: caller?.login.sasl.name })
     } finally {
       if (caller !== undefined) this.#calls.delete(caller)
-      this.#addRequestBytes(-bytes)
+      charge(-heldBytes)
       call.end()
     }
   }
@@ -182,9 +197,17 @@ export class RocketmqConnection implements ClientConnection, ChannelHandler, Grp
     return login
   }
 
-  #addRequestBytes(change: number): void {
+  /** A charge may overfill the pool, so that the largest request can be served, but none is added to a full pool. */
+  #charge(change: number, isStream: boolean): void {
+    const { pool, ports } = this.#deps
+    if (change > 0 && pool.isFull && this.#bufferedBytes + this.#requestBytes + change > RESERVED_BYTES)
+      throw new StatusError('TOO_MANY_REQUESTS', 'too many bytes of requests and responses are in flight')
     this.#requestBytes += change
-    this.#deps.pool.change(change)
+    pool.change(change)
+    if (!isStream) return
+    this.#streamBytes += change
+    const isOver = this.#streamBytes > STREAM_BYTES_MAX
+    this.#streamsOverSinceMs = isOver ? Math.min(this.#streamsOverSinceMs, ports.clock.monotonic()) : Number.POSITIVE_INFINITY
   }
 
   #logRefusal(what: string, fields: Readonly<Record<string, string | number | undefined>>): void {

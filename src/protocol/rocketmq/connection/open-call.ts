@@ -10,11 +10,13 @@ export class OpenCall implements Caller {
   readonly clientId: string
   readonly deadlineMs: number
   readonly login: Login
+  readonly charge: Caller['charge']
   isClosed = false
   readonly #connection: Pick<Caller, 'isOverBudget'>
   #listeners: Set<() => void> | undefined
 
-  constructor(call: GrpcCall, clientId: string, login: Login, connection: Pick<Caller, 'isOverBudget'>) {
+  constructor(call: GrpcCall, clientId: string, login: Login, connection: Pick<Caller, 'isOverBudget'>, charge: Caller['charge']) {
+    this.charge = charge
     this.#connection = connection
     this.clientId = clientId
     this.deadlineMs = call.deadlineMs

@@ -5,7 +5,8 @@ import type { GrpcCall } from '#base/port/grpc'
 import { type Settings, TelemetryCommand } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
 import type { RocketmqContext } from '../context.ts'
-import { type Caller, type ConsumerSettings, decodeRequest } from '../method.ts'
+import type { Caller, ConsumerSettings } from '../method.ts'
+import { decodeRequest } from '../request-limits.ts'
 import { OK, StatusError } from '../status.ts'
 import { CLIENT_TYPE, timeOf } from '../wire.ts'
 
@@ -37,10 +38,16 @@ export class Telemetry {
   /** Resolves when the stream has ended. */
   async serve(call: GrpcCall, commands: AsyncIterable<Buffer>, caller: Caller): Promise<void> {
     caller.whenClosed(() => call.end())
+    // A stream keeps its last command, and a producer's topics from an earlier one, so the largest so far stays charged.
+    let chargedBytes = 0
+    const keep = (bytes: number): void => {
+      caller.charge(Math.max(0, bytes - chargedBytes))
+      chargedBytes = Math.max(chargedBytes, bytes)
+    }
     try {
       for await (const command of commands) {
         if (command.length > COMMAND_BYTES_MAX) throw new StatusError('PAYLOAD_TOO_LARGE', `a command exceeds ${COMMAND_BYTES_MAX} bytes`)
-        const { settings } = decodeRequest(TelemetryCommand, command)
+        const { settings } = decodeRequest(TelemetryCommand, command, (heapBytes) => keep(command.length + heapBytes))
         if (settings === undefined || call.isCongested) continue
         const answer = { clientType: settings.clientType, metric: { on: false }, ...(await this.#answer(settings, call, caller)) }
         call.write(TelemetryCommand.encode({ status: OK, settings: answer }))

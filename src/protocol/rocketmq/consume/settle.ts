@@ -12,10 +12,10 @@ import {
 } from '#contract/proto/generated/rocketmq'
 import { queueOf, retryDelayAfter, type Subscription } from '../group/group.ts'
 import { type Method, unary } from '../method.ts'
-import { CODE, combinedStatus, OK, StatusError, statusOf } from '../status.ts'
+import { CODE, combinedStatus, OK, statusOf } from '../status.ts'
 import type { ConsumerDeps } from './consumer-deps.ts'
 import { type Handle, parseHandle } from './receipt-handle.ts'
-import { BATCH_SIZE_MAX, invisibleMsOf, subscriptionOf } from './request.ts'
+import { invisibleMsOf, subscriptionOf } from './request.ts'
 
 const STATUSES: Readonly<Record<SettleOutcome, Status>> = {
   done: OK,
@@ -26,8 +26,6 @@ const STATUSES: Readonly<Record<SettleOutcome, Status>> = {
 export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
   unary('AckMessage', AckMessageRequest, AckMessageResponse, async (request, caller) => {
     const subscription = subscriptionOf(deps.config(), caller, request)
-    if (request.entries.length > BATCH_SIZE_MAX)
-      throw new StatusError('PAYLOAD_TOO_LARGE', `a request acknowledges at most ${BATCH_SIZE_MAX} messages`)
     const entries = await Promise.all(
       request.entries.map(async (entry) => ({
         ...entry,

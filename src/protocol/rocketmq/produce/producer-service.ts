@@ -22,7 +22,6 @@ import { recall, schedule } from './delays.ts'
 import type { Transactions } from './transactions.ts'
 import { headersOf, payloadOf, validateType } from './validation.ts'
 
-const BATCH_MESSAGES_MAX = 1024
 /** Connections account for requests as they were sent, so what decompression adds has its own limit. */
 const INFLATED_BYTES_MAX = 64 * 1024 * 1024
 
@@ -94,8 +93,6 @@ export class ProducerService {
   /** One malformed or forbidden message fails the request before anything is stored. */
   #validate({ messages }: SendMessageRequest, { access }: Caller): readonly ValidMessage[] {
     if (messages.length === 0) throw new StatusError('BAD_REQUEST', 'the request has no messages')
-    if (messages.length > BATCH_MESSAGES_MAX)
-      throw new StatusError('PAYLOAD_TOO_LARGE', `a request has up to ${BATCH_MESSAGES_MAX} messages`)
     const config = this.#context.config()
     let bytesLeft = config.rocketmq.messageBytesMax
     return messages.map((message) => {

@@ -7,10 +7,10 @@ import type { Message, SystemProperties } from '#contract/proto/generated/rocket
 import { encodeMessageProperties } from '#contract/record/message-properties'
 import { UNFIT_CHARACTER } from '#contract/record/property-headers'
 import { PROPERTY, SYSTEM_PROPERTIES, storedPropertiesOf } from '../message.ts'
+import { PROPERTIES_MAX } from '../request-limits.ts'
 import { type CODE, StatusError } from '../status.ts'
 import { ENCODING, MESSAGE_TYPE } from '../wire.ts'
 
-const PROPERTIES_MAX = 256
 const PROPERTIES_BYTES_MAX = 32 * 1024
 /** For ids, tags and message groups. */
 const LABEL_LENGTH_MAX = 255

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+// No RocketMQ request takes unbounded work to decode, or more memory than its call is charged.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import type { Tally } from './rocketmq-requests.ts'
+import { runInSmallHeap } from './small-heap.ts'
+
+const FUZZER = new URL('./rocketmq-requests.js', import.meta.url)
+const PROTO = fileURLToPath(new URL('../../../src/contract/proto/rocketmq.proto', import.meta.url))
+const SEED = Number(process.env['FUZZ_SEED'] ?? 1)
+
+test('generated and corrupted requests are decoded within their bounds, or refused with a status', () => {
+  const tally = runInSmallHeap<Tally>(FUZZER, 'fuzzRequests', PROTO, SEED, 3_000)
+  assert.deepEqual(Object.keys(tally).sort(), ['BAD_REQUEST', 'MESSAGE_PROPERTIES_TOO_LARGE', 'PAYLOAD_TOO_LARGE', 'decoded'])
+  assert.ok((tally['decoded'] ?? 0) > 1_000, JSON.stringify(tally))
+})
+
+test('a flood of any field is refused, and the largest request within the limits is decoded', () => {
+  const { decoded, ...refused } = runInSmallHeap<Tally>(FUZZER, 'floodRequests', PROTO)
+  assert.equal(decoded, 1)
+  assert.deepEqual(Object.keys(refused).sort(), ['BAD_REQUEST', 'MESSAGE_PROPERTIES_TOO_LARGE', 'PAYLOAD_TOO_LARGE'])
+})
