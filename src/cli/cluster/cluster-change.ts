@@ -32,6 +32,7 @@ import {
   isManaged,
   isReplaceable,
   isRunning,
+  logsWithoutSuccessor,
   operatorGroups,
   underReplicatedGroups,
 } from './managed-groups.ts'
@@ -149,9 +150,15 @@ export class ClusterChange {
     const before = await this.#pollLeaders()
     const isStored = before.members.some((member) => member.node === node && member.address !== '')
     if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is not a member: there is nothing to do`
+    const stuck = logsWithoutSuccessor(node, before)
+    if (stuck.length > 0) throw refused(`no other engine can take the place of node ${node} in ${describeGroups(stuck)}: add an engine first`)
     await this.#dropLostLogs(node, before, losesMessages)
-    await this.#leaveGroups(node, (status) => groupsWithVoteOf(node, status))
+    await this.#demote(node)
+    await this.#handOverVotes(node)
+    await this.#leaveGroups(node)
     if (isPlaced(before)) await this.#untilRemoved(node)
+    // A node that is added under this id later must not start out drained.
+    await this.#onAnyNode((admin) => admin.drain(node, false), node)
     await this.#onAnyNode((admin) => admin.removeAddress(node), node)
     return `node ${node} is no longer a member. Stop it if it still runs`
   }
@@ -171,7 +178,8 @@ export class ClusterChange {
       await this.#dropLostLogs(node, before, losesMessages)
       const wasVoter = (rejoin.phase !== 'done' && rejoin.wasVoter) || operatorGroups(before).some(({ voters }) => voters.includes(node))
       await this.#saveRejoin(node, { ...rejoin, wasVoter, phase: 'removing' })
-      await this.#leaveGroups(node, () => [])
+      await this.#demote(node)
+      await this.#leaveGroups(node)
       rejoin = await this.#retireDisk(node, { ...rejoin, wasVoter, phase: 'joining' })
       this.#options.onProgress(`start node ${node} now, unless it restarts by itself`)
     }
@@ -265,13 +273,12 @@ export class ClusterChange {
     }
   }
 
-  /** Demotes the node in the metadata groups, waits until `awaited` is empty, and removes the node. */
-  async #leaveGroups(node: NodeId, awaited: (status: ClusterStatus) => readonly GroupSummary[]): Promise<void> {
+  /** Makes the node a learner in the metadata groups. */
+  async #demote(node: NodeId): Promise<void> {
     // The root metadata group comes last: logs follow its membership, and only its members receive address updates.
     await this.#converge(
-      (status) => [...operatorGroups(status).filter(({ voters }) => voters.includes(node))].reverse().concat(awaited(status)),
+      (status) => [...operatorGroups(status).filter(({ voters }) => voters.includes(node))].reverse(),
       async (group, status) => {
-        if (isManaged(group, status)) return { waits: `node ${node} votes until another one has caught up` }
         const successors = this.#requireQuorumWithout(node, group, status)
         if (group.leader === node) {
           await this.#admin(node).transferLeadership(group.group, successors[0] ?? 0)
@@ -281,6 +288,22 @@ export class ClusterChange {
         return { done: `node ${node} is demoted to a learner` }
       },
     )
+  }
+
+  /** Waits until the node votes in no managed group. An engine keeps its votes until it is drained. */
+  async #handOverVotes(node: NodeId): Promise<void> {
+    if (groupsWithVoteOf(node, await this.#poll()).some(isLog)) await this.#onAnyNode((admin) => admin.drain(node, true), node)
+    await this.#converge(
+      (status) => groupsWithVoteOf(node, status),
+      async ({ assigned }) => ({
+        waits: assigned?.voters.includes(node)
+          ? `node ${node} is drained, but no other node can take its vote yet; start or add an engine`
+          : `node ${node} votes until another one has caught up`,
+      }),
+    )
+  }
+
+  async #leaveGroups(node: NodeId): Promise<void> {
     await this.#converge(
       (status) => [...operatorGroups(status).filter((group) => isMember(group, node))].reverse(),
       async ({ group, leader }) => {

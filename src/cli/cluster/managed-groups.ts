@@ -45,6 +45,18 @@ export const underReplicatedGroups = (status: ClusterStatus): readonly GroupSumm
 export const groupsWithVoteOf = (node: NodeId, status: ClusterStatus): readonly GroupSummary[] =>
   managedGroups(status).filter(({ voters }) => voters.includes(node))
 
+/**
+ * The logs in which an engine without the meta role would vote forever, because all other engines already do. A node with that role
+ * loses its votes when it is demoted, even without a successor.
+ */
+export function logsWithoutSuccessor(node: NodeId, status: ClusterStatus): readonly GroupSummary[] {
+  if (status.groups[0]?.voters.includes(node) === true && !lacksRole(status, node, 'meta')) return []
+  const hasSuccessor = (log: GroupSummary): boolean =>
+    status.nodes.filter(({ node: other }) => other !== node && !isBrokerNode(other) && mayVote(status, other, log)).length >= votesDue(log, status)
+  const keepsVote = (log: GroupSummary): boolean => log.assigned?.voters.includes(node) === true && hasQuorum(log, status)
+  return groupsWithVoteOf(node, status).filter((log) => isLog(log) && keepsVote(log) && !hasSuccessor(log))
+}
+
 /** Whether running nodes are going to take over a drained node's vote or replica. */
 export function isReplaceable(node: NodeId, group: GroupSummary, status: ClusterStatus): boolean {
   const { assigned, voters, votesMax } = group

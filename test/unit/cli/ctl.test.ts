@@ -248,6 +248,35 @@ describe('ctl cluster, and the logs of messages', () => {
     assert.deepEqual(cluster.changes, ['drop 4096', 'addLearner 1 3', 'remove 1 3', 'no address 3'])
   })
 
+  /** Node 1 is the only meta node, and engine 2 is dead. Like the real placement, a log replaces an engine only if that is drained. */
+  const withDeadEngine = (engines: number[]): FakeCluster => {
+    const cluster = new FakeCluster([1, ...engines], [1])
+    Object.assign(cluster.groups[0] ?? {}, { voters: [1], learners: engines })
+    const log = { group: 0x1000, leader: 3, voters: [2, 3, 4], learners: [], commit: 10, votesMax: 3 }
+    cluster.groups.push(log)
+    cluster.withoutLogs.add(1)
+    cluster.down.add(2)
+    cluster.assignments = () => {
+      if (cluster.drained.has(2) && engines.includes(5)) log.voters = [3, 4, 5]
+      return [{ group: log.group, replicas: 3, voters: log.voters, learners: [], leaving: [] }]
+    }
+    return cluster
+  }
+
+  it('remove drains an engine by itself, and does not leave its id drained', async () => {
+    const cluster = withDeadEngine([2, 3, 4, 5])
+    const { isDone, err } = await run(cluster, 'remove 2')
+    assert.ok(isDone, err)
+    assert.deepEqual([cluster.groups[1]?.voters, cluster.changes, [...cluster.drained]], [[3, 4, 5], ['remove 1 2', 'no address 2'], []])
+  })
+
+  it('remove refuses at once, and changes nothing, if no engine can take over', async () => {
+    const cluster = withDeadEngine([2, 3, 4])
+    const clock = new WaitingClock()
+    assert.match((await run(cluster, 'remove 2', clock)).err, /no other engine can take the place of node 2 in group 4096: add an engine first/)
+    assert.deepEqual([clock.nowMs, cluster.changes, [...cluster.drained]], [0, [], []])
+  })
+
   it('who adds and promotes a node waits until the logs have followed, but for those whose voters are away', async () => {
     const { cluster, log } = withLog([1], [2, 3])
     log.votesMax = 5

@@ -5,7 +5,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterAccess } from '#cli'
-import type { MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers } from '#contract/client/meta-admin-client'
+import { type MemberChange, type MetaAdminClient, type MetaGroupStatus, type MetaMembers, type GroupAssignment, PLACEMENT_SINCE } from '#contract/client/meta-admin-client'
 
 export interface FakeGroup {
   readonly group: number
@@ -53,8 +53,10 @@ export class FakeCluster implements ClusterAccess {
   readonly down = new Set<number>()
   /** Nodes that have just started: they answer, and know nothing of their groups. */
   readonly starting = new Set<number>()
-  /** Nodes that have no logs: only groups below 0x1000. */
   readonly drained = new Set<number>()
+  /** Set in a cluster that places its groups. */
+  assignments: (() => readonly GroupAssignment[]) | undefined
+  /** Nodes that have no logs: only groups below 0x1000. */
   readonly withoutLogs = new Set<number>()
   /** Of a node in all its groups; else it has applied all. */
   readonly applied = new Map<number, number>()
@@ -88,7 +90,7 @@ export class FakeCluster implements ClusterAccess {
         this.#answer(node, () =>
           this.groups.filter(({ group }) => group < 0x1000 || !this.withoutLogs.has(node)).map((group) => this.#statusOf(node, group)),
         ),
-      assignments: () => this.#answer(node, () => []),
+      assignments: () => this.#answer(node, () => this.assignments?.() ?? []),
       members: () => this.#answer(node, () => this.#members(node)),
       changeMembers: (group, change, nodes) => this.#led(node, group, (of) => this.#change(of, change, nodes)),
       admitBroker: () => Promise.reject(new Error('no test lets a broker in')),
@@ -167,6 +169,6 @@ export class FakeCluster implements ClusterAccess {
     if (this.starting.has(node)) return { clusterVersion: 0, members: [] }
     const ids = [...new Set([...this.addresses.keys(), ...this.versions.keys()])].sort((a, b) => a - b)
     const members = ids.map((node) => ({ node, address: this.addresses.get(node) ?? '', programVersion: this.versions.get(node) ?? 0 }))
-    return { clusterVersion: 1, members }
+    return { clusterVersion: this.assignments === undefined ? 1 : PLACEMENT_SINCE, members }
   }
 }
