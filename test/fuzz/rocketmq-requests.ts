@@ -45,7 +45,9 @@ const isDelimited = (field: Protobuf.Field): boolean => nestedOf(field) !== null
 
 function encodeField(field: Protobuf.Field, body: Buffer, value: number): Buffer {
   if (isDelimited(field)) return delimited(field.id, body)
-  return field.type === 'float' ? Buffer.concat([varint(field.id * 8 + 5), Buffer.alloc(4)]) : Buffer.concat([varint(field.id * 8), varint(value)])
+  return field.type === 'float'
+    ? Buffer.concat([varint(field.id * 8 + 5), Buffer.alloc(4)])
+    : Buffer.concat([varint(field.id * 8), varint(value)])
 }
 
 /** A well-formed message of about `room` bytes at most, whose fields repeat up to and beyond their limits. */
@@ -56,7 +58,8 @@ function generate(random: Seeded, type: Protobuf.Type, room: number): Buffer {
     const wanted = random.once(40) ? limit * 16 + 1 : random.pick([1, 1, 1 + random.below(limit), limit])
     const count = Math.max(1, Math.min(wanted, Math.floor(room / 2)))
     const nested = nestedOf(field)
-    const text = (): Buffer => Buffer.alloc(random.below(Math.min(room / count, random.pick([1, 12, 200, 5_000])) + 1), random.pick([0x61, 0xff]))
+    const text = (): Buffer =>
+      Buffer.alloc(random.below(Math.min(room / count, random.pick([1, 12, 200, 5_000])) + 1), random.pick([0x61, 0xff]))
     const body = nested === null ? text() : generate(random, nested, Math.floor(room / count))
     return repeat(encodeField(field, body, random.below(2 ** 31)), count)
   })
@@ -122,7 +125,10 @@ class Checker {
     }
     this.tally[outcome] = (this.tally[outcome] ?? 0) + 1
     const readsMax = Math.min(2 * bytes.length + 1, READS_PER_FIELD * REQUEST_LIMITS.fieldsMax)
-    assert.ok(this.#reads <= readsMax && (this.#reads > 0 || bytes.length === 0), `${name} of ${bytes.length} bytes took ${this.#reads} reads`)
+    assert.ok(
+      this.#reads <= readsMax && (this.#reads > 0 || bytes.length === 0),
+      `${name} of ${bytes.length} bytes took ${this.#reads} reads`,
+    )
     if (this.#chargedBytes + this.#inputBytes >= KEPT_BYTES) this.weigh()
   }
 
@@ -132,7 +138,10 @@ class Checker {
     const withRequests = liveBytes()
     for (const entry of kept) entry.request = undefined
     const heapBytes = withRequests - liveBytes()
-    assert.ok(heapBytes <= this.#chargedBytes + NOISE_BYTES, `${kept.length} requests take ${heapBytes} bytes, but ${this.#chargedBytes} were charged`)
+    assert.ok(
+      heapBytes <= this.#chargedBytes + NOISE_BYTES,
+      `${kept.length} requests take ${heapBytes} bytes, but ${this.#chargedBytes} were charged`,
+    )
     this.#kept = []
     this.#inputBytes = this.#chargedBytes = 0
   }

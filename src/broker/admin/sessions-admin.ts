@@ -30,7 +30,8 @@ const SESSION = z
 
 export const WAITING = z.object({
   messages: z.number().int(),
-  isMore: z.boolean().describe('There are more than were counted.'),
+  isMore: z.boolean().describe('Counting stopped at a limit, so `messages` is a lower bound.'),
+  estimate: z.number().int().optional().describe('With `isMore`: the total, extrapolated from the counted part.'),
   logs: z.array(z.object({ log: z.number().int(), messages: z.number().int() })),
 })
 
@@ -174,5 +175,8 @@ const detailOf = ({ session, subscriptions, cursors, backlog }: SessionDetail): 
 export const waitingOf = (backlog: readonly LogBacklog[]): z.input<typeof WAITING> => ({
   messages: backlog.reduce((sum, { messages }) => sum + messages, 0),
   isMore: backlog.some(({ isMore }) => isMore),
+  ...(backlog.some(({ estimate }) => estimate !== undefined) && {
+    estimate: backlog.reduce((sum, { messages, estimate = messages }) => sum + estimate, 0),
+  }),
   logs: backlog.map(({ log, messages }) => ({ log, messages })),
 })

@@ -31,8 +31,8 @@ function clientFindings(facts: DeliveryFacts): readonly Finding[] {
   const { session, window, waiting, end, clientId } = facts
   if (session === undefined) return [...noSession(facts), ...refusedConnections(facts)]
   const count = `${waiting.isMore ? 'more than ' : ''}${waiting.messages}`
-  const amount =
-    waiting.messages === 0 ? 'nothing is queued' : `${count} ${waiting.messages === 1 ? 'message is queued' : 'messages are queued'}`
+  const none = waiting.isMore ? 'messages may be queued' : 'nothing is queued'
+  const amount = waiting.messages === 0 ? none : `${count} ${waiting.messages === 1 ? 'message is queued' : 'messages are queued'}`
   if (session.owner === undefined) {
     const ends = session.expirySeconds === EXPIRY_NEVER ? 'never expires' : `is kept for ${durationText(session.expirySeconds)}`
     const offline: Finding = {

@@ -49,7 +49,7 @@ export function brokerRoutes(
   return [
     ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats)),
     ...connectionRoutes(nodes, shared.connections, protocols),
-    sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store))),
+    sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
     topicMetricsRoute(shared.allTraffic),
     topicTreeRoute(new TopicTree({ clock, random: ports.random.stream('topic-tree'), nodes, traffic: publisher.traffic, topics, meta })),
     eventsRoute(nodes, shared.events, clock),

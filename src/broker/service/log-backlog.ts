@@ -4,12 +4,10 @@
 import type { LogBacklog } from '#contract/client/directory/session-directory'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { PageReader } from '#contract/client/page-reader'
-import type { ShardStore } from '#messaging'
+import type { ScanBudget, ShardStore } from '#messaging'
 
 const READ_BYTES = 1024 * 1024
 const READ_RECORDS = 2048
-/** What a read costs at least, because it may scan much and return nothing. */
-const READ_COST_BYTES_MIN = 32 * 1024
 
 type Store = Pick<ShardStore, 'extent' | 'read'>
 
@@ -22,25 +20,18 @@ export interface BacklogRange {
   readonly includes?: (page: PageReader) => boolean
 }
 
-/** The bytes that scans may still read. */
-export interface ReadBudget {
-  bytes: number
-}
-
 /** Offers each message to `take` until it refuses one or the budget is spent. `next` is where to resume. */
 export async function scanBacklog(
   store: Store,
   { log, from, filters, includes }: BacklogRange,
-  budget: ReadBudget,
+  budget: ScanBudget,
   take: (page: PageReader) => boolean,
 ): Promise<{ readonly next: Position; readonly isMore: boolean }> {
   const { end } = store.extent(log)
   let next = from
   while (next < end) {
-    if (budget.bytes <= 0) return { next, isMore: true }
-    const reading = await store.read({ log, from: next, filters, bytesMax: READ_BYTES, recordsMax: READ_RECORDS })
-    const readBytes = reading.batches.reduce((sum, { bytes }) => sum + bytes.length, 0)
-    budget.bytes -= Math.max(READ_COST_BYTES_MIN, readBytes)
+    const reading = await budget.read(store, { log, from: next, filters, bytesMax: READ_BYTES, recordsMax: READ_RECORDS })
+    if (reading === undefined) return { next, isMore: true }
     const page = new PageReader(reading.batches)
     while (page.next(next))
       if (page.record.qos > 0 && includes?.(page) !== false && !take(page)) return { next: page.record.position, isMore: true }
@@ -50,14 +41,42 @@ export async function scanBacklog(
   return { next, isMore: false }
 }
 
-/** Stops at `countMax`. */
-export async function countBacklog(
+/**
+ * The non-empty backlogs of one reader. Counting stops at `countMax` per log and at `totalMax` in all, or when the budget is spent. The
+ * rest of a log is estimated from its scanned part, or else from the other logs.
+ */
+export async function countBacklogs(
   store: Store,
-  range: BacklogRange,
+  ranges: readonly BacklogRange[],
+  budget: ScanBudget,
   countMax: number,
-  budget: ReadBudget = { bytes: Number.POSITIVE_INFINITY },
-): Promise<LogBacklog> {
-  let offered = 0
-  const { isMore } = await scanBacklog(store, range, budget, () => ++offered <= countMax)
-  return { log: range.log, messages: Math.min(offered, countMax), isMore }
+  totalMax = Number.POSITIVE_INFINITY,
+): Promise<readonly LogBacklog[]> {
+  const total = { messages: 0, scanned: 0 }
+  const counts: (LogBacklog & { readonly scanned: number; readonly left: number })[] = []
+  for (const range of ranges) {
+    const { first, end } = store.extent(range.log)
+    const from = Math.max(range.from, first)
+    const limit = Math.min(countMax, totalMax - total.messages)
+    const isCapped = limit === 0 && counts.at(-1)?.isMore === true
+    let offered = 0
+    const { next, isMore } = isCapped
+      ? { next: from, isMore: from < end }
+      : await scanBacklog(store, range, budget, () => ++offered <= limit)
+    const count = {
+      log: range.log,
+      messages: Math.min(offered, limit),
+      isMore,
+      scanned: Math.max(0, next - from),
+      left: end - Math.max(next, from),
+    }
+    total.messages += count.messages
+    total.scanned += count.scanned
+    if (count.messages > 0 || isMore) counts.push(count)
+  }
+  return counts.map(({ scanned, left, ...count }) => {
+    if (!count.isMore || total.scanned === 0) return count
+    const density = scanned > 0 ? count.messages / scanned : total.messages / total.scanned
+    return { ...count, estimate: count.messages + Math.round(density * Math.max(0, left)) }
+  })
 }

@@ -9,14 +9,14 @@ import type { Position } from '#contract/client/engine-client'
 import type { StoredSession } from '#contract/client/meta-client'
 import type { PageReader } from '#contract/client/page-reader'
 import type { Subscription } from '#contract/record/session'
-import { isShared, type ShardStore, startPositionIn } from '#messaging'
-import { type BacklogRange, countBacklog, scanBacklog } from './log-backlog.ts'
+import { isShared, ScanBudget, type ShardStore, startPositionIn } from '#messaging'
+import { type BacklogRange, countBacklogs, scanBacklog } from './log-backlog.ts'
 import { byStoredTime, decodePositions, type Entry, encodePositions, entryOf, fittingCount, type Positions } from './message-page.ts'
 
 const COUNTED_PER_LOG_MAX = 10_000
 const SUMMARY_MESSAGES_MAX = 1000
-/** Per summary, and per log for a page of messages. */
-const READ_BYTES_MAX = 4 * 1024 * 1024
+const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
+const PAGE_BYTES_PER_LOG_MAX = 4 * 1024 * 1024
 
 type Store = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'refreshExtents'>
 
@@ -32,36 +32,29 @@ export class SessionBacklogs {
   }
 
   async count(stored: StoredSession): Promise<readonly LogBacklog[]> {
-    const backlog: LogBacklog[] = []
-    for (const range of await this.#rangesOf(stored)) backlog.push(await countBacklog(this.#store, range, COUNTED_PER_LOG_MAX))
-    return backlog.filter(({ messages }) => messages > 0)
+    return await countBacklogs(this.#store, await this.#rangesOf(stored), new ScanBudget(this.#clock), COUNTED_PER_LOG_MAX)
   }
 
-  /** A count that is cheap enough for every row of a list: its limits apply to all logs together. */
+  /** A count that is cheap enough for every row of a list. */
   async summarize(stored: StoredSession): Promise<readonly LogBacklog[]> {
-    const backlog: LogBacklog[] = []
-    const budget = { bytes: READ_BYTES_MAX }
-    let remaining = SUMMARY_MESSAGES_MAX
-    for (const range of await this.#rangesOf(stored)) {
-      const counted = await countBacklog(this.#store, range, remaining, budget)
-      if (counted.messages > 0 || counted.isMore) backlog.push(counted)
-      if (counted.isMore) break
-      remaining -= counted.messages
-    }
-    return backlog
+    const budget = new ScanBudget(this.#clock, { bytesMax: SUMMARY_BYTES_MAX })
+    return await countBacklogs(this.#store, await this.#rangesOf(stored), budget, SUMMARY_MESSAGES_MAX, SUMMARY_MESSAGES_MAX)
   }
 
   async page(stored: StoredSession, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage> {
     const positions: Positions = after === undefined ? new Map() : decodePositions(after)
     const messages: Entry[] = []
+    const budget = new ScanBudget(this.#clock, { mustProgress: true })
     let hasMore = false
     for (const range of await this.#rangesOf(stored)) {
       const { log } = range
       const from = Math.max(range.from, positions.get(log) ?? 0)
       const described = this.#store.describe(log) ?? { id: log }
       const countMax = messages.length + limit
-      const { next, isMore } = await scanBacklog(this.#store, { ...range, from }, { bytes: READ_BYTES_MAX }, ({ batch, record }) => {
-        if (messages.length === countMax) return false
+      let bytesLeft = PAGE_BYTES_PER_LOG_MAX
+      const { next, isMore } = await scanBacklog(this.#store, { ...range, from }, budget, ({ batch, record }) => {
+        if (messages.length === countMax || bytesLeft <= 0) return false
+        bytesLeft -= record.end - record.start
         messages.push(entryOf(described, batch, record, payloadBytesMax))
         return true
       })

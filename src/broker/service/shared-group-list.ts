@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists this node's shared subscriptions for the admin API, with their members and backlog.
 import { ignoreFailure } from '#base/error'
-import type { LogBacklog } from '#contract/client/directory/session-directory'
+import type { Clock } from '#base/port/clock'
 import type { SharedGroup, SharedGroupDirectory, SharedGroupPage } from '#contract/client/directory/shared-group-directory'
-import type { ShardStore, ShareGroup, ShareRegistry } from '#messaging'
-import { countBacklog } from './log-backlog.ts'
+import { ScanBudget, type ShardStore, type ShareGroup, type ShareRegistry } from '#messaging'
+import { countBacklogs } from './log-backlog.ts'
 
 /** Backlog counting stops here per group and log, because a page has many groups. */
 const COUNTED_MAX = 1_000
@@ -12,8 +12,10 @@ const COUNTED_MAX = 1_000
 export class SharedGroupList implements SharedGroupDirectory {
   readonly #shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>
   readonly #store: Pick<ShardStore, 'extent' | 'read'>
+  readonly #clock: Clock
 
-  constructor(shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>, store: Pick<ShardStore, 'extent' | 'read'>) {
+  constructor(shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>, store: Pick<ShardStore, 'extent' | 'read'>, clock: Clock) {
+    this.#clock = clock
     this.#shares = shares
     this.#store = store
   }
@@ -24,18 +26,16 @@ export class SharedGroupList implements SharedGroupDirectory {
     // Without a metadata quorum, the last known counts are shown.
     await this.#shares.recount(shown).catch(ignoreFailure)
     const groups: SharedGroup[] = []
-    for (const group of shown) groups.push(await this.#describe(group))
+    const budget = new ScanBudget(this.#clock)
+    for (const group of shown) groups.push(await this.#describe(group, budget))
     return { groups, next: found.length > limit ? shown.at(-1)?.shared.name : undefined, total: this.#shares.size }
   }
 
-  async #describe(group: ShareGroup): Promise<SharedGroup> {
+  async #describe(group: ShareGroup, budget: ScanBudget): Promise<SharedGroup> {
     const { shared, connectedCount, offlineCount } = group
     const progress = group.progress()
-    const backlog: LogBacklog[] = []
-    for (const { log, next } of progress) {
-      const counted = await countBacklog(this.#store, { log, from: next, filters: [shared.filter] }, COUNTED_MAX)
-      if (counted.messages > 0) backlog.push(counted)
-    }
+    const ranges = progress.map(({ log, next }) => ({ log, from: next, filters: [shared.filter] }))
+    const backlog = await countBacklogs(this.#store, ranges, budget, COUNTED_MAX)
     return {
       ...shared,
       connected: connectedCount,

@@ -151,7 +151,8 @@ export class ClusterChange {
     const isStored = before.members.some((member) => member.node === node && member.address !== '')
     if (!isStored && !before.groups.some((group) => isMember(group, node))) return `node ${node} is not a member: there is nothing to do`
     const stuck = logsWithoutSuccessor(node, before)
-    if (stuck.length > 0) throw refused(`no other engine can take the place of node ${node} in ${describeGroups(stuck)}: add an engine first`)
+    if (stuck.length > 0)
+      throw refused(`no other engine can take the place of node ${node} in ${describeGroups(stuck)}: add an engine first`)
     await this.#dropLostLogs(node, before, losesMessages)
     await this.#demote(node)
     await this.#handOverVotes(node)

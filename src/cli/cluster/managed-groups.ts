@@ -52,7 +52,8 @@ export const groupsWithVoteOf = (node: NodeId, status: ClusterStatus): readonly 
 export function logsWithoutSuccessor(node: NodeId, status: ClusterStatus): readonly GroupSummary[] {
   if (status.groups[0]?.voters.includes(node) === true && !lacksRole(status, node, 'meta')) return []
   const hasSuccessor = (log: GroupSummary): boolean =>
-    status.nodes.filter(({ node: other }) => other !== node && !isBrokerNode(other) && mayVote(status, other, log)).length >= votesDue(log, status)
+    status.nodes.filter(({ node: other }) => other !== node && !isBrokerNode(other) && mayVote(status, other, log)).length >=
+    votesDue(log, status)
   const keepsVote = (log: GroupSummary): boolean => log.assigned?.voters.includes(node) === true && hasQuorum(log, status)
   return groupsWithVoteOf(node, status).filter((log) => isLog(log) && keepsVote(log) && !hasSuccessor(log))
 }

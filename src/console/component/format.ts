@@ -36,8 +36,19 @@ export const formatUntil = (time: string): string => formatDuration((Date.parse(
 export const formatTime = (time: string): string => new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })
 
 /** The broker caps its counting; `isMore` marks a lower bound. */
-export const formatCappedCount = ({ messages, isMore }: { readonly messages: number; readonly isMore: boolean }): string =>
-  `${isMore ? 'more than ' : ''}${formatCount(messages)}`
+export function formatCappedCount(count: {
+  readonly messages: number
+  readonly isMore: boolean
+  readonly estimate?: number | undefined
+}): string {
+  const { messages, isMore, estimate } = count
+  if (estimate !== undefined) return `about ${formatCount(estimate)}`
+  if (isMore && messages === 0) return 'unknown'
+  return `${isMore ? 'more than ' : ''}${formatCount(messages)}`
+}
+
+export const formatLag = ({ lag, isLagEstimated }: { readonly lag: number; readonly isLagEstimated?: boolean | undefined }): string =>
+  `${isLagEstimated === true ? 'about ' : ''}${formatCount(lag)}`
 
 /** Local time of day with milliseconds, as in '09:30:12.345'. */
 export const formatClock = (time: string): string => {

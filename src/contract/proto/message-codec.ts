@@ -34,7 +34,11 @@ export class ProtoFile {
       codec ??= compile(this.#root.lookupType(name))
       return codec
     }
-    return { encode: (message) => compiled().encode(message), decode: (bytes) => compiled().decode(bytes), scan: (bytes, limits) => compiled().scan(bytes, limits) }
+    return {
+      encode: (message) => compiled().encode(message),
+      decode: (bytes) => compiled().decode(bytes),
+      scan: (bytes, limits) => compiled().scan(bytes, limits),
+    }
   }
 }
 

@@ -5,6 +5,7 @@ import { LoopShare } from '#base/async/loop-share'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { RecordCursor } from '#contract/record/record-batch'
+import type { ScanBudget } from './scan-budget.ts'
 
 const PAGE = { bytesMax: 256 * 1024, recordsMax: 4096 } as const
 /** Pages that one count reads. The next count from the same offset continues where it stopped. */
@@ -20,7 +21,12 @@ interface Tally {
   readonly last?: { readonly end: Position; readonly expiryMs: number } | undefined
 }
 
-/** Methods reject if the log read fails. */
+export interface MessageCount {
+  readonly messages: number
+  readonly isEstimate: boolean
+}
+
+/** Methods reject if the log read fails. With a budget, they estimate what they cannot read within it. */
 export class ViewScanner {
   readonly #clock: Clock
   readonly #store: Pick<EngineClient, 'read'>
@@ -36,39 +42,53 @@ export class ViewScanner {
   }
 
   /** The offset after the last unexpired message in [first, end), or `first`. Searches backwards in growing steps. */
-  async reachableEnd(log: LogId, filter: string, first: Position, end: Position): Promise<Position> {
+  async reachableEnd(log: LogId, filter: string, first: Position, end: Position, budget?: ScanBudget): Promise<Position> {
     const key = `${log} ${filter}`
     const cached = this.#ends.get(key)
     const known = cached !== undefined && cached.next <= end ? cached : undefined
-    let last = (await this.#lastIn(log, filter, Math.max(first, known?.next ?? 0), end)) ?? known?.last
-    if (last !== undefined && last.expiryMs <= expiryTime(this.#clock)) last = await this.#lastIn(log, filter, first, last.end)
+    let last = (await this.#lastIn(log, filter, Math.max(first, known?.next ?? 0), end, budget)) ?? known?.last
+    if (typeof last === 'object' && last.expiryMs <= expiryTime(this.#clock))
+      last = await this.#lastIn(log, filter, first, last.end, budget)
+    if (last === 'spent') return end
     remember(this.#ends, key, { next: end, last })
     return Math.max(first, last?.end ?? 0)
   }
 
   /** Unexpired messages in [from, end). A long backlog is extrapolated from the part counted so far. */
-  async count(log: LogId, filter: string, from: Position, end: Position): Promise<number> {
+  async count(log: LogId, filter: string, from: Position, end: Position, budget?: ScanBudget): Promise<MessageCount> {
     const key = `${log} ${from} ${filter}`
     const known = this.#counts.get(key)
     let tally = known !== undefined && known.next <= end && known.firstExpiryMs > expiryTime(this.#clock) ? known : emptyAt(from)
-    for (let left = COUNT_PAGES_MAX; left > 0 && tally.next < end; left--) tally = await this.#readPage(log, filter, tally, end)
+    for (let left = COUNT_PAGES_MAX; left > 0 && tally.next < end; left--) {
+      const read = await this.#readPage(log, filter, tally, end, budget)
+      if (read === undefined) break
+      tally = read
+    }
     remember(this.#counts, key, tally)
-    return tally.next >= end ? tally.count : Math.max(1, Math.round((tally.count * (end - from)) / (tally.next - from)))
+    if (tally.next >= end) return { messages: tally.count, isEstimate: false }
+    const density = tally.next > from ? tally.count / (tally.next - from) : 1
+    return { messages: Math.max(1, Math.round(density * (end - from))), isEstimate: true }
   }
 
-  async #lastIn(log: LogId, filter: string, first: Position, end: Position): Promise<Tally['last']> {
+  async #lastIn(log: LogId, filter: string, first: Position, end: Position, budget?: ScanBudget): Promise<Tally['last'] | 'spent'> {
     for (let to = end, step = 1; to > first; to -= step, step *= 4) {
       let tally = emptyAt(Math.max(first, to - step))
-      while (tally.next < to) tally = await this.#readPage(log, filter, tally, to)
+      while (tally.next < to) {
+        const read = await this.#readPage(log, filter, tally, to, budget)
+        if (read === undefined) return 'spent'
+        tally = read
+      }
       if (tally.last !== undefined) return tally.last
     }
     return undefined
   }
 
-  async #readPage(log: LogId, filter: string, tally: Tally, to: Position): Promise<Tally> {
+  async #readPage(log: LogId, filter: string, tally: Tally, to: Position, budget: ScanBudget | undefined): Promise<Tally | undefined> {
     await this.#share.enter()
     const from = tally.next
-    const page = await this.#store.read({ log, from, filters: [filter], ...PAGE, recordsMax: Math.min(PAGE.recordsMax, to - from) })
+    const request = { log, from, filters: [filter], ...PAGE, recordsMax: Math.min(PAGE.recordsMax, to - from) }
+    const page = await (budget === undefined ? this.#store.read(request) : budget.read(this.#store, request))
+    if (page === undefined) return undefined
     const nowMs = expiryTime(this.#clock)
     const cursor = new RecordCursor()
     let { count, firstExpiryMs, last } = tally

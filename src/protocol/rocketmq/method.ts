@@ -35,7 +35,10 @@ export const unary = <Request, Response>(
   request: MessageCodec<Request>,
   response: MessageCodec<Response>,
   handle: (request: Request, caller: Caller) => Promise<MessageInit<NoInfer<Response>>>,
-): Method => ({ name, handle: async (bytes, caller) => [response.encode(await handle(decodeRequest(request, bytes, caller.charge), caller))] })
+): Method => ({
+  name,
+  handle: async (bytes, caller) => [response.encode(await handle(decodeRequest(request, bytes, caller.charge), caller))],
+})
 
 /** A method with a response stream, which is sent at once. */
 export const streaming = <Request, Response>(
@@ -43,4 +46,7 @@ export const streaming = <Request, Response>(
   request: MessageCodec<Request>,
   response: MessageCodec<Response>,
   handle: (request: Request, caller: Caller) => Promise<readonly MessageInit<NoInfer<Response>>[]>,
-): Method => ({ name, handle: async (bytes, caller) => (await handle(decodeRequest(request, bytes, caller.charge), caller)).map(response.encode) })
+): Method => ({
+  name,
+  handle: async (bytes, caller) => (await handle(decodeRequest(request, bytes, caller.charge), caller)).map(response.encode),
+})

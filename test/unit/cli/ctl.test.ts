@@ -273,7 +273,10 @@ describe('ctl cluster, and the logs of messages', () => {
   it('remove refuses at once, and changes nothing, if no engine can take over', async () => {
     const cluster = withDeadEngine([2, 3, 4])
     const clock = new WaitingClock()
-    assert.match((await run(cluster, 'remove 2', clock)).err, /no other engine can take the place of node 2 in group 4096: add an engine first/)
+    assert.match(
+      (await run(cluster, 'remove 2', clock)).err,
+      /no other engine can take the place of node 2 in group 4096: add an engine first/,
+    )
     assert.deepEqual([clock.nowMs, cluster.changes, [...cluster.drained]], [0, [], []])
   })
 

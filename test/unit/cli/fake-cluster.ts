@@ -5,7 +5,14 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterAccess } from '#cli'
-import { type MemberChange, type MetaAdminClient, type MetaGroupStatus, type MetaMembers, type GroupAssignment, PLACEMENT_SINCE } from '#contract/client/meta-admin-client'
+import {
+  type GroupAssignment,
+  type MemberChange,
+  type MetaAdminClient,
+  type MetaGroupStatus,
+  type MetaMembers,
+  PLACEMENT_SINCE,
+} from '#contract/client/meta-admin-client'
 
 export interface FakeGroup {
   readonly group: number

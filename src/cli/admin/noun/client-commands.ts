@@ -109,7 +109,13 @@ export const CLIENT_COMMANDS: readonly Command[] = [
   command('sessions backlogs', 'GET /session-backlogs', 'List sessions with the size of their backlog', {
     shows: 'pages',
     options: SESSION_FILTERS,
-    columns: columns('CLIENT clientId', 'CONNECTED connected flag', 'BACKLOG waiting.messages number', 'MORE waiting.isMore flag'),
+    columns: columns(
+      'CLIENT clientId',
+      'CONNECTED connected flag',
+      'BACKLOG waiting.messages number',
+      'MORE waiting.isMore flag',
+      'ESTIMATE waiting.estimate number',
+    ),
   }),
   command('sessions messages', 'GET /sessions/{clientId}/messages', 'List the messages queued for a session, without consuming them', {
     shows: 'pages',
@@ -163,6 +169,7 @@ export const SUBSCRIPTION_COMMANDS: readonly Command[] = [
       'UNACKED inFlight number',
       'WAITING waiting.messages number',
       'MORE waiting.isMore flag',
+      'ESTIMATE waiting.estimate number',
     ),
   }),
   command('slow-subscriptions list', 'GET /slow-subscriptions', 'List the subscribers with the highest delivery latency', {

@@ -11,6 +11,7 @@ const OFFSETS = columns(
   'OFFSET offset number',
   'END endOffset number',
   'LAG lag number',
+  'ESTIMATED isLagEstimated flag',
   'COMMITTED committedAt ago',
   'MEMBER memberId',
 )
@@ -77,6 +78,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
       'STATE state',
       'MEMBERS memberCount number',
       'LAG lag number',
+      'ESTIMATED isLagEstimated flag',
       'NODE coordinator number',
       'TOPICS topics',
     ),

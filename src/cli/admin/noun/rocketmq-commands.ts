@@ -7,7 +7,14 @@ const GROUP = operand('GROUP', 'path.name', 'Name of the consumer group')
 export const ROCKETMQ_COMMANDS: readonly Command[] = [
   command('rocketmq-groups list', 'GET /rocketmq/groups', 'List RocketMQ consumer groups and their lag', {
     shows: 'pages',
-    columns: columns('GROUP name', 'CONSUMERS consumerCount number', 'LAG lag number', 'IN_FLIGHT inFlight number', 'TOPICS topics'),
+    columns: columns(
+      'GROUP name',
+      'CONSUMERS consumerCount number',
+      'LAG lag number',
+      'ESTIMATED isLagEstimated flag',
+      'IN_FLIGHT inFlight number',
+      'TOPICS topics',
+    ),
   }),
   command('rocketmq-groups show', 'GET /rocketmq/groups/{name}', "Show a group's settings, consumers and lag by topic", {
     operands: [GROUP],

@@ -3,7 +3,7 @@
 
 import type { SessionBacklog } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { formatCount, formatSince, formatTime } from '../../component/format.ts'
+import { formatCappedCount, formatSince, formatTime } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
@@ -25,7 +25,7 @@ const COLUMNS: readonly Column<SessionBacklog>[] = [
   {
     title: 'Backlog',
     kind: 'number',
-    render: ({ waiting }) => (waiting === undefined ? '–' : `${formatCount(waiting.messages)}${waiting.isMore ? '+' : ''}`),
+    render: ({ waiting }) => (waiting === undefined ? '–' : formatCappedCount(waiting)),
   },
   {
     title: 'Offline for',

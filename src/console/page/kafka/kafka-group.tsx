@@ -7,7 +7,7 @@ import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
-import { formatCount, formatSince } from '../../component/format.ts'
+import { formatCount, formatLag, formatSince } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
@@ -37,7 +37,12 @@ const OFFSET_COLUMNS: readonly Column<KafkaGroupOffset>[] = [
   },
   { title: 'Offset', kind: 'number', isWide: true, render: ({ offset }) => offset !== undefined && formatCount(offset) },
   { title: 'End offset', kind: 'number', isWide: true, render: ({ endOffset }) => formatCount(endOffset) },
-  { title: 'Lag', kind: 'number', render: ({ lag }) => lag !== undefined && <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
+  {
+    title: 'Lag',
+    kind: 'number',
+    render: ({ lag, isLagEstimated }) =>
+      lag !== undefined && <span class={lag > 0 ? 'warn' : ''}>{formatLag({ lag, isLagEstimated })}</span>,
+  },
 ]
 
 export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name: string }) {
@@ -55,10 +60,7 @@ export function KafkaGroupPage({ api, role, name }: PageProps & { readonly name:
       <p class="way">
         <a href={linkTo(['kafka-groups'])}>Consumer groups</a>
       </p>
-      <Title
-        text={name}
-        note={group && `${STATE_LABELS[group.state]}, lag ${formatCount(group.lag)}, coordinated by node ${group.coordinator}`}
-      >
+      <Title text={name} note={group && `${STATE_LABELS[group.state]}, lag ${formatLag(group)}, coordinated by node ${group.coordinator}`}>
         {group?.memberCount === 0 && hasRole(role, 'operator') && (
           <>
             <DialogForm text="Reset offsets" submitLabel="Reset" onSend={reset}>

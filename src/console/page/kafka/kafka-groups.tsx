@@ -3,7 +3,7 @@
 
 import type { KafkaGroupSummary } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { formatCount } from '../../component/format.ts'
+import { formatCount, formatLag } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
@@ -33,7 +33,7 @@ const COLUMNS: readonly Column<KafkaGroupSummary>[] = [
     render: ({ state }) => <span class={state === 'Empty' ? 'muted' : state === 'Stable' ? '' : 'warn'}>{STATE_LABELS[state]}</span>,
   },
   { title: 'Members', kind: 'number', isWide: true, render: ({ memberCount }) => formatCount(memberCount) },
-  { title: 'Lag', kind: 'number', render: ({ lag }) => <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
+  { title: 'Lag', kind: 'number', render: (row) => <span class={row.lag > 0 ? 'warn' : ''}>{formatLag(row)}</span> },
 ]
 
 export const KafkaGroupsPage = ({ api, route }: PageProps) => (

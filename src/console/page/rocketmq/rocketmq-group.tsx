@@ -6,7 +6,7 @@ import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
-import { formatCount } from '../../component/format.ts'
+import { formatLag } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
@@ -49,7 +49,7 @@ export function RocketmqGroupPage({ api, role, name }: PageProps & { readonly na
       <p class="way">
         <a href={linkTo(['rocketmq-groups'])}>RocketMQ groups</a>
       </p>
-      <Title text={name} note={group && `lag ${formatCount(group.lag)}, dead letter after attempt ${group.settings.attemptsMax}`}>
+      <Title text={name} note={group && `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}`}>
         {group && hasRole(role, 'operator') && (
           <>
             <DialogForm text="Settings" submitLabel="Save" onSend={save}>

@@ -2,16 +2,16 @@
 // Lists RocketMQ consumer groups with their lag.
 import type { RocketmqGroupSummary } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { formatCount } from '../../component/format.ts'
+import { formatCount, formatLag } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 
-export const LAG_COLUMNS: readonly Column<Pick<RocketmqGroupSummary, 'lag' | 'inFlight'>>[] = [
+export const LAG_COLUMNS: readonly Column<Pick<RocketmqGroupSummary, 'lag' | 'isLagEstimated' | 'inFlight'>>[] = [
   { title: 'In flight', kind: 'number', isWide: true, render: ({ inFlight }) => formatCount(inFlight) },
-  { title: 'Lag', kind: 'number', render: ({ lag }) => <span class={lag > 0 ? 'warn' : ''}>{formatCount(lag)}</span> },
+  { title: 'Lag', kind: 'number', render: (row) => <span class={row.lag > 0 ? 'warn' : ''}>{formatLag(row)}</span> },
 ]
 
 const COLUMNS: readonly Column<RocketmqGroupSummary>[] = [

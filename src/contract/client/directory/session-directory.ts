@@ -23,6 +23,8 @@ export interface LogBacklog {
   readonly messages: number
   /** Counting stopped early, so `messages` is a lower bound. */
   readonly isMore: boolean
+  /** With `isMore`, the extrapolated total, if anything could be read. */
+  readonly estimate?: number
 }
 
 export interface SessionDetail {

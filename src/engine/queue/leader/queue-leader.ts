@@ -4,7 +4,7 @@
 import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import { errorOf, isPlatformError, messageOf } from '#base/error'
-import { type Timer, expiryTime } from '#base/port/clock'
+import { expiryTime, type Timer } from '#base/port/clock'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { NodeId } from '#base/port/peer-transport'

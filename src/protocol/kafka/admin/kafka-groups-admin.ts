@@ -10,6 +10,8 @@ import { KAFKA_TAG } from './kafka-topics-admin.ts'
 const NAME = z.object({ name: z.string() })
 const COUNT = z.number().int()
 
+const LAG_ESTIMATED = z.literal(true).optional().describe('Present if the lag on a view was extrapolated, because it is too long to count.')
+
 const SUMMARY = z
   .object({
     name: z.string(),
@@ -20,6 +22,7 @@ const SUMMARY = z
     memberCount: COUNT,
     topics: z.array(z.string()).describe('Topics with committed offsets.'),
     lag: COUNT.describe('Consumer lag, summed over all partitions.'),
+    isLagEstimated: LAG_ESTIMATED,
   })
   .meta({ id: 'KafkaGroupSummary' })
 
@@ -31,6 +34,7 @@ const OFFSET = z
     committedAt: TIME.optional(),
     endOffset: COUNT,
     lag: COUNT.optional(),
+    isLagEstimated: LAG_ESTIMATED,
     memberId: z.string().optional().describe('The member to which the partition is assigned.'),
   })
   .meta({ id: 'KafkaGroupOffset' })
@@ -124,8 +128,18 @@ function resetRoute(groups: GroupDirectory): ApiRoute {
   )
 }
 
-function summaryOf({ name, state, type, protocolType, coordinator, memberCount, topics, lag }: GroupSummary): z.input<typeof SUMMARY> {
-  return { name, state, protocol: type, protocolType, coordinator, memberCount, topics: [...topics], lag }
+function summaryOf({
+  name,
+  state,
+  type,
+  protocolType,
+  coordinator,
+  memberCount,
+  topics,
+  lag,
+  isLagEstimated,
+}: GroupSummary): z.input<typeof SUMMARY> {
+  return { name, state, protocol: type, protocolType, coordinator, memberCount, topics: [...topics], lag, isLagEstimated }
 }
 
 const groupOf = (group: GroupDescription): z.input<typeof GROUP> => ({
@@ -138,7 +152,7 @@ const groupOf = (group: GroupDescription): z.input<typeof GROUP> => ({
   })),
 })
 
-function offsetOf({ topic, partition, offset, committedAtMs, end, lag, memberId }: GroupOffset): z.input<typeof OFFSET> {
+function offsetOf({ topic, partition, offset, committedAtMs, end, lag, isLagEstimated, memberId }: GroupOffset): z.input<typeof OFFSET> {
   const committedAt = committedAtMs === undefined ? undefined : formatRfc3339(committedAtMs)
-  return { topic, partition, offset, committedAt, endOffset: end, lag, memberId }
+  return { topic, partition, offset, committedAt, endOffset: end, lag, isLagEstimated, memberId }
 }

@@ -3,7 +3,7 @@
 
 import type { LogId, Position } from '#contract/client/engine-client'
 import type { PartitionClient, PartitionOffsets } from '#contract/client/partition-client'
-import type { ViewScanner } from '#messaging'
+import type { MessageCount, ScanBudget, ViewScanner } from '#messaging'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
 
 export interface Ends {
@@ -35,18 +35,19 @@ export class PartitionEnds {
   }
 
   /** The offsets according to this node. For a view this reads the log and may reject. */
-  async of(topic: KafkaTopic, index: number): Promise<Ends> {
+  async of(topic: KafkaTopic, index: number, budget?: ScanBudget): Promise<Ends> {
     const log = this.#topics.logOf(topic, index)
     if (log === undefined || topic.filter === undefined) return this.ofLog(topic, index)
     const end = await this.#partitions.endOfMatching(log, topic.filter)
     const { first } = this.#partitions.offsetsOf(log)
-    return { first, end: await this.#views.reachableEnd(log, topic.filter, first, end ?? 0) }
+    return { first, end: await this.#views.reachableEnd(log, topic.filter, first, end ?? 0, budget) }
   }
 
   /** Messages of a view in [from, end); for other topics, offsets. */
-  async count(topic: KafkaTopic, index: number, from: Position, end: Position): Promise<number> {
+  async count(topic: KafkaTopic, index: number, from: Position, end: Position, budget?: ScanBudget): Promise<MessageCount> {
     const log = this.#topics.logOf(topic, index)
-    return log === undefined || topic.filter === undefined ? end - from : await this.#views.count(log, topic.filter, from, end)
+    if (log === undefined || topic.filter === undefined) return { messages: end - from, isEstimate: false }
+    return await this.#views.count(log, topic.filter, from, end, budget)
   }
 
   /** The bounds of the underlying log. A view's stripe may end far past the view's last message. */

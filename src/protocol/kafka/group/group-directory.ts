@@ -14,6 +14,7 @@ export interface GroupSummary {
   readonly topics: readonly string[]
   /** Consumer lag, summed over all partitions. */
   readonly lag: number
+  readonly isLagEstimated?: true | undefined
 }
 
 export interface GroupPage {
@@ -45,6 +46,7 @@ export interface GroupOffset {
   readonly committedAtMs: number | undefined
   readonly end: number
   readonly lag: number | undefined
+  readonly isLagEstimated?: true | undefined
   readonly memberId: string | undefined
 }
 

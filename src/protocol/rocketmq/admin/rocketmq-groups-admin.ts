@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin API routes for RocketMQ consumer groups. They work on every node, whether or not it serves RocketMQ clients.
+
 import { z } from 'zod'
 import { ROCKETMQ_TOPIC_NAME } from '#base/config/section/rocketmq-schema'
 import { formatDuration, parseDuration } from '#base/config/text/duration'
@@ -7,6 +8,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, RequestProblem, route } from '#contract/http/route'
+import { ScanBudget } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import type { Groups } from '../group/compose-groups.ts'
 import { GROUP_NAME, type Group, type GroupSettings, INVISIBLE_MS_MAX } from '../group/group.ts'
@@ -15,7 +17,8 @@ import { resolveTopic } from '../topic.ts'
 
 const COUNT = z.number().int()
 const LAG = {
-  lag: COUNT.describe('Unacknowledged messages, before tag filtering. A long backlog is estimated.'),
+  lag: COUNT.describe('Unacknowledged messages, before tag filtering.'),
+  isLagEstimated: z.literal(true).optional().describe('Present if the lag was extrapolated, because the backlog is too long to count.'),
   inFlight: COUNT.describe('The part of the lag that is with consumers, awaits a retry, or waits for its message group.'),
 }
 
@@ -75,7 +78,7 @@ const ONE = {
 }
 const CHANGE = { ...ONE, role: 'operator', failures: [ERROR_CODES.notFound, ERROR_CODES.conflict, ERROR_CODES.quotaExceeded] } as const
 
-export const rocketmqGroupRoutes = ({ config }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
+export const rocketmqGroupRoutes = ({ config, ports }: RocketmqContext, groups: Groups): readonly ApiRoute[] => [
   route(
     {
       ...ALL,
@@ -90,13 +93,14 @@ export const rocketmqGroupRoutes = ({ config }: RocketmqContext, groups: Groups)
       const rest = [...all.keys()].filter((name) => name > after).sort()
       const names = rest.slice(0, limit)
       const members = await groups.members.inCluster(names)
-      const data = (await Promise.all(names.map((name) => describe(groups, name, members)))).map((group) => SUMMARY.parse(group))
+      const budget = new ScanBudget(ports.clock)
+      const data = (await Promise.all(names.map((name) => describe(groups, name, members, budget)))).map((group) => SUMMARY.parse(group))
       return { data, meta: { next: rest.length > limit ? names.at(-1) : undefined, total: all.size, ...missingIn(members.missing) } }
     },
   ),
   route({ ...ONE, method: 'get', summary: 'Show a RocketMQ group', role: 'viewer', reply: GROUP }, async ({ params: { name } }) => {
     await requireGroup(groups, name)
-    return await describe(groups, name, await groups.members.inCluster([name]))
+    return await describe(groups, name, await groups.members.inCluster([name]), new ScanBudget(ports.clock))
   }),
   route(
     { ...CHANGE, method: 'patch', summary: 'Create a RocketMQ group or change its settings', body: SETTINGS },
@@ -141,11 +145,14 @@ async function describe(
   { store, progress }: Groups,
   name: string,
   members: Awaited<ReturnType<Members['inCluster']>>,
+  budget: ScanBudget,
 ): Promise<z.input<typeof GROUP>> {
   const { topics, attemptsMax, retryDelayMs, retryDelayMsMax, consumeTimeoutMs } = store.get(name)
   const subscriptions: z.input<typeof GROUP>['subscriptions'] = []
-  for (const topic of topics)
-    subscriptions.push({ topic: topic.name, filter: topic.filter, ...(await progress.lagOf({ group: name, topic })) })
+  for (const topic of topics) {
+    const { isLagEstimated, ...lag } = await progress.lagOf({ group: name, topic }, budget)
+    subscriptions.push({ topic: topic.name, filter: topic.filter, ...lag, ...(isLagEstimated && { isLagEstimated }) })
+  }
   const consumers = members.answers.flatMap(({ node, value }) =>
     value.flatMap(({ group, ...member }) => (group === name ? { ...member, node } : [])),
   )
@@ -154,6 +161,7 @@ async function describe(
     consumerCount: consumers.length,
     topics: [...new Set(topics.map((topic) => topic.name))],
     lag: subscriptions.reduce((sum, { lag }) => sum + lag, 0),
+    ...(subscriptions.some(({ isLagEstimated }) => isLagEstimated) && { isLagEstimated: true }),
     inFlight: subscriptions.reduce((sum, { inFlight }) => sum + inFlight, 0),
     settings: {
       attemptsMax,

@@ -2,13 +2,14 @@
 // Reads how far groups have consumed their topics, for lag and for retention.
 import { ignoreFailure } from '#base/error'
 import type { RetentionHoldSink } from '#contract/client/retention-holds'
-import { ViewScanner } from '#messaging'
+import { type ScanBudget, ViewScanner } from '#messaging'
 import type { RocketmqContext } from '../context.ts'
 import { queueOf, type Subscription } from './group.ts'
 
 export interface Lag {
-  /** All unacknowledged messages. A long backlog is estimated. */
+  /** All unacknowledged messages. */
   readonly lag: number
+  readonly isLagEstimated: boolean
   /** The part of `lag` that is with consumers, awaits a retry, or waits for its message group. */
   readonly inFlight: number
 }
@@ -22,15 +23,17 @@ export class GroupProgress {
     this.#scanner = new ViewScanner(ports.clock, engine)
   }
 
-  async lagOf(subscription: Subscription): Promise<Lag> {
+  async lagOf(subscription: Subscription, budget?: ScanBudget): Promise<Lag> {
     const { rangeQueues, partitions } = this.#engine
     const { filter } = subscription.topic
-    const total = { lag: 0, inFlight: 0 }
+    const total = { lag: 0, isLagEstimated: false, inFlight: 0 }
     for (const log of rangeQueues.logsOf(filter)) {
       const end = await partitions.endOfMatching(log, filter)
       if (end === undefined) continue
       const { next = partitions.offsetsOf(log).first, unsettled = 0 } = (await rangeQueues.progress(queueOf(subscription, log))) ?? {}
-      total.lag += unsettled + (await this.#scanner.count(log, filter, next, end))
+      const { messages, isEstimate } = await this.#scanner.count(log, filter, next, end, budget)
+      total.lag += unsettled + messages
+      total.isLagEstimated ||= isEstimate
       total.inFlight += unsettled
     }
     return total

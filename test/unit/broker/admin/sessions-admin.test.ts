@@ -6,7 +6,7 @@ import { AdminNode } from './admin-node.ts'
 
 interface Session {
   readonly subscriptions: readonly { readonly filter: string }[]
-  readonly waiting: { readonly messages: number; readonly isMore: boolean }
+  readonly waiting: { readonly messages: number; readonly isMore: boolean; readonly estimate?: number }
 }
 
 const node = new AdminNode()
@@ -77,6 +77,8 @@ it('the list gives a lower bound for a long or large backlog, whose messages can
     await Promise.all(numbers.map((number) => publisher.publishAsync(`${clientId}/1`, number.padEnd(size), { qos: 1 })))
     const [counted, isMore] = await listedBacklog(clientId)
     assert.ok(isMore === true && Number(counted) > 0 && Number(counted) < count, `${clientId}: ${counted}`)
+    const [listed] = await node.all<Session>(`/session-backlogs?clientId=${clientId}`, 10)
+    assert.ok(Number(listed?.waiting.estimate) > Number(counted), JSON.stringify(listed))
     assert.deepEqual(
       (await queuedFor(clientId, 400)).map((payload) => payload.trim()),
       numbers,

@@ -57,7 +57,7 @@ export class GroupMetrics implements Component {
     try {
       for (const group of this.#coordinator.groups.values()) {
         await this.#share.enter()
-        for (const [topic, value] of await calculator.lagByTopic(group)) lags.push({ labels: { group: group.id, topic }, value })
+        for (const [topic, { lag: value }] of await calculator.lagByTopic(group)) lags.push({ labels: { group: group.id, topic }, value })
       }
     } catch (error) {
       if (!isPlatformError(error)) throw error

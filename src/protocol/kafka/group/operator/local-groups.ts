@@ -4,6 +4,7 @@
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { ScanBudget } from '#messaging'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import type { PartitionEnds, TopicPartition } from '../../fetch/partition-ends.ts'
 import type { TimeSearch } from '../../fetch/time-search.ts'
@@ -15,7 +16,7 @@ import type { LoadedGroup } from '../loaded-group.ts'
 import { assignorOf, memberViews } from '../member-views.ts'
 import type { GroupDeps } from '../service/group-deps.ts'
 import type { ShareState } from '../share-state.ts'
-import { LagCalculator } from './lag.ts'
+import { type Lag, LagCalculator, sumOf } from './lag.ts'
 
 export interface OffsetLookups {
   readonly ends: Pick<PartitionEnds, 'of' | 'count' | 'catchUp'>
@@ -47,7 +48,7 @@ export class LocalGroups {
     const topicId = topics.byName(topic ?? '')?.id ?? ''
     const all = [...coordinator.groups.values()].filter((group) => topic === undefined || group.topicIds.includes(topicId))
     const following = all.filter(({ id }) => after === undefined || id > after).sort((one, other) => (one.id < other.id ? -1 : 1))
-    const calculator = new LagCalculator(topics, this.#lookups.ends, this.#lookups.shares)
+    const calculator = this.#newCalculator()
     const groups: GroupSummary[] = []
     for (const group of following.slice(0, limit)) {
       await this.#share.enter()
@@ -59,7 +60,7 @@ export class LocalGroups {
   describe(name: string): Promise<GroupDescription> {
     return this.#use(name, 'find', async (group) => {
       const { topics } = this.#deps
-      const calculator = new LagCalculator(topics, this.#lookups.ends, this.#lookups.shares)
+      const calculator = this.#newCalculator()
       const { generation, protocolType, type } = group.members
       const assignor = assignorOf(group.members)
       const members = memberViews(topics, group.members).map(({ memberId, instanceId, clientId, host, assignment }) => ({
@@ -79,11 +80,11 @@ export class LocalGroups {
     await topics.upToDate()
     const partitions = await this.#partitionsOf(name, reset)
     await this.#lookups.ends.catchUp(partitions)
-    const found: (TopicPartition & { readonly offset: number; readonly end: number; readonly lag: number })[] = []
-    const calculator = new LagCalculator(topics, this.#lookups.ends, this.#lookups.shares)
+    const found: (TopicPartition & Lag & { readonly offset: number; readonly end: number })[] = []
+    const calculator = this.#newCalculator()
     for (const partition of partitions) {
       const { offset, end } = await this.#locate(partition, reset.to)
-      found.push({ ...partition, offset, end, lag: await calculator.lagOf(partition.topic, partition.index, offset) })
+      found.push({ ...partition, offset, end, ...(await calculator.lagOf(partition.topic, partition.index, offset)) })
     }
     return await this.#use(name, 'create', async (group) => {
       if (group.members.size > 0 || !group.staged.isEmpty) throw failureOf(name, KAFKA_ERROR.nonEmptyGroup)
@@ -100,13 +101,14 @@ export class LocalGroups {
         if (!(await group.confirmed())) throw failureOf(name, KAFKA_ERROR.notCoordinator)
         await Promise.all(found.map((partition) => this.#lookups.shares.reset(name, partition, partition.offset)))
       }
-      return found.map(({ topic, index, offset, end, lag }) => ({
+      return found.map(({ topic, index, offset, end, lag, isLagEstimated }) => ({
         topic: topic.name,
         partition: index,
         offset,
         committedAtMs,
         end,
         lag,
+        isLagEstimated,
         memberId: undefined,
       }))
     })
@@ -115,6 +117,10 @@ export class LocalGroups {
   async delete(name: string): Promise<void> {
     const error = await this.#use(name, 'find', (group) => this.#deps.coordinator.delete(group))
     if (error !== KAFKA_ERROR.none) throw failureOf(name, error)
+  }
+
+  #newCalculator(): LagCalculator {
+    return new LagCalculator(this.#deps.topics, this.#lookups.ends, this.#lookups.shares, new ScanBudget(this.#deps.ports.clock))
   }
 
   async #use<T>(name: string, access: Access, found: (group: LoadedGroup) => T | Promise<T>): Promise<T> {
@@ -126,7 +132,6 @@ export class LocalGroups {
   async #summaryOf(group: LoadedGroup, calculator: LagCalculator): Promise<GroupSummary> {
     const { state, type, protocolType, size } = group.members
     const lags = await calculator.lagByTopic(group)
-    const lag = [...lags.values()].reduce((sum, each) => sum + each, 0)
     return {
       name: group.id,
       state,
@@ -135,7 +140,7 @@ export class LocalGroups {
       coordinator: this.#deps.brokers.self,
       memberCount: size,
       topics: [...lags.keys()].sort(),
-      lag,
+      ...sumOf([...lags.values()]),
     }
   }
 
@@ -154,10 +159,10 @@ export class LocalGroups {
     for (const topic of topics.all().filter(({ id, name }) => ids.has(id) || owners.has(name))) {
       const positions = await calculator.positionsOf(group, topic)
       for (const [partition, ends] of (await calculator.endsOf(topic)).entries()) {
-        const { offset, committedAtMs, lag } = positions.get(partition) ?? {}
+        const { offset, committedAtMs, lag, isLagEstimated } = positions.get(partition) ?? {}
         const memberId = owners.get(topic.name)?.get(partition)
         if (offset !== undefined || memberId !== undefined)
-          rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, memberId })
+          rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, isLagEstimated, memberId })
       }
     }
     return rows

@@ -464,7 +464,7 @@ describe('requests about groups', () => {
 describe('an operator', () => {
   const ends = {
     of: async () => ({ first: 10, end: 100 }),
-    count: async (_topic: unknown, _index: number, from: number, end: number) => end - from,
+    count: async (_topic: unknown, _index: number, from: number, end: number) => ({ messages: end - from, isEstimate: false }),
     catchUp: async () => {},
   }
 
