@@ -109,7 +109,7 @@ async function declareTopology(broker: AmqpNode): Promise<void> {
 /** Every publisher gets new confirms, and everything confirmed until then reaches its consumer. */
 async function assertProgress(flows: readonly Flow[]): Promise<void> {
   const check = async ([publisher, consumer]: Flow): Promise<void> => {
-    const count = publisher.confirmed.length + 3
+    const count = publisher.confirmed.length + 5
     await until(() => publisher.confirmed.length >= count, { what: `new confirms for ${publisher.name}` })
     const missing = (): string[] => publisher.confirmed.slice(0, count).filter((body) => !consumer.received.has(body))
     await until(() => missing().length === 0, { what: () => `${consumer.name} has not received ${missing().join(' ')}` })

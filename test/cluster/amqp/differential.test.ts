@@ -8,7 +8,7 @@ import { SCRIPTS } from './differential/scripted-steps.ts'
 import { findReferenceRabbitmq, launchRabbitmq } from './rabbitmq-server.ts'
 
 const FIRST_SEED = Number(process.env['AMQP_SEED'] ?? 1)
-const SEEDS = 15
+const SEEDS = 24
 const STEPS = 150
 
 test('the same operations get the same answers from RabbitMQ and RobustMQ', async (context) => {

@@ -12,8 +12,6 @@ await channel.consume('amqplib', (message) => {
 })
 let count = 0
 setInterval(() => {
-  for (let burst = 0; burst < 10; burst++) {
-    const body = `${run}-${count++}`
-    channel.publish('amqplib', '', Buffer.from(body), {}, (error) => console.log(`${error ? 'nacked' : 'confirmed'} ${body}`))
-  }
-}, 200)
+  const body = `${run}-${count++}`
+  channel.publish('amqplib', '', Buffer.from(body), {}, (error) => console.log(`${error ? 'nacked' : 'confirmed'} ${body}`))
+}, 10)

@@ -38,7 +38,7 @@ elif role == "submit":
         name = f"{sys.argv[3]}-{count}"
         record.apply_async([name], countdown=1)
         print("confirmed", name, flush=True)
-        time.sleep(0.3)
+        time.sleep(0.2)
 else:
     results = [add_after_retries.delay(2, 3), has_passed.apply_async([time.time() + 1], countdown=1)]
     print(json.dumps([result.get(timeout=90) for result in results] + [len(app.control.ping(timeout=60, limit=1))]))

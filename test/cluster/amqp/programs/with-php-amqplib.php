@@ -19,5 +19,5 @@ for ($count = 0; ; $count++) {
         print("received {$message->getBody()}\n");
         $message->ack();
     }
-    usleep(300_000);
+    usleep(100_000);
 }

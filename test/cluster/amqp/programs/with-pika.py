@@ -21,4 +21,4 @@ channel.basic_consume("pika", on_message)
 for count in itertools.count():
     channel.basic_publish("pika", "", f"{run}-{count}")
     print(f"confirmed {run}-{count}", flush=True)
-    connection.sleep(0.3)
+    connection.sleep(0.1)
