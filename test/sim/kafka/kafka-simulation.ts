@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Kafka clients on whole nodes under faults. Afterwards every input must be in the output exactly once, every reader must have seen
 // only committed records, and no transaction may stay open.
+import assert from 'node:assert/strict'
 import type { OpenTransaction } from '#contract/client/partition-client'
 import { GROUP } from '../../../roles/wiring/group-ids.ts'
 import { machinesOf } from '../archive/archive-cluster.ts'
@@ -67,6 +68,22 @@ export class KafkaSimulation {
     // Covers what the MQTT client has received meanwhile.
     ledger.verify(stored)
     return new Map([...probe.counts(), ['kafka.transformed', outputs.length]])
+  }
+
+  /** Runs `script` without faults. It resolves with the values that a read_committed consumer must then find. */
+  async runScript(script: (context: ClientContext) => Promise<readonly string[]>): Promise<ReadonlyMap<string, number>> {
+    const run = this.#run
+    const workload = new KafkaWorkload(this.#context)
+    await run.start()
+    await run.finish('the topics are created', workload.createTopics())
+    const expected = await run.finish('the script ends', script(this.#context))
+    await run.until('no transaction is open', () => this.#openTransactions().length === 0)
+    const stored = await run.finish('the partitions are read to their ends', workload.readAll())
+    assert.deepEqual(
+      stored.map(({ value }) => value),
+      expected,
+    )
+    return this.#context.probe.counts()
   }
 
   /** Crashes a broker, and with it some coordinators, or disturbs a partition. */

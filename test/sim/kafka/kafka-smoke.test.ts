@@ -1,22 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { addReached, type Reached } from '../reached.ts'
 import { KafkaSimulation } from './kafka-simulation.ts'
+import { runScriptedTransactions } from './scripted-transactions.ts'
 
-/** Two single nodes and a cluster. */
-const SEEDS = [3, 9, 8]
-/** Run only while a probe is missing: any change of timing in the product changes what a seed reaches. */
-const SPARE_SEEDS = [1, 2, 4, 5, 7, 10]
-const PROBES = ['classic.committed', 'classic.aborted', 'kip890.committed', 'kip890.aborted', 'fenced', 'late-request']
+const SINGLE_NODE = 3
+const CLUSTER = 8
 
-it('Kafka transactions process every input exactly once under faults', async () => {
-  const reached: Reached = new Map()
-  for (const seed of SEEDS) addReached(reached, await new KafkaSimulation({ seed }).run())
-  const missing = () => PROBES.filter((probe) => !reached.has(`kafka.${probe}`))
-  for (const seed of SPARE_SEEDS) if (missing().length > 0) addReached(reached, await new KafkaSimulation({ seed }).run())
-  assert.deepEqual(missing(), [])
-})
+for (const seed of [SINGLE_NODE, 9, CLUSTER])
+  it(`seed ${seed}: Kafka transactions process every input exactly once under faults`, async () => {
+    const reached = await new KafkaSimulation({ seed }).run()
+    assert.ok((reached.get('kafka.transformed') ?? 0) > 0)
+  })
+
+for (const protocol of ['classic', 'kip890'] as const)
+  for (const seed of [SINGLE_NODE, CLUSTER])
+    it(`seed ${seed}, ${protocol}: of committed, aborted, late and fenced transactions, only the committed ones are read`, async () => {
+      const reached = await new KafkaSimulation({ seed }).runScript((context) => runScriptedTransactions(context, protocol))
+      for (const probe of [`${protocol}.committed`, `${protocol}.aborted`, 'fenced', 'late-request'])
+        assert.ok(reached.has(`kafka.${probe}`), probe)
+    })
 
 it('a seed with Kafka clients gives the same run twice', async () => {
   const [first, second] = [new KafkaSimulation({ seed: 6 }), new KafkaSimulation({ seed: 6 })]
