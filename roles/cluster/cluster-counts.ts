@@ -64,15 +64,17 @@ async function queryCluster(ports: StartupPorts, config: Config): Promise<Cluste
       if (!isBrokerOnly(config.roles)) addresses.delete(config.nodeId)
     }
     forgetSelf()
-    let problem = addresses.size === 0 ? 'meta_addrs names no node but this one' : undefined
+    // All are reported: a member that is down must not hide another's refusal.
+    const problems = addresses.size === 0 ? ['meta_addrs names no node but this one'] : []
     // Members discovered during the loop are queried in the same round.
     for (const node of addresses.keys()) {
       operator.setPeers(addresses)
-      problem = (await queryMember(new RpcAdminClient(operator.client, node, QUERY_TIMEOUT_MS), numbers, addresses)) ?? problem
+      const problem = await queryMember(new RpcAdminClient(operator.client, node, QUERY_TIMEOUT_MS), numbers, addresses)
+      if (problem !== undefined) problems.push(problem)
       forgetSelf()
       if (isComplete()) break
     }
-    return problem === undefined || isComplete() ? { answer: numbers } : { problem }
+    return problems.length === 0 || isComplete() ? { answer: numbers } : { problem: problems.join('; ') }
   })
 }
 

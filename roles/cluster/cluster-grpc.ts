@@ -6,6 +6,7 @@ import type { Config } from '#base/config/schema'
 import { BROKER_NODES_FROM } from '#base/node-kind'
 import type { FileReader } from '#base/port/file-reader'
 import type { PemFile } from '#base/port/network'
+import { PROGRAM_VERSION } from '#meta'
 import { directSocket } from '#runtime'
 import { type ClusterTls, type GrpcServerOptions, loadGrpc, PeerFile } from '#server'
 import type { ClusterLinks } from '../compose/member.ts'
@@ -36,6 +37,7 @@ export async function openClusterGrpc(ports: RealPorts, config: Config, isStanda
     bootEpoch: peerFile.bootEpoch,
     address,
     numbers: groupCountsOf(config),
+    programVersion: PROGRAM_VERSION,
   }
   const { createClusterGrpc } = await loadGrpc()
   const { server, transport, client, joins, relays } = createClusterGrpc(ports, { ...self, observer: guard }, peerFile, {

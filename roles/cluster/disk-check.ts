@@ -4,6 +4,9 @@
 // that the node never votes with one member while another knows that its disk is stale.
 //
 // Readmitting a node id starts a new generation of it. The node adopts that generation here, with empty data (D-050, D-051).
+//
+// The same query finds members of a release below the version floor. The node then stops with its data untouched, so that the release
+// to upgrade through can still open it (D-1720).
 
 import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -13,9 +16,10 @@ import type { Clock } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
 import { lostNodeAdvice } from '#base/recovery-advice'
 import type { RejoinState } from '#contract/client/cluster/rejoin-client'
-import { RpcRejoinClient } from '#meta'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import { PROGRAM_VERSION, RpcAdminClient, RpcRejoinClient } from '#meta'
 import { CryptoRandom, NodeDisk } from '#runtime'
-import { type Hello, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'
+import { belowFloorText, type Hello, isOutdated, type OperatorClient, PEER_FILE, PeerFile, PeerRegistry, refusalText } from '#server'
 import {
   clearRefusal,
   firstLineage,
@@ -50,19 +54,40 @@ interface MemberResponse {
   readonly state: RejoinState | undefined
 }
 
-/** Returns the configuration to run with. Rejects with dataDamaged if the disk is refused, or with an error of `acceptIdentity`. */
+/** A member whose release is below the version floor. */
+interface OutdatedMember {
+  readonly outdated: number
+}
+
+/**
+ * Returns the configuration to run with. Rejects with dataDamaged if the disk is refused, with dataVersion if the cluster's release is
+ * too old or too new, or with an error of `acceptIdentity`.
+ */
 export async function checkDisk(ports: StartupPorts, config: Config): Promise<Config> {
   const local = await inspect(ports, config)
+  const { clusterVersion } = local.peers
+  if (clusterVersion > PROGRAM_VERSION)
+    throw new PlatformError(
+      ERROR_CODES.dataVersion,
+      `the cluster runs at version ${clusterVersion}, this program knows ${PROGRAM_VERSION}; run a newer one`,
+    )
   const named = [...(local.refusal?.witnesses ?? []), ...config.metaAddrs].map(({ node, address }) => [node, address] as const)
   const members = new Map([...local.peers.addresses, ...named].filter(([node]) => node !== config.nodeId && !isBrokerNode(node)))
   return await queryMembers(ports, config, WAITING, async (operator) => {
     operator.setPeers(members)
     const replies = await Promise.all([...members.keys()].map((member) => queryMember(ports.clock, operator, member, config.nodeId, local)))
-    const responses = replies.filter((reply) => reply !== undefined)
+    const responses = replies.flatMap((reply) => (reply !== undefined && 'hello' in reply ? reply : []))
+    const outdated = replies.find((reply) => reply !== undefined && 'outdated' in reply)?.outdated
+    if (outdated !== undefined && !hasPassedFloor(local, responses))
+      throw new PlatformError(ERROR_CODES.dataVersion, belowFloorText(outdated))
     // The directory is not locked yet. Reading it after the responses keeps it from looking stale when another process is using it.
     return await decideStartup(ports, config, await inspect(ports, config), responses)
   })
 }
+
+/** Whether the cluster already serves on this release. An outdated member is then refused, and stops nobody. */
+const hasPassedFloor = ({ peers }: LocalData, responses: readonly MemberResponse[]): boolean =>
+  peers.clusterVersion >= VERSION_FLOOR || responses.some(({ hello }) => hello.programVersion > 0 && hello.evidence?.hasQuorum === true)
 
 async function inspect({ clock, files }: StartupPorts, config: Config): Promise<LocalData> {
   const disk = await NodeDisk.open(config.dataPath)
@@ -84,18 +109,33 @@ async function queryMember(
   member: number,
   self: number,
   local: LocalData,
-): Promise<MemberResponse | undefined> {
+): Promise<MemberResponse | OutdatedMember | undefined> {
   const withTimeout = <Answer>(call: Promise<Answer>): Promise<Answer | undefined> =>
     new Promise((resolve, reject) => {
       const timer = clock.after(RESPONSE_TIMEOUT_MS, () => resolve(undefined))
       void call.then(resolve, (error: unknown) => (isPlatformError(error) ? resolve(undefined) : reject(error))).then(() => timer.cancel())
     })
-  const hello = await withTimeout(operator.handshake(member))
-  if (hello === undefined) return undefined
+  const hello = await withTimeout(handshake(operator, member))
+  if (hello === undefined || 'outdated' in hello) return hello
+  if (hello.programVersion === 0) {
+    // Builds of program versions 6 to 8 send the same hello as the floor's release. Only their registration tells them apart.
+    const listed = await withTimeout(new RpcAdminClient(operator.client, member, RESPONSE_TIMEOUT_MS).members())
+    const registered = listed?.members.find(({ node }) => node === member)?.programVersion ?? 0
+    if (registered > 0 && registered < VERSION_FLOOR) return { outdated: member }
+  }
   const mayRejoin = !local.hasLog || (hello.evidence?.record.generation ?? 0) > local.peers.lineage.generation
   return {
     hello,
     state: mayRejoin ? await withTimeout(new RpcRejoinClient(operator.client, member, RESPONSE_TIMEOUT_MS).state(self)) : undefined,
+  }
+}
+
+async function handshake(operator: OperatorClient, member: number): Promise<Hello | OutdatedMember> {
+  try {
+    return await operator.handshake(member)
+  } catch (error) {
+    if (isPlatformError(error) && isOutdated(error, member)) return { outdated: member }
+    throw error
   }
 }
 

@@ -28,7 +28,9 @@ type CreateGroup<Group> = (id: number, identity: GroupIdentity) => Group
 /** The meta service of a standalone node, which runs every group. */
 export function composeMeta(ports: Ports, config: Config, host: RaftHost): MetaService {
   const create: CreateGroup<LocalGroup> = (id, identity) => createReplica(ports, host, identity, { id, store: 'durable' })
-  return new MetaService(ports, { metadata: create(GROUP.metadata, ROOT), ...createShards(config, create) })
+  // Workers that the node once had remain registered, but must not hold the cluster version back.
+  const members = (): readonly number[] => [config.nodeId]
+  return new MetaService(ports, { metadata: create(GROUP.metadata, ROOT), ...createShards(config, create), members })
 }
 
 export interface MemberMetaOptions extends Pick<ClusterGroupsOptions, 'routes'> {
@@ -65,6 +67,7 @@ export function composeMemberMeta(
     data: data.map(({ access }) => access),
     hasDuties: (ordinal) => hasDutiesOf(must(data[ordinal], 'the data group exists')),
     members: () => membersOf(root.raft),
+    voters: () => root.raft.status().conf.voters,
   })
   host.allowQuiescence({ firstGroup: GROUP.log, isSupported: () => service.supportsNodeHeartbeats })
   host.allowDiskComparison(() => service.supportsFormat9)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Version numbers for rolling upgrades. The cluster version is the lowest program version among the members. A feature stays disabled
 // until the cluster version reaches it, because a replica must stop when it encounters an unknown command.
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import { COMMAND } from './command/command.ts'
 
 /** Increment once per release that adds a command or snapshot format. */
@@ -61,7 +62,9 @@ const COMMANDS_SINCE: ReadonlyMap<number, number> = new Map([
 
 export interface ProgramVersion {
   readonly version: number
+  /** Older programs are refused as peers, so the cluster version rises to this without waiting for any member. */
+  readonly floor: number
   readonly commandsSince: ReadonlyMap<number, number>
 }
 
-export const THIS_PROGRAM: ProgramVersion = Object.freeze({ version: PROGRAM_VERSION, commandsSince: COMMANDS_SINCE })
+export const THIS_PROGRAM: ProgramVersion = Object.freeze({ version: PROGRAM_VERSION, floor: VERSION_FLOOR, commandsSince: COMMANDS_SINCE })

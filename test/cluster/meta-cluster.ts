@@ -13,7 +13,7 @@ import { createOperatorClient } from '../../src/server/grpc/index.ts'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
 import { eventually, until } from './eventually.ts'
 import { pretending, type Release } from './release.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from './server-process.ts'
+import { EXECUTABLE, freePort, ServerProcess, type TestLife, temporaryDirectory } from './server-process.ts'
 
 const SECRET = 'a_secret_of_this_test'
 
@@ -205,9 +205,14 @@ export class MetaCluster {
   }
 
   /** Runs `robustmq ctl cluster` with what a founder has in its configuration. */
-  async ctl(...words: readonly string[]): Promise<CommandOutcome> {
+  ctl(...words: readonly string[]): Promise<CommandOutcome> {
+    return this.ctlOf(EXECUTABLE, ...words)
+  }
+
+  /** As `ctl`, with the program of another release. */
+  async ctlOf(executable: string, ...words: readonly string[]): Promise<CommandOutcome> {
     const settings = ['roles=meta', `meta_addrs=${this.#addresses()}`, `cluster.secret=${SECRET}`]
-    const command = await ServerProcess.run(['ctl', 'cluster', ...settings.flatMap((setting) => ['--set', setting]), ...words])
+    const command = await ServerProcess.run(['ctl', 'cluster', ...settings.flatMap((setting) => ['--set', setting]), ...words], executable)
     const code = await command.exited
     return { code, stdout: command.stdout, stderr: command.stderr }
   }

@@ -3,8 +3,11 @@
 // knows. The older release lacks what the newer one has: a command of the metadata, and a version of the protocol between nodes.
 import { register } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 
 export type Release = 'older' | 'newer'
+
+export const PRETENDED_VERSIONS: Readonly<Record<Release, number>> = { older: VERSION_FLOOR, newer: VERSION_FLOOR + 1 }
 
 const VARIABLE = 'PRETENDED_RELEASE'
 
@@ -21,7 +24,11 @@ const SINGLE_MODULES = { '/dist/program/main.js': "import '../roles/main.js'" }
 const programVersion = (version: number): string => `
   export * from './program-version.js?real'
   export const PROGRAM_VERSION = ${version}
-  export const THIS_PROGRAM = { version: ${version}, commandsSince: new Map([[32, 2], [33, 2]]) }`
+  export const THIS_PROGRAM = {
+    version: ${version},
+    floor: ${VERSION_FLOOR},
+    commandsSince: new Map([[32, ${PRETENDED_VERSIONS.newer}], [33, ${PRETENDED_VERSIONS.newer}]]),
+  }`
 
 const protocolUpTo = (max: number): string => `
   export const PROTOCOL = { min: 1, max: ${max} }
@@ -35,14 +42,14 @@ const protocolUpTo = (max: number): string => `
 const MODULES: Readonly<Record<Release, Readonly<Record<string, string>>>> = {
   older: {
     ...SINGLE_MODULES,
-    '/src/meta/program-version.js': programVersion(1),
+    '/src/meta/program-version.js': programVersion(PRETENDED_VERSIONS.older),
     '/src/server/grpc/wire/protocol-version.js': protocolUpTo(1),
     // An entry with a command that is unknown ends the process.
     '/src/meta/machine/member.js': 'export class MemberMachine { commandTypes = [] }',
   },
   newer: {
     ...SINGLE_MODULES,
-    '/src/meta/program-version.js': programVersion(2),
+    '/src/meta/program-version.js': programVersion(PRETENDED_VERSIONS.newer),
     '/src/server/grpc/wire/protocol-version.js': protocolUpTo(2),
   },
 }

@@ -154,13 +154,14 @@ export class NodeProfiles implements Component {
     return voters.length > 0 && outgoing.length === 0
   }
 
-  /** The nodes that can store logs, or data and offset groups. */
+  /** The nodes that can store logs, or data and offset groups. A founder that has never started counts as down. */
   hostsFor(kind: 'log' | 'meta'): readonly Host[] {
     const { voters } = this.#view.conf()
     const able = this.members().filter((node) => (kind === 'log' ? this.#has(node, 'engine') : voters.includes(node)))
     return able.map((id) => {
       const { isFull = false, keepsAll = false } = this.#profiles.entries.get(String(id)) ?? {}
-      const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown: this.#deadSinceMs.has(id) }
+      const isDown = this.#deadSinceMs.has(id) || (voters.includes(id) && !this.#profiles.entries.has(String(id)))
+      const state = { mayVote: this.#mayVote(id, voters), isDrained: this.#isDrained(id), isDown }
       return { id, machine: this.machineOf(id), isFull, keepsAll: keepsAll && kind === 'log', ...state }
     })
   }

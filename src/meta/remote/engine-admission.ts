@@ -51,7 +51,7 @@ export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine
   return node
 }
 
-/** Looks at the announced versions, because the cluster version of a new cluster stays low until its last founder has started. */
+/** Looks at the announced versions, because the cluster version of an earlier release stays low until its last founder has started. */
 function requireUpgraded(members: readonly MetaMember[]): void {
   const registered = members.filter(({ address, programVersion }) => address !== '' && programVersion > 0)
   if (registered.length === 0) throw notYet('the meta nodes are still starting')

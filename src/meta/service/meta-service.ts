@@ -60,7 +60,7 @@ import { KvTables } from './kv/kv-table.ts'
 import { LogCatalogueService } from './log-catalogue-service.ts'
 import { LogDirectoryService } from './log-directory-service.ts'
 import { MemberService } from './member/member-service.ts'
-import { NodeService } from './member/node-service.ts'
+import { NodeService, type RootMembership } from './member/node-service.ts'
 import { VersionGate } from './member/version-gate.ts'
 import { RetainedService } from './retained/retained-service.ts'
 import { SessionService } from './session-service.ts'
@@ -78,13 +78,11 @@ const LEADERSHIP_LOST: readonly unknown[] = [
   ERROR_CODES.outcomeUnknown,
 ]
 
-export interface MetaGroups {
+export interface MetaGroups extends RootMembership {
   readonly metadata: LocalGroup
   /** Indexed by ordinal. */
   readonly offset: readonly GroupAccess[]
   readonly data: readonly GroupAccess[]
-  /** All cluster members, including learners. Defaults to every node that has ever registered. */
-  readonly members?: () => readonly number[]
   /** Whether this node has the duties of the data group with this ordinal. By default the group's leader has them. */
   readonly hasDuties?: (ordinal: number) => boolean
 }
@@ -137,7 +135,7 @@ export class MetaService implements MetaClient, Component {
     this.topicSettings = new TopicSettingsService(this.#kv, ports.clock, this.#logger)
     this.kvShards = createKvShards(offset, gate, ports.clock)
     this.tables = new KvTables(this.#kv, ports.clock, this.#logger)
-    this.#nodes = new NodeService(metadata, gate, metadata.signal, groups.members, ports.crash)
+    this.#nodes = new NodeService(metadata, gate, metadata.signal, groups, ports.crash)
     this.members = new MemberService(metadata, this.#nodes)
     this.#catalogue = new LogCatalogueService(metadata, groups.metadata.kv)
     const logDirectory = new LogDirectoryService(metadata, this.#catalogue, ports.crash)
@@ -194,6 +192,11 @@ export class MetaService implements MetaClient, Component {
 
   routes(): readonly ApiRoute[] {
     return topicSettingsRoutes(this.topicSettings)
+  }
+
+  /** Calls `listener` whenever this node learns of a higher cluster version. */
+  watchClusterVersion(listener: (clusterVersion: number) => void): void {
+    this.#gate.watch(listener)
   }
 
   /** The `supports…` getters report whether every member runs a version with the feature. */

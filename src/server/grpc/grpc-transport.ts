@@ -16,6 +16,7 @@ import { forNodesOnly, type GrpcServer } from './grpc-server.ts'
 import { Relay, type RelayPorts } from './relay/relay.ts'
 import { InboundPeers } from './trust/inbound-peers.ts'
 import { isNode, type PeerAuthenticator, type Session } from './trust/peer-authenticator.ts'
+import { refusal } from './trust/peer-registry.ts'
 import { decodeFrames } from './wire/peer-codec.ts'
 import { receiveSnapshot, sendSnapshot } from './wire/snapshot-stream.ts'
 import type { ServerWire } from './wire/wire.ts'
@@ -136,6 +137,15 @@ export class GrpcTransport implements PeerTransport {
     }
   }
 
+  /** Closes the streams to a node, so that it receives nothing more without a new handshake. */
+  #reconnect(node: NodeId): void {
+    const peer = this.#peers.get(node)
+    if (peer === undefined) return
+    disconnect(peer)
+    this.#peers.delete(node)
+    this.#updateRoutes()
+  }
+
   #createSender(node: NodeId, traffic: TrafficClass): FrameSender {
     return new FrameSender(this.#pool.clock, this.#pool.backoff(), {
       queueBytesMax: QUEUE_BYTES_MAX[traffic],
@@ -182,6 +192,10 @@ export class GrpcTransport implements PeerTransport {
   #deliver(message: Buffer, session: Session): void {
     const { nodeId } = session.peer
     if (!this.#authenticator.isNewest(session)) throw new PlatformError(ERROR_CODES.fenced, `node ${nodeId} has restarted`)
+    if (this.#authenticator.isOutdated(session)) {
+      this.#reconnect(nodeId)
+      throw refusal('version', `the cluster version is now higher than the program version of node ${nodeId}`, nodeId)
+    }
     if (this.#handler === undefined) throw notReady()
     for (const frame of decodeFrames(message)) this.#handler?.onFrame(nodeId, frame)
   }

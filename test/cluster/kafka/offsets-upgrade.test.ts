@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// Committed offsets move from the root group to the offset groups during a rolling upgrade.
+// Committed offsets move from the root group to the offset groups when a cluster of the release d2c4ba7c is upgraded.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { must } from '#base/assert'
 import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { GROUP_KEYS, spanOf } from '../../../src/protocol/kafka/group/store/group-keys.ts'
 import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { eventually, until } from '../eventually.ts'
-import { ROLLING_UPGRADE_FROM } from '../released/commits.ts'
+import { BELOW_FLOOR } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import { startKafkaCluster } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
 const BUSY = ['a', 'b', 'c', 'd', 'e', 'f']
 
-test('no acknowledged commit is lost in a rolling upgrade, after which commits bypass the root group', async (context) => {
-  const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+test('no acknowledged commit is lost in the upgrade, after which commits bypass the root group', async (context) => {
+  const { executable } = buildReleased(BELOW_FLOOR)
   const { cluster, kafkaPortOf } = await startKafkaCluster(context, { executable })
   const wires = new Map<number, WireClient>()
   const connect = async (node: number) => wires.set(node, await WireClient.connect(context, kafkaPortOf(node)))
@@ -59,13 +58,14 @@ test('no acknowledged commit is lost in a rolling upgrade, after which commits b
 
   const all = [...BUSY, 'idle']
   await round(all)
-  for (const node of cluster.nodes) {
-    await underLoad(() => cluster.process(node).stop())
-    await underLoad(async () => {
-      await (await cluster.spawn(node)).untilReady()
-      await connect(node)
-    })
+  const upgrade = async (node: number): Promise<void> => {
+    await (await cluster.spawn(node)).untilReady()
+    await connect(node)
   }
+  await underLoad(async () => {
+    await Promise.all(cluster.nodes.map((node) => cluster.process(node).stop()))
+    await Promise.all(cluster.nodes.map(upgrade))
+  })
   const root = cluster.client()
   await underLoad(() =>
     eventually(async () => {

@@ -86,8 +86,8 @@ test('users, ACLs and quotas through the Kafka protocol', async (context) => {
   await restart(1)
   const wire = await wireOf('admin')
 
-  await context.test('changes wait for the last upgraded node, and superusers gain nothing', async () => {
-    assert.deepEqual(await changeAll(wire), [35, 35, 35, 35])
+  await context.test('changes work during and after the upgrade, and superusers gain nothing', async () => {
+    assert.deepEqual(await changeAll(wire), [0, 0, 0, 0])
     for (const node of [2, 3]) await restart(node)
     await eventually(async () => assert.deepEqual(await changeAll(wire), [0, 0, 0, 0]))
     assert.deepEqual(await changeAll(await wireOf('root')), [31, 31, 31, 31])

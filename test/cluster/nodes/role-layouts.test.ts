@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { eventually } from '../eventually.ts'
 import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
 import { RawClient } from '../raw-client.ts'
+import { BELOW_FLOOR } from '../released/commits.ts'
 import { buildReleased } from '../released/program.ts'
 import type { ServerProcess } from '../server-process.ts'
 
@@ -101,21 +102,21 @@ test('a founder without the meta role works, and warns that it votes in the meta
 
 for (const second of ['meta', 'meta,engine'])
   test(`a cluster of the release d2c4ba7c founded on meta and ${second} nodes, whose logs never had a leader, works after the upgrade`, async (context) => {
-    const { executable } = buildReleased('d2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08')
+    const { executable } = buildReleased(BELOW_FLOOR)
     const cluster = await MetaCluster.start(context, {
       nodes: 2,
       executable,
       settingsOf: (node) => (node === 2 ? [`roles=${second}`] : []),
     })
     const engine = await cluster.spawnJoiner(3, 1, ['roles=engine'], executable)
-    await cluster.mustCtl('add', '3', cluster.addressOf(3))
+    const added = await cluster.ctlOf(executable, 'add', '3', cluster.addressOf(3))
+    assert.equal(added.code, 0, added.stderr)
     await engine.untilReady()
-    await assertWaitFails(cluster, /it has no leader/)
+    assert.match((await cluster.ctlOf(executable, 'status')).stdout, /no leader/)
 
-    for (const node of cluster.nodes) {
-      await cluster.process(node).stop()
-      await (await (node === 3 ? cluster.spawnJoiner(node, 1, ['roles=broker,engine']) : cluster.spawn(node))).untilReady()
-    }
+    await Promise.all(cluster.nodes.map((node) => cluster.process(node).stop()))
+    const upgraded = [await cluster.spawn(1), await cluster.spawn(2), await cluster.spawnJoiner(3, 1, ['roles=broker,engine'])]
+    await Promise.all(upgraded.map((node) => node.untilReady()))
     await cluster.mustCtl('wait')
     await assertStores(cluster.process(3).port, cluster.process(3).port, 'plant/a')
   })

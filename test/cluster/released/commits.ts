@@ -18,10 +18,14 @@ export interface ReleasedCommit {
   readonly hasRocketmq?: boolean
 }
 
-const FORMAT_2 = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
+const SECOND_RELEASE = 'd2c4ba7c878b0e01dd574e4f6b5163b1f9b70e08'
+const THIRD_RELEASE = 'ccdd0363c38abe6368208a442bbb30f29331fc2f'
+
+/** The newest release that can no longer share a cluster with today's program. */
+export const BELOW_FLOOR = SECOND_RELEASE
 
 /** A cluster on each of these commits is upgraded to today's program node by node. The first is the latest release. */
-export const ROLLING_UPGRADE_FROM: readonly string[] = [FORMAT_2, 'fd0164af4d4e120cd99dbfc0a551f741844fa09a']
+export const ROLLING_UPGRADE_FROM: readonly string[] = [THIRD_RELEASE]
 
 /** Add a row for each release and each new format, and remove none: a user may skip any number of versions. */
 export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
@@ -41,7 +45,7 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasArchives: true,
   },
   {
-    commit: FORMAT_2,
+    commit: SECOND_RELEASE,
     reason: 'Format 2: the second release.',
     hasKafka: true,
     hasArchives: true,
@@ -82,6 +86,15 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
   {
     commit: '36fddab1f6132f54ad8ff68a3f36624df2a66dca',
     reason: 'Format 8: RocketMQ transactions and groups, publisher identities, salted digests and the chart history.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+  },
+  {
+    commit: THIRD_RELEASE,
+    reason: 'Format 8: the third release.',
     hasKafka: true,
     hasArchives: true,
     hasAmqp: true,

@@ -50,7 +50,7 @@ function build(commit: string, directory: string): void {
   execFileSync('tar', ['-x', '-C', directory], { input: archive })
   if (packagesFit(directory)) symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'))
   else execFileSync('npm', ['ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'], { cwd: directory, stdio: 'pipe' })
-  execFileSync(process.execPath, [COMPILER, '-p', '.', '--noCheck'], { cwd: directory, stdio: 'pipe' })
+  execFileSync(process.execPath, [COMPILER, '-p', '.', '--noCheck', '--sourceMap', 'false'], { cwd: directory, stdio: 'pipe' })
 }
 
 interface LockedPackage {

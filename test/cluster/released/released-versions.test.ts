@@ -1,84 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Data written by every released version is opened by today's, with the configuration file of that version, and nothing in it is lost.
-import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { test } from 'node:test'
-import { PASSWORD } from '../connector-api.ts'
-import { untilMetric } from '../process-figures.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
-import { adminStates } from './admin-states.ts'
-import { AMQP_STATES } from './amqp-states.ts'
-import { RELEASED_COMMITS, type ReleasedCommit } from './commits.ts'
-import { kafkaStates, kafkaStatesOfFormat7, readViews, VIEW_TABLES } from './kafka-states.ts'
-import { buildReleased } from './program.ts'
-import { rocketmqState } from './rocketmq-states.ts'
-import { type StoredState, storedStates, topicTables } from './stored-states.ts'
-
-/** Small files, so that a log has several. */
-const SETTINGS = ['engine.segment_bytes=1MiB', 'engine.retention.check_interval=1s']
-
-const TO_ARCHIVE = 'archive = "cold"\nkeep_local = "1s"\n'
-
-/** All topics on disk leave for an archive at once. */
-const archiveTables = (path: string): string =>
-  `${topicTables(TO_ARCHIVE)}\n[[archive]]\nname = "cold"\ntype = "directory"\npath = "${path}"\npack_age = "1s"\n`
-
-async function untilArchived(server: ServerProcess): Promise<void> {
-  await untilMetric(server, 'robustmq_engine_stored_bytes{storage="rocksdb"}', (bytes) => bytes === 0)
-  // Kafka topics have no archive here, so some bytes of this type stay.
-  await untilMetric(server, 'robustmq_engine_retention_bytes_total{storage="segment"}', (bytes) => bytes > 0)
-}
-
-/** What the release can store, and the settings that it needs for that. */
-async function statesOf(life: TestLife, release: ReleasedCommit, end: 'stopped' | 'killed') {
-  const [kafkaPort, amqpPort, rocketmqPort] = [await freePort(), await freePort(), await freePort()]
-  const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
-  const states: StoredState<ServerProcess>[] = []
-  const addOnPort = (added: readonly StoredState[], port?: number): void => {
-    for (const { what, write, read } of added)
-      states.push({ what, write: (node) => write(port ?? node.port), read: (node) => read(port ?? node.port) })
-  }
-  if (release.hasKafka) addOnPort(kafkaStates(life), kafkaPort)
-  if (release.hasTransactions) {
-    settings.push('kafka.cluster_admins=ANONYMOUS')
-    addOnPort(kafkaStatesOfFormat7(life), kafkaPort)
-  }
-  if (release.hasAmqp) {
-    settings.push(`amqp.port=${amqpPort}`)
-    addOnPort(AMQP_STATES, amqpPort)
-  }
-  if (release.hasRocketmq) {
-    settings.push(`rocketmq.port=${rocketmqPort}`, `admin.password=${PASSWORD}`)
-    states.push(rocketmqState(life, rocketmqPort), ...adminStates(life, end))
-  }
-  addOnPort(storedStates())
-  return { states, settings, kafkaPort }
-}
+// The data of every format after a crash, and that of the latest release after a clean stop. stopped-upgrade.test.ts has the rest.
+import { RELEASED_COMMITS, ROLLING_UPGRADE_FROM } from './commits.ts'
+import { testStandaloneUpgrade } from './standalone-upgrade.ts'
 
 for (const release of RELEASED_COMMITS) {
-  const { commit, hasKafka = false, hasArchives = false } = release
-  for (const end of ['stopped', 'killed'] as const) {
-    const getsArchive = !hasArchives && end === 'killed'
-    test(`data of the released ${commit.slice(0, 7)}, which was ${end}, is opened${getsArchive ? ', and gets an archive' : ''}`, async (context) => {
-      const { executable, configFile } = buildReleased(commit)
-      const directory = temporaryDirectory(context)
-      const archived = archiveTables(temporaryDirectory(context))
-      const configWith = (tables: string): string => readFileSync(configFile, 'utf8') + tables
-      const options = { directory, settings: SETTINGS, config: configWith(hasArchives ? archived : topicTables()), context }
-      const { states, settings, kafkaPort } = await statesOf(context, release, end)
-      const withKafka = { ...options, settings }
-      const released = await ServerProcess.start({ ...(hasKafka ? withKafka : options), executable })
-      for (const state of states) await state.write(released)
-      if (hasArchives) await untilArchived(released)
-      if (end === 'killed') await released.kill()
-      else assert.equal(await released.stop(), 0)
-
-      const today = await ServerProcess.start({ ...withKafka, config: (getsArchive ? configWith(archived) : options.config) + VIEW_TABLES })
-      if (getsArchive) await untilArchived(today)
-      await context.test('its MQTT messages, for Kafka clients', () => readViews(kafkaPort))
-      for (const state of states) await context.test(state.what, () => state.read(today))
-      if (getsArchive || hasArchives) await untilMetric(today, 'robustmq_archive_pieces_total{from="archive"}', (count) => count > 0)
-      assert.equal(await today.stop(), 0)
-    })
-  }
+  testStandaloneUpgrade(release, 'killed')
+  if (ROLLING_UPGRADE_FROM.includes(release.commit)) testStandaloneUpgrade(release, 'stopped')
 }

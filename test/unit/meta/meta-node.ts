@@ -69,7 +69,7 @@ export interface MetaNode {
 }
 
 /** As if all members of the cluster had registered with this program: all commands may be proposed. */
-export const CURRENT_PROGRAM: ProgramVersion = { version: 1, commandsSince: new Map() }
+export const CURRENT_PROGRAM: ProgramVersion = { version: 1, floor: 1, commandsSince: new Map() }
 
 export interface MetaNodeOptions {
   readonly kv?: MemoryKv
@@ -77,6 +77,7 @@ export interface MetaNodeOptions {
   readonly dataGroups?: number
   readonly program?: ProgramVersion
   readonly members?: () => readonly number[]
+  readonly voters?: () => readonly number[]
 }
 
 /** The service is not started. The machines' entries begin at index 1: a store of an earlier node is used for reading only. */
@@ -107,6 +108,7 @@ export async function createMetaNode(options: MetaNodeOptions = {}): Promise<Met
     metadata: new LocalGroup(ports, metadata, signal),
     offset: offset.map((group) => new LocalGroup(ports, group, new AppliedSignal())),
     ...(options.members && { members: options.members }),
+    ...(options.voters && { voters: options.voters }),
   }
   const accessTo = (replicas: readonly Proposer[], signals = dataSignals) =>
     replicas.map((group, at) => new LocalGroup(ports, group, signals[at] ?? new AppliedSignal()))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Registers this node and keeps the transport's peer list in sync with the member addresses in the metadata. Also publishes configured
-// addresses that the metadata lacks.
+// addresses that the metadata lacks, and has the cluster version reconsidered when the membership changes.
 //
 // An address in meta_addrs overrides the stored one: if all nodes have moved, no quorum exists to update the metadata.
 import { must } from '#base/assert'
@@ -16,7 +16,7 @@ import type { MetaService } from '../meta-service.ts'
 
 /** Coalesces refreshes, so that a busy store is not scanned after every write. */
 const REFRESH_DELAY_MS = 100
-/** Delay after a failed address announcement. */
+/** Delay after a failed metadata update. */
 const RETRY_MS = 5000
 
 /** Locally persisted peer addresses, which let a node reach its peers before a leader is elected. */
@@ -24,6 +24,8 @@ export interface AddressBook {
   readonly addresses: ReadonlyMap<NodeId, string>
   /** Replaces the addresses and resolves when they are durable. */
   rememberAddresses(addresses: ReadonlyMap<NodeId, string>): Promise<void>
+  /** Makes the handshake refuse older programs, at once and after a restart. Resolves when the version is durable. */
+  rememberClusterVersion(clusterVersion: number): Promise<void>
 }
 
 export interface MemberDirectoryOptions {
@@ -54,6 +56,8 @@ export class MemberDirectory implements Component {
   /** The metadata may have changed since the current refresh started. */
   #isDirty = false
   #isAnnouncing = false
+  /** The members for which the cluster version was last considered. */
+  #versionedMembers = ''
   readonly #stopListening: () => void
 
   /** Starts connecting to persisted and configured peers immediately. */
@@ -71,6 +75,7 @@ export class MemberDirectory implements Component {
     this.#remembered = options.book?.addresses ?? new Map()
     this.#connect(new Map([...this.#remembered, ...this.#configured]))
     this.#stopListening = options.signal.listen(() => this.#scheduleRefresh())
+    meta.watchClusterVersion((version) => options.book?.rememberClusterVersion(version).catch((error) => ports.crash(errorOf(error))))
   }
 
   /** All other nodes with a known address. */
@@ -133,7 +138,19 @@ export class MemberDirectory implements Component {
     this.#connect(peers)
     if (!isMember) return
     await this.#remember(peers)
-    if (this.#incarnation !== undefined) this.#announce(stored, members)
+    if (this.#incarnation === undefined) return
+    this.#announce(stored, members)
+    this.#reconsiderVersion(members.join())
+  }
+
+  /** Runs in the background. A member that has left, such as a dead broker, may have been the last one on an older program. */
+  #reconsiderVersion(members: string): void {
+    if (members === this.#versionedMembers) return
+    this.#versionedMembers = members
+    this.#meta.members.raiseClusterVersion().catch((error: unknown) => {
+      this.#versionedMembers = ''
+      this.#retryLater('could not raise the cluster version yet', error)
+    })
   }
 
   #connect(addresses: ReadonlyMap<NodeId, string>): void {
@@ -165,14 +182,18 @@ export class MemberDirectory implements Component {
       },
       (error: unknown) => {
         this.#isAnnouncing = false
-        if (!isPlatformError(error)) this.#ports.crash(errorOf(error))
-        else if (!this.#isStopped) this.#announceLater(error.message)
+        this.#retryLater('could not announce addresses yet', error)
       },
     )
   }
 
-  #announceLater(reason: string): void {
-    this.#ports.logger.log('debug', 'could not announce addresses yet', { reason })
+  #retryLater(message: string, error: unknown): void {
+    if (!isPlatformError(error)) {
+      this.#ports.crash(errorOf(error))
+      return
+    }
+    if (this.#isStopped) return
+    this.#ports.logger.log('debug', message, { reason: error.message })
     this.#retry?.cancel()
     this.#retry = this.#ports.clock.after(RETRY_MS, () => this.#scheduleRefresh())
   }

@@ -64,6 +64,11 @@ export class MemberService {
   /** Also tries to raise the cluster version, which the departing node may have been holding back. */
   async removeAddress(node: NodeId): Promise<void> {
     await this.#group.submit(removeMember(node))
-    await this.#nodes.raiseClusterVersion()
+    await this.raiseClusterVersion()
+  }
+
+  /** Raises the cluster version as far as the current members allow. */
+  raiseClusterVersion(): Promise<void> {
+    return this.#nodes.raiseClusterVersion()
   }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Registers this node and maintains the cluster version: the lowest program version that the members have announced.
+// Registers this node and maintains the cluster version: the lowest program version that the members have announced, and at least
+// this program's floor (D-330, D-1720, D-1721).
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerIdentity } from '#contract/record/session'
@@ -12,27 +13,27 @@ import { scanRange } from '../../scan.ts'
 import type { GroupClient } from '../group-client.ts'
 import type { VersionGate } from './version-gate.ts'
 
+/** The current membership of the root metadata group. */
+export interface RootMembership {
+  /** Includes learners. Defaults to every node that has ever registered. */
+  readonly members?: () => readonly number[]
+  readonly voters?: () => readonly number[]
+}
+
 export class NodeService {
   readonly #group: GroupClient
   readonly #gate: VersionGate
-  readonly #members: (() => readonly number[]) | undefined
+  readonly #membership: RootMembership
   readonly #stopListening: () => void
   readonly #crash: (reason: Error) => void
   #isInterrupted = false
   #reading = false
   #isDirty = false
 
-  /** `members` includes learners. It defaults to every node that has ever registered. */
-  constructor(
-    group: GroupClient,
-    gate: VersionGate,
-    signal: AppliedSignal,
-    members: (() => readonly number[]) | undefined,
-    crash: (reason: Error) => void,
-  ) {
+  constructor(group: GroupClient, gate: VersionGate, signal: AppliedSignal, membership: RootMembership, crash: (reason: Error) => void) {
     this.#group = group
     this.#gate = gate
-    this.#members = members
+    this.#membership = membership
     this.#crash = crash
     this.#stopListening = signal.listen(() => this.#onApplied())
   }
@@ -56,7 +57,7 @@ export class NodeService {
         const done = isFirst ? undefined : await this.#registered(node, nowMs)
         const reply = done ?? (await this.#group.submit(registerNode(node, nowMs, this.#gate.programVersion)))
         this.#gate.raise(reply.clusterVersion)
-        if (reply.clusterVersion < this.#gate.programVersion) await this.raiseClusterVersion()
+        await this.raiseClusterVersion()
         return { node, bootEpoch: reply.bootEpoch }
       } catch (error) {
         if (!isPlatformError(error) || !RETRIABLE.includes(error.code)) throw error
@@ -76,19 +77,28 @@ export class NodeService {
     return { bootEpoch, clusterVersion: decodeClusterVersion(await kv.get(keys.clusterVersion)) }
   }
 
-  /** Raises the cluster version to the lowest announced version, if that is higher. Call after a member joins, leaves or restarts. */
+  /** Raises the cluster version as far as the members allow. Call after a member joins, leaves or restarts. */
   async raiseClusterVersion(): Promise<void> {
+    const gate = this.#gate
+    if (gate.clusterVersion >= gate.programVersion) return
     await this.#group.barrier()
     const announced = new Map<number, number>()
     await scanRange(this.#group.kv, this.#group.keys.nodes(), ({ key, value }) => {
       announced.set(nodeOfKey(key), decodeNode(value).programVersion)
       return true
     })
-    const members = this.#members?.() ?? [...announced.keys()]
-    const lowest = Math.min(...members.map((node) => announced.get(node) ?? 0))
-    const known = Math.min(lowest, this.#gate.programVersion)
-    if (members.length > 0 && known > this.#gate.clusterVersion)
-      this.#gate.raise(await this.#group.submit(raiseClusterVersion(known, members)))
+    const members = this.#decidingMembers(announced)
+    const supported = Math.min(gate.programVersion, ...members.map((node) => announced.get(node) ?? 0))
+    if (members.length > 0 && supported > gate.clusterVersion) gate.raise(await this.#group.submit(raiseClusterVersion(supported, members)))
+    if (gate.clusterVersion < gate.floor) gate.raise(await this.#group.submit(raiseClusterVersion(gate.floor, [])))
+  }
+
+  /** The members whose programs limit the cluster version: all but a minority of founders that have never started. */
+  #decidingMembers(announced: ReadonlyMap<number, number>): readonly number[] {
+    const members = this.#membership.members?.() ?? [...announced.keys()]
+    const voters = this.#membership.voters?.() ?? []
+    const absent = voters.filter((node) => !announced.has(node))
+    return absent.length < voters.length / 2 ? members.filter((node) => !absent.includes(node)) : members
   }
 
   /** Picks up a cluster version raised by another node, until it equals this program's version. */

@@ -9,6 +9,7 @@ import type { ProgramVersion } from '../../program-version.ts'
 
 export class VersionGate {
   readonly #program: ProgramVersion
+  readonly #listeners: ((clusterVersion: number) => void)[] = []
   #clusterVersion = CLUSTER_VERSION_FIRST
 
   constructor(program: ProgramVersion) {
@@ -17,6 +18,10 @@ export class VersionGate {
 
   get programVersion(): number {
     return this.#program.version
+  }
+
+  get floor(): number {
+    return this.#program.floor
   }
 
   get clusterVersion(): number {
@@ -29,7 +34,14 @@ export class VersionGate {
       const text = `the cluster runs at version ${clusterVersion}, this program knows ${this.#program.version}; run a newer one`
       throw new PlatformError(ERROR_CODES.dataVersion, text, { detail: { clusterVersion, programVersion: this.#program.version } })
     }
-    this.#clusterVersion = Math.max(this.#clusterVersion, clusterVersion)
+    if (clusterVersion <= this.#clusterVersion) return
+    this.#clusterVersion = clusterVersion
+    for (const listener of this.#listeners) listener(clusterVersion)
+  }
+
+  /** Calls `listener` synchronously with every later version. */
+  watch(listener: (clusterVersion: number) => void): void {
+    this.#listeners.push(listener)
   }
 
   allows(type: number): boolean {

@@ -5,6 +5,8 @@ import { type Lineage, type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from './
 
 export interface KnownPeers {
   readonly lineage: Lineage
+  /** The highest cluster version that this node has seen; 0 if it has recorded none. */
+  readonly clusterVersion: number
   /** No stateful peer has ever been admitted. */
   readonly isAlone: boolean
   /** The members' last known addresses. */
@@ -17,6 +19,7 @@ export interface KnownPeers {
 /** For a process without a disk. */
 export const NO_KNOWN_PEERS: KnownPeers = Object.freeze({
   lineage: UNKNOWN_LINEAGE,
+  clusterVersion: 0,
   isAlone: true,
   addresses: new Map(),
   get: () => UNKNOWN_PEER,

@@ -12,6 +12,7 @@ import { type ClusterProtection, certificateName } from '../grpc-options.ts'
 import { decodeHello, encodeHello, encodeSignedHello, type Hello } from '../wire/peer-codec.ts'
 import { clientProof, macEquals, serverProof, socketTicket } from './handshake-mac.ts'
 import { type PeerRegistry, refusal } from './peer-registry.ts'
+import { programVersionOf } from './peer-version.ts'
 
 export const HELLO_KEY = 'robustmq-hello-bin'
 export const PROOF_KEY = 'robustmq-proof-bin'
@@ -40,6 +41,7 @@ export interface Session {
   /** The peer's advertised address; '' if it has none. */
   readonly address: string
   readonly protocol: number
+  readonly programVersion: number
 }
 
 export class PeerAuthenticator {
@@ -83,7 +85,8 @@ export class PeerAuthenticator {
     // A caller admits before it proves, unless the hellos show a wrong disk; then this side refuses too.
     await this.#registry.admit(hello, true)
     const peer = hello.isOperator ? OPERATOR : { nodeId: hello.node, bootEpoch: hello.boot }
-    const session = { peer, proof, address: hello.address, protocol: this.#registry.protocolWith(hello) }
+    const protocol = this.#registry.protocolWith(hello)
+    const session = { peer, proof, address: hello.address, protocol, programVersion: programVersionOf(hello) }
     setLru(this.#sessions, address, session, SESSIONS_MAX)
     setLru(this.#tickets, ticket.toString('hex'), session, SESSIONS_MAX)
   }
@@ -93,26 +96,35 @@ export class PeerAuthenticator {
     const key = ticket.toString('hex')
     const session = this.#tickets.get(key)
     this.#tickets.delete(key)
-    return session !== undefined && this.isNewest(session) ? session : undefined
+    return session !== undefined && this.#isValid(session) ? session : undefined
   }
 
-  /** Undefined if the call is not authenticated or the peer has since restarted. */
+  /** Undefined if the call is not authenticated, or the peer has since restarted or become outdated. */
   sessionOf(call: ServerCall): Session | undefined {
     const address = call.getPeer()
     const session = this.#sessions.get(address)
-    if (session === undefined || !macEquals(session.proof, callerProof(call)) || !this.isNewest(session)) return undefined
+    if (session === undefined || !macEquals(session.proof, callerProof(call)) || !this.#isValid(session)) return undefined
     setLru(this.#sessions, address, session, SESSIONS_MAX)
     return session
   }
 
   /** The lowest protocol version among current sessions with nodes; 0 if there are none. */
   lowestProtocol(): number {
-    const nodes = [...this.#sessions.values()].filter((session) => isNode(session) && this.isNewest(session))
+    const nodes = [...this.#sessions.values()].filter((session) => isNode(session) && this.#isValid(session))
     return nodes.length === 0 ? 0 : Math.min(...nodes.map(({ protocol }) => protocol))
   }
 
   isNewest({ peer }: Session): boolean {
     return this.#registry.isNewest(peer.nodeId, peer.bootEpoch)
+  }
+
+  /** Whether the cluster version has passed the node's program version since the handshake. */
+  isOutdated(session: Session): boolean {
+    return isNode(session) && !this.#registry.isRecentEnough(session.programVersion)
+  }
+
+  #isValid(session: Session): boolean {
+    return this.isNewest(session) && !this.isOutdated(session)
   }
 
   #validateCertificate(call: ServerCall, { node }: Hello): PlatformError | undefined {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The `peers` file: this node's lineage and boot epoch, and its peers' disks and addresses. It has two lines, `Content` as JSON and
-// that line's CRC-32C in hexadecimal, and is replaced atomically.
+// The `peers` file: this node's lineage and boot epoch, the cluster version, and its peers' disks and addresses. It has two lines,
+// `Content` as JSON and that line's CRC-32C in hexadecimal, and is replaced atomically.
 
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -14,7 +14,10 @@ import { type Lineage, type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from './
 import type { KnownPeers } from './known-peers.ts'
 
 export const PEER_FILE = 'peers'
-const VERSION = 1
+const VERSION = 2
+/** Written until the file records a cluster version of 10 or more. Releases that ignore that field refuse the later file version. */
+const VERSION_FIRST = 1
+const RECORDED_CLUSTER_VERSIONS_FROM = 10
 
 /** Earlier releases may lack the optional fields, and ignore them. */
 interface Content {
@@ -26,9 +29,10 @@ interface Content {
   readonly records?: Readonly<Record<string, Omit<PeerRecord, 'disk'>>>
   readonly lineage?: Lineage
   readonly rejoinIndexes?: Readonly<Record<string, number>>
+  readonly clusterVersion?: number
 }
 
-const NO_CONTENT: Content = Object.freeze({ version: VERSION, boot: 0, disks: {} })
+const NO_CONTENT: Content = Object.freeze({ version: VERSION_FIRST, boot: 0, disks: {} })
 
 export class PeerFile implements KnownPeers {
   /**
@@ -41,6 +45,7 @@ export class PeerFile implements KnownPeers {
   readonly #disk: Disk
   readonly #records = new Map<NodeId, PeerRecord>()
   #lineage: Lineage
+  #clusterVersion: number
   #addresses: ReadonlyMap<NodeId, string>
   #writing: Promise<void> = Promise.resolve()
 
@@ -72,11 +77,16 @@ export class PeerFile implements KnownPeers {
     this.rejoinIndexes = byNumber(rejoinIndexes)
     for (const [node, diskId] of byNumber(disks)) this.#records.set(node, { ...UNKNOWN_PEER, ...records[node], disk: diskId })
     this.#lineage = lineage
+    this.#clusterVersion = content.clusterVersion ?? 0
     this.#addresses = byNumber(addresses)
   }
 
   get lineage(): Lineage {
     return this.#lineage
+  }
+
+  get clusterVersion(): number {
+    return this.#clusterVersion
   }
 
   get isAlone(): boolean {
@@ -110,6 +120,13 @@ export class PeerFile implements KnownPeers {
     return this.#write()
   }
 
+  /** Takes effect at once, and resolves when it is durable. Never lowers the version. */
+  rememberClusterVersion(clusterVersion: number): Promise<void> {
+    if (clusterVersion <= this.#clusterVersion) return this.#writing
+    this.#clusterVersion = clusterVersion
+    return this.#write()
+  }
+
   /** Replaces the addresses and resolves when they are durable. */
   rememberAddresses(addresses: ReadonlyMap<NodeId, string>): Promise<void> {
     this.#addresses = new Map(addresses)
@@ -125,13 +142,14 @@ export class PeerFile implements KnownPeers {
   async #replace(): Promise<void> {
     const stored = [...this.#records].filter(([node]) => !isBrokerNode(node))
     const content: Content = {
-      version: VERSION,
+      version: this.#clusterVersion < RECORDED_CLUSTER_VERSIONS_FROM ? VERSION_FIRST : VERSION,
       boot: this.bootEpoch,
       disks: Object.fromEntries(stored.map(([node, { disk }]) => [node, disk])),
       addresses: Object.fromEntries(this.#addresses),
       records: Object.fromEntries(stored.map(([node, { generation, boot, ownBoot }]) => [node, { generation, boot, ownBoot }])),
       lineage: this.#lineage,
       rejoinIndexes: Object.fromEntries(this.rejoinIndexes),
+      clusterVersion: this.#clusterVersion,
     }
     await replaceFile(this.#disk, PEER_FILE, encodeCheckedJson(content))
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Decides which peers to accept, for both incoming and outgoing connections. A peer must belong to the same cluster, run on the disk
-// recorded for it, and be its newest incarnation.
+// Decides which peers to accept, for both incoming and outgoing connections. A peer must belong to the same cluster, run a recent
+// enough release on the disk recorded for it, and be its newest incarnation.
 import { must } from '#base/assert'
 import { type ClusterGroupCounts, findCountMismatch } from '#base/config/group-counts'
 import { PlatformError } from '#base/error'
@@ -12,6 +12,7 @@ import type { Hello } from '../wire/peer-codec.ts'
 import { highestCommon, PROTOCOL, type ProtocolRange } from '../wire/protocol-version.ts'
 import { compareDisks, type DiskEvidence, type DiskVerdict, UNKNOWN_PEER } from './disk-evidence.ts'
 import type { KnownPeers } from './known-peers.ts'
+import { outdatedText } from './peer-version.ts'
 
 export interface NodeIdentity {
   readonly clusterName: string
@@ -25,6 +26,8 @@ export interface NodeIdentity {
   readonly isOperator?: boolean
   /** Settings that must be equal on all nodes. */
   readonly numbers?: ClusterGroupCounts
+  /** The highest cluster version that the node supports. A CLI command announces none. */
+  readonly programVersion?: number
   readonly observer?: HandshakeObserver
 }
 
@@ -37,7 +40,7 @@ export interface HandshakeObserver {
 
 /** Why a node is not accepted. 'disk': its disk is empty, stale or foreign, or another node has its id. */
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
-export const REFUSAL_REASONS = ['protocol', 'cluster', 'node', 'disk', 'boot', 'secret', 'numbers'] as const
+export const REFUSAL_REASONS = ['protocol', 'cluster', 'node', 'disk', 'boot', 'secret', 'numbers', 'version'] as const
 
 /** `node` is the one that is refused, where that is known. */
 export const refusal = (reason: RefusalReason, text: string, node: NodeId = 0): PlatformError =>
@@ -46,6 +49,10 @@ export const refusal = (reason: RefusalReason, text: string, node: NodeId = 0): 
 /** Whether an authenticated peer refused this node because of its disk. */
 export const isDiskLost = (error: PlatformError, self: NodeId): boolean =>
   refusalReasonOf(error) === 'disk' && error.detail['node'] === self
+
+/** Whether the authenticated node `peer` was refused because its release is too old. */
+export const isOutdated = (error: PlatformError, peer: NodeId): boolean =>
+  refusalReasonOf(error) === 'version' && error.detail['node'] === peer
 
 /** Whether the caller dialled the last address of a node that is down or has moved. That is routine for nodes with an assigned id. */
 export const isStaleAddress = ({ detail }: PlatformError): boolean => detail['isStaleAddress'] === true
@@ -77,15 +84,20 @@ export class PeerRegistry {
 
   /** Builds this node's hello for `peer`. */
   hello(peer: NodeId, nonce: Buffer): Hello {
-    const { clusterName, nodeId, diskId, bootEpoch, address, isOperator = false, numbers = NO_NUMBERS } = this.self
+    const { clusterName, nodeId, diskId, bootEpoch, address, isOperator = false, numbers = NO_NUMBERS, programVersion = 0 } = this.self
     const identity = { cluster: clusterName, node: nodeId, disk: diskId, boot: bootEpoch, isOperator, address, numbers }
-    return { ...identity, protocol: this.#protocol, peer, nonce, evidence: this.#evidence(peer) }
+    return { ...identity, protocol: this.#protocol, programVersion, peer, nonce, evidence: this.#evidence(peer) }
   }
 
   /** Whether an admitted incarnation is still the newest of its node, and its disk has not been retired. */
   isNewest(node: NodeId, bootEpoch: number): boolean {
     const newest = this.#boots.get(node)
     return newest === undefined || (newest === bootEpoch && this.#known.get(node).disk !== '')
+  }
+
+  /** Whether a node with this program version can apply everything that the cluster may now commit. */
+  isRecentEnough(programVersion: number): boolean {
+    return programVersion >= this.#known.clusterVersion
   }
 
   /** This node has served in a cluster on this disk. A refusal without evidence, as earlier releases send it, does not stop it then. */
@@ -135,12 +147,15 @@ export class PeerRegistry {
   }
 
   /**
-   * Admits an authenticated peer: rejects when either disk is wrong, else remembers the peer and forgets its older incarnations. `hasAdmittedUs`: the
-   * peer's own `admit` of this node has resolved. An operator has no disk and no incarnation, so neither side of its handshake checks any.
+   * Admits an authenticated peer: rejects when it is too old or either disk is wrong, else remembers the peer and forgets its older
+   * incarnations. `hasAdmittedUs`: the peer's own `admit` of this node has resolved. An operator has no disk and no incarnation, so
+   * neither side of its handshake checks any.
    */
   async admit(peer: Hello, hasAdmittedUs = false): Promise<void> {
     const { node, disk, boot, evidence } = peer
     const { nodeId, bootEpoch, isOperator = false, observer } = this.self
+    const outdated = outdatedText(peer, this.#known.clusterVersion)
+    if (outdated !== undefined) throw refusal('version', outdated, node)
     if (peer.isOperator) return
     if (isOperator) return observer?.onVerdict({ kind: 'accept' }, peer)
     const before = this.#known.get(node)
@@ -151,8 +166,8 @@ export class PeerRegistry {
     if (verdict.kind !== 'accept') throw refusal('disk', refusalText(verdict, nodeId, node), verdict.kind === 'refuse' ? node : 0)
     this.#boots.set(node, boot)
     const generation = evidence?.generation ?? 0
-    // A peer stores no `ownBoot` if it runs an earlier release or if this node is a stateless broker.
-    const isTracked = evidence !== undefined && !isBrokerNode(nodeId)
+    // A peer stores no `ownBoot` for a stateless broker.
+    const isTracked = !isBrokerNode(nodeId)
     const confirmed = hasAdmittedUs ? boot : (generation === before.generation ? before : UNKNOWN_PEER).boot
     await this.#known.remember(node, { generation, disk, boot: isTracked ? confirmed : 0, ownBoot: bootEpoch })
   }

@@ -27,6 +27,8 @@ export interface Hello {
   readonly numbers: ReadonlyMap<string, number>
   /** Absent for a release that sends none. */
   readonly evidence?: DiskEvidence
+  /** 0 if the sender announces none; see `programVersionOf`. */
+  readonly programVersion: number
 }
 
 export interface SignedHello {

@@ -43,6 +43,9 @@ export class SimAddressBook implements AddressBook {
   async rememberAddresses(addresses: ReadonlyMap<NodeId, string>): Promise<void> {
     this.addresses = addresses
   }
+
+  /** All simulated nodes run the same program. */
+  async rememberClusterVersion(): Promise<void> {}
 }
 
 export const addressOf = (node: NodeId): string => `node-${node}:1228`

@@ -7,7 +7,7 @@ import { encodeCatalogueLog } from '../../../../src/meta/codec/log-codec.ts'
 import { createMetaNode, NOW_MS } from '../meta-node.ts'
 
 /** All members know all commands. */
-const PROGRAM = { version: 1, commandsSince: new Map() }
+const PROGRAM = { version: 1, floor: 1, commandsSince: new Map() }
 const REPLICATION = { replicas: 3, voters: [2, 3, 1], learners: [4] }
 
 const entry = (topic: string, firstId = 12): LogEntry => ({

@@ -13,6 +13,7 @@ import { type PeerRecord, UNKNOWN_LINEAGE, UNKNOWN_PEER } from '../../../../src/
 /** Remembers disks but no incarnations, so that a test can restart a node without carrying its memory over. */
 export class RememberedPeers implements KnownPeers {
   readonly lineage = { ...UNKNOWN_LINEAGE, origin: 'empty' } as const
+  clusterVersion = 0
   readonly isAlone = true
   readonly addresses = new Map<NodeId, string>()
   readonly disks = new Map<NodeId, string>()
@@ -35,6 +36,7 @@ export interface BenchOptions {
   readonly bootEpoch?: number
   /** What it speaks, when that is not what this program speaks. */
   readonly protocol?: { readonly min: number; readonly max: number }
+  readonly programVersion?: number
   /** What a reload reads. */
   readonly readTls?: () => Promise<ClusterTls | undefined>
   /** Where it says that it is reached. */
@@ -127,7 +129,13 @@ export class BenchNode {
       hasQuorum: () => false,
       onVerdict: (verdict, peer) => verdict.kind === 'stop' && crash(new Error(refusalText(verdict, nodeId, peer.node))),
     }
-    const grpc = createClusterGrpc(ports, { ...self, observer }, this.known, server, options.protocol)
+    const grpc = createClusterGrpc(
+      ports,
+      { ...self, observer, programVersion: options.programVersion ?? 0 },
+      this.known,
+      server,
+      options.protocol,
+    )
     this.transport = grpc.transport
     this.client = grpc.client
     this.server = grpc.server

@@ -39,6 +39,20 @@ describe('meeting of nodes', () => {
     assert.match(two.reasons()[0] ?? '', /cluster_name/)
   })
 
+  it('a connected node is cut off in both directions when the cluster version passes its program', async (context) => {
+    const [one, two] = await pair(context, { programVersion: 11 }, { programVersion: 10 })
+    one.send(2, 'before')
+    two.send(1, 'before')
+    await Promise.all([one, two].map((node) => node.until(() => node.frames.length > 0)))
+    one.known.clusterVersion = 11
+    two.send(1, 'after')
+    for (const node of [one, two]) await node.until(() => node.reasons().some((reason) => /version .*node 2/.test(reason)))
+    one.unreachable.length = 0
+    one.send(2, 'after')
+    await one.until(() => one.unreachable.length > 0)
+    assert.deepEqual([one.words(), two.words()], [['before'], ['before']])
+  })
+
   it('a node that is reached under the id of another is refused', async (context) => {
     const one = await BenchNode.start(context, { nodeId: 1 })
     const two = await BenchNode.start(context, { nodeId: 2 })
@@ -160,6 +174,7 @@ describe('meeting of nodes', () => {
       isOperator: false,
       address: '',
       numbers: new Map(),
+      programVersion: 10,
     })
     assert.equal(await call('/robustmq.Echo/echo', 'robustmq-proof-bin', Buffer.alloc(32)), status.UNAUTHENTICATED)
     assert.equal(await call('/robustmq.Peer/Meet', 'robustmq-hello-bin', hello), undefined)

@@ -136,7 +136,7 @@ export class ShareCluster {
   #wires: Wire[] = []
 
   static async start(nodes: number, settings: Partial<ShareSettings> = {}): Promise<ShareCluster> {
-    const cluster = new ShareCluster(await createMetaNode({ program: { version: 1, commandsSince: new Map() } }))
+    const cluster = new ShareCluster(await createMetaNode({ program: { version: 1, floor: 1, commandsSince: new Map() } }))
     for (let node = 1; node <= nodes; node++) cluster.nodes.set(node, new ShareNode(cluster, node, settings))
     for (const node of cluster.nodes.values()) await node.shares.start()
     return cluster

@@ -24,15 +24,17 @@ class Bench {
   /** As the transport was told, in order. */
   readonly told: string[] = []
   readonly remembered: string[] = []
+  readonly rememberedVersions: number[] = []
   readonly members: number[]
 
   static async open(config: Config, members: readonly number[], before: ReadonlyMap<number, string> = new Map(), program?: ProgramVersion) {
-    return new Bench(config, members, before, await createMetaNode({ ...(program && { program }), members: () => members }))
+    const current = [...members]
+    return new Bench(config, current, before, await createMetaNode({ ...(program && { program }), members: () => current }))
   }
 
-  private constructor(config: Config, members: readonly number[], before: ReadonlyMap<number, string>, meta: MetaNode) {
+  private constructor(config: Config, members: number[], before: ReadonlyMap<number, string>, meta: MetaNode) {
     this.meta = meta
-    this.members = [...members]
+    this.members = members
     const crash = (reason: Error): never => {
       throw reason
     }
@@ -41,7 +43,7 @@ class Bench {
       return Promise.resolve()
     }
     this.directory = new MemberDirectory({ clock: meta.clock, logger: SILENT, crash }, config, meta.service, {
-      book: { addresses: before, rememberAddresses },
+      book: { addresses: before, rememberAddresses, rememberClusterVersion: async (version) => void this.rememberedVersions.push(version) },
       transport: { setPeers: (peers) => void this.told.push(inWords(peers)) },
       signal: meta.signal,
       members: () => this.members,
@@ -126,7 +128,7 @@ describe('the directory of members', () => {
   })
 
   it('R55 announces nothing before all members know the command, and does it once they do', async () => {
-    const program = { version: 2, commandsSince: new Map([[COMMAND.setMember, 2]]) }
+    const program = { version: 2, floor: 1, commandsSince: new Map([[COMMAND.setMember, 2]]) }
     const bench = await Bench.open(configOf('1=a:1,2=b:1'), [1, 2], new Map(), program)
     await bench.directory.start()
     await bench.settle()
@@ -134,6 +136,18 @@ describe('the directory of members', () => {
     await bench.meta.service.registerNode(2, 0)
     await bench.settle()
     assert.equal(inWords(await bench.stored()), '1=a:1 2=b:1')
+  })
+
+  it('R55 raises the cluster version when the last older member leaves the root group after its address was removed', async () => {
+    const bench = await Bench.open(configOf('1=a:1'), [1, 65_537], new Map(), { version: 3, floor: 2, commandsSince: new Map() })
+    await bench.directory.start()
+    await bench.meta.service.members.removeAddress(65_537)
+    await bench.settle()
+    assert.deepEqual(bench.rememberedVersions, [2])
+    bench.members.pop()
+    bench.meta.signal.raise()
+    await bench.settle()
+    assert.deepEqual(bench.rememberedVersions, [2, 3])
   })
 
   it('what is no address is refused', async () => {

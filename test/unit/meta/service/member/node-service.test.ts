@@ -12,8 +12,8 @@ import { MemoryKv } from '../../memory-kv.ts'
 import { createMetaNode, NOW_MS } from '../../meta-node.ts'
 
 /** In the second version transactions came along. */
-const OLD: ProgramVersion = { version: 1, commandsSince: new Map() }
-const NEW: ProgramVersion = { version: 2, commandsSince: new Map([[COMMAND.transactKv, 2]]) }
+const OLD: ProgramVersion = { version: 1, floor: 1, commandsSince: new Map() }
+const NEW: ProgramVersion = { version: 2, floor: 1, commandsSince: new Map([[COMMAND.transactKv, 2]]) }
 const put = (node: Awaited<ReturnType<typeof createMetaNode>>) => node.service.kv.put(Buffer.from('k'), Buffer.from('v'))
 
 describe('the registration of a node', () => {
@@ -99,6 +99,35 @@ describe('R55: the cluster version', () => {
     const node = await createMetaNode({ program: NEW, members: () => [1, 9] })
     await node.service.registerNode(1, NOW_MS)
     await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+  })
+
+  it('does not wait for a founder that has never started, once a quorum of the founders has', async () => {
+    const founders = () => [1, 2, 3]
+    const node = await createMetaNode({ program: NEW, members: founders, voters: founders })
+    await node.service.registerNode(1, NOW_MS)
+    await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+    await node.service.registerNode(2, NOW_MS)
+    assert.deepEqual(await put(node), { revision: 1 })
+  })
+
+  it('waits for a founder that has started on an older program, and for a learner that has not registered', async () => {
+    const old = await createMetaNode({ program: OLD })
+    await old.service.registerNode(3, NOW_MS)
+    for (const options of [{ kv: old.kv.fork(), members: () => [1, 2, 3] }, { members: () => [1, 2, 3, 4] }]) {
+      const node = await createMetaNode({ program: NEW, voters: () => [1, 2, 3], ...options })
+      for (const id of [1, 2]) await node.service.registerNode(id, NOW_MS)
+      await assert.rejects(put(node), { code: ERROR_CODES.notReady })
+    }
+  })
+
+  it('rises to the floor with the first registration, whatever the other members have announced, and no further', async () => {
+    const old = await createMetaNode({ program: OLD })
+    await old.service.registerNode(2, NOW_MS)
+    const founders = () => [1, 2, 3]
+    const node = await createMetaNode({ program: { ...NEW, version: 3, floor: 2 }, kv: old.kv.fork(), members: founders, voters: founders })
+    await node.service.registerNode(1, NOW_MS)
+    assert.equal((await node.service.members.members()).clusterVersion, 2)
+    assert.deepEqual(await put(node), { revision: 1 })
   })
 })
 

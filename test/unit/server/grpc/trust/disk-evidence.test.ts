@@ -71,11 +71,25 @@ describe('evidence about disks', () => {
     assert.equal(one.registry.compare(overtaken).kind, 'accept')
   })
 
-  it('a node that was downgraded, and so dropped its records, is accepted after the next upgrade', async () => {
+  it('a node or command of a release without disk evidence is refused with the release to upgrade through', async () => {
     const [one, two] = await members()
+    const before = one.file.get(2)
     const { evidence: _, ...released } = hello(await restart(two), one)
-    await one.registry.admit(released, true)
-    assert.deepEqual(verdicts(one, await start(2, 'ours 2', { clusterId: '', origin: 'member' })), ['accept', 'accept'])
+    await assert.rejects(one.registry.admit(released, true), /node 2 runs a release before ccdd0363.*upgrade all nodes to ccdd0363 first/)
+    await assert.rejects(one.registry.admit({ ...released, isOperator: true }, true), /from a release before ccdd0363/)
+    assert.deepEqual(one.file.get(2), before)
+  })
+
+  it('a node below the cluster version is refused, also after a restart, but a command of its release is not', async () => {
+    const [one, two] = await members()
+    await one.file.rememberClusterVersion(9)
+    await call(two, one)
+    await one.file.rememberClusterVersion(10)
+    const restarted = await restart(one)
+    const previous = hello(two, restarted)
+    await assert.rejects(restarted.registry.admit(previous, true), /runs at version 10, and the program of node 2 knows 9/)
+    await restarted.registry.admit({ ...previous, isOperator: true }, true)
+    await restarted.registry.admit({ ...previous, programVersion: 10 }, true)
   })
 
   it('an empty disk stops, but not on the word of a node without data', async () => {

@@ -49,6 +49,7 @@ const hello = record({
   peer: uint32,
   nonce: fc.uint8Array({ minLength: 1, maxLength: 32 }).map((array) => Buffer.from(array)),
   isOperator: fc.boolean(),
+  programVersion: uint32,
   address: fc.string({ minLength: 1 }),
   numbers: fc
     .uniqueArray(fc.tuple(fc.string({ minLength: 1 }), uint32), { minLength: 1, selector: ([key]) => key })

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// Everything that a release can store, and the settings that a node needs for it.
+import { PASSWORD } from '../connector-api.ts'
+import { freePort, type ServerProcess, type TestLife } from '../server-process.ts'
+import { adminStates } from './admin-states.ts'
+import { AMQP_STATES } from './amqp-states.ts'
+import type { ReleasedCommit } from './commits.ts'
+import { kafkaStates, kafkaStatesOfFormat7 } from './kafka-states.ts'
+import { rocketmqState } from './rocketmq-states.ts'
+import { type StoredState, storedStates } from './stored-states.ts'
+
+/** Small files, so that a log has several. */
+export const SETTINGS = ['engine.segment_bytes=1MiB', 'engine.retention.check_interval=1s']
+
+/** How the release's process ended. */
+export type Ending = 'stopped' | 'killed'
+
+export async function statesOf(life: TestLife, release: ReleasedCommit, end: Ending) {
+  const [kafkaPort, amqpPort, rocketmqPort] = [await freePort(), await freePort(), await freePort()]
+  const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
+  const states: StoredState<ServerProcess>[] = []
+  const addOnPort = (added: readonly StoredState[], port?: number): void => {
+    for (const { what, write, read } of added)
+      states.push({ what, write: (node) => write(port ?? node.port), read: (node) => read(port ?? node.port) })
+  }
+  if (release.hasKafka) addOnPort(kafkaStates(life), kafkaPort)
+  if (release.hasTransactions) {
+    settings.push('kafka.cluster_admins=ANONYMOUS')
+    addOnPort(kafkaStatesOfFormat7(life), kafkaPort)
+  }
+  if (release.hasAmqp) {
+    settings.push(`amqp.port=${amqpPort}`)
+    addOnPort(AMQP_STATES, amqpPort)
+  }
+  if (release.hasRocketmq) {
+    settings.push(`rocketmq.port=${rocketmqPort}`, `admin.password=${PASSWORD}`)
+    states.push(rocketmqState(life, rocketmqPort), ...adminStates(life, end))
+  }
+  addOnPort(storedStates())
+  return { states, settings, kafkaPort }
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Which releases can share a cluster, and the cluster version while a member is absent (D-1720, D-1721).
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { must } from '#base/assert'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import { PROGRAM_VERSION } from '#meta'
+import { eventually } from '../eventually.ts'
+import { MetaCluster } from '../meta-cluster.ts'
+import { ProtocolTraffic, threeBrokers } from '../protocol-traffic.ts'
+import { assertDelivery, distinctReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
+import { BELOW_FLOOR, ROLLING_UPGRADE_FROM } from './commits.ts'
+import { buildReleased } from './program.ts'
+
+const untilClusterVersion = (cluster: MetaCluster, version: number): Promise<void> =>
+  eventually(async () => assert.equal((await cluster.admin(1).members()).clusterVersion, version))
+
+const startNodes = (cluster: MetaCluster, nodes: readonly number[]): Promise<unknown> =>
+  Promise.all(nodes.map(async (node) => (await cluster.spawn(node)).untilReady()))
+
+test('two of three founders serve everything; the third is refused on the previous release and joins on this one', async (context) => {
+  const { executable } = buildReleased(must(ROLLING_UPGRADE_FROM[0], 'there is a release'))
+  const { settingsOf, brokerOf } = await threeBrokers()
+  const cluster = await MetaCluster.plan(context, { settingsOf })
+  let serving = [1, 2]
+  await startNodes(cluster, serving)
+  assert.equal((await cluster.admin(1).members()).clusterVersion, PROGRAM_VERSION)
+  const traffic = new ProtocolTraffic(context, 'founders', () => serving.map((node) => brokerOf(cluster.process(node), node)))
+  await traffic.progress()
+
+  const older = await cluster.spawn(3, undefined, executable)
+  for (const process of [older, cluster.process(1)]) await process.untilWritten('run a newer one on node 3')
+  await traffic.progress()
+  assert.doesNotMatch(older.stdout + older.stderr, / ready: /)
+  await older.kill()
+
+  await startNodes(cluster, [3])
+  await eventually(async () => {
+    const voters = (await cluster.status(1)).map(({ voters }) => voters.toSorted().join())
+    assert.deepEqual([...new Set(voters)], ['1,2,3'])
+  })
+  serving = [3]
+  await traffic.during(() => cluster.process(1).kill())
+  await traffic.verify()
+})
+
+test('a cluster below the floor refuses a rolling upgrade, and is upgraded all at once without waiting for an absent node', async (context) => {
+  const advice = 'upgrade all nodes to ccdd0363 first'
+  const { executable } = buildReleased(BELOW_FLOOR)
+  const { settingsOf, brokerOf } = await threeBrokers()
+  let isUpgraded = false
+  const cluster = await MetaCluster.start(context, {
+    settingsOf: (node) => (isUpgraded ? settingsOf(node) : ['roles=meta,broker,engine']),
+    executable,
+  })
+  await subscribeAndLeave(cluster.process(1).port, 'reader', 2)
+  const publisher = new Publisher('p', { qos: 2, window: 20 })
+  await publisher.connect(cluster.process(1).port)
+  await publisher.untilAcknowledged(200)
+  publisher.destroy()
+
+  await cluster.process(3).stop()
+  const early = await cluster.spawn(3)
+  assert.equal(await early.exited, 1)
+  assert.match(early.stderr, new RegExp(`node [12] runs a release before ccdd0363.*${advice}`))
+  const broker = await cluster.spawnBroker('early')
+  await broker.untilWritten(advice)
+  await broker.kill()
+
+  await Promise.all([1, 2].map((node) => cluster.process(node).kill()))
+  isUpgraded = true
+  await startNodes(cluster, [1, 2])
+  await untilClusterVersion(cluster, VERSION_FLOOR)
+  const traffic = new ProtocolTraffic(context, 'upgraded', () => [brokerOf(cluster.process(1), 1)])
+  await traffic.progress()
+
+  // The refused start has left the data of node 3 fit for its old release, which now cannot keep a member from restarting.
+  isUpgraded = false
+  const older = await cluster.spawn(3, undefined, executable)
+  for (const process of [older, cluster.process(1)]) await process.untilWritten(advice)
+  isUpgraded = true
+  await cluster.process(2).kill()
+  await startNodes(cluster, [2])
+  await older.kill()
+
+  await startNodes(cluster, [3])
+  await untilClusterVersion(cluster, PROGRAM_VERSION)
+  await traffic.verify()
+  const { port } = cluster.process(3)
+  await publisher.finish(port)
+  assertDelivery([publisher], await readAll(port, 'reader', distinctReached(publisher.sent)), { qos: 2 })
+})
