@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs the compiled tests, each file in a process of its own, and ends with the line `N passed, N failed`.
+// Runs the compiled tests, and ends with the line `N passed, N failed`.
 //
-//   node scripts/run-tests.mjs [--all | --area AREA | --only GROUP[,GROUP]] [--no-skips] [--concurrency N] [PART-OF-A-PATH ...]
+//   node scripts/run-tests.mjs [--all | --area AREA | --only GROUP[,GROUP]] [--no-skips] [--isolate] [--concurrency N] [PART-OF-A-PATH ...]
 //
 // A group is a folder of test/; run-tests/tiers.mjs defines the areas. Without arguments the quick tier runs. A file that crashes,
-// hangs or exits with a failure counts as one failed test, and with --no-skips so does each skipped test.
+// hangs or exits with a failure counts as one failed test, and with --no-skips so does each skipped test. Deterministic unit
+// tests share processes unless --isolate is given; every other file has its own.
 import { existsSync, readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { runTestFile, stopAll } from './run-tests/test-process.mjs'
-import { areaOf, CORE, EXCLUSIVE, isIn } from './run-tests/tiers.mjs'
+import { planJobs, runJobs } from './run-tests/schedule.mjs'
+import { runTestFile, runTestFiles, stopAll } from './run-tests/test-process.mjs'
+import { areaOf, CORE, isIn } from './run-tests/tiers.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 /** Real processes and sockets, or hours: on request only. */
@@ -24,20 +26,24 @@ const TIMEOUTS_MS = { quick: TIMEOUT_MS, upgrade: 2 * TIMEOUT_SLOW_MS }
 class UsageError extends Error {}
 
 function parseArguments(given) {
-  const options = { all: false, allowsSkips: true, area: undefined, only: undefined, concurrency: availableParallelism(), parts: [] }
+  const options = { all: false, allowsSkips: true, isolates: false, concurrency: availableParallelism(), parts: [] }
   const left = [...given]
   for (let argument = left.shift(); argument !== undefined; argument = left.shift()) {
     if (argument === '--all') options.all = true
     else if (argument === '--no-skips') options.allowsSkips = false
+    else if (argument === '--isolate') options.isolates = true
     else if (argument === '--area') options.area = left.shift() ?? ''
     else if (argument === '--only') options.only = (left.shift() ?? '').split(',')
     else if (argument === '--concurrency') options.concurrency = Number(left.shift())
     else if (argument.startsWith('-'))
-      throw new UsageError(`run-tests does not know ${argument}; it knows --all, --area AREA, --only GROUP, --no-skips and --concurrency N`)
+      throw new UsageError(
+        `run-tests does not know ${argument}; it knows --all, --area AREA, --only GROUP, --no-skips, --isolate and --concurrency N`,
+      )
     else options.parts.push(argument)
   }
   if (!(Number.isInteger(options.concurrency) && options.concurrency > 0)) throw new UsageError('--concurrency takes a number from 1')
   if (!options.all && options.only === undefined && options.parts.length === 0) options.area ??= 'quick'
+  options.fillsIdleTime = ['quick', 'core'].includes(options.area) && !given.includes('--concurrency')
   return options
 }
 
@@ -71,15 +77,14 @@ function select(sources, { all, area, only, parts }) {
   throw new UsageError(`no test file fits${elsewhere && `, but in ${elsewhere} one does: add --only ${elsewhere.split(',')[0]}`}`)
 }
 
-/** Runs one file for each core at a time, and then the files that need the machine to themselves. */
-async function runAll(sources, concurrency, onResult) {
-  const lane = async (waiting) => {
-    for (let source = waiting.shift(); source !== undefined; source = waiting.shift())
-      onResult(await runTestFile(ROOT, source, TIMEOUTS_MS[areaOf(source)] ?? TIMEOUT_SLOW_MS))
+/** Runs the files of one job. A file without a result from the shared process gets its own, and that run decides. */
+async function runJob(sources, onResult) {
+  const timeoutMs = TIMEOUTS_MS[areaOf(sources[0])] ?? TIMEOUT_SLOW_MS
+  const passed = sources.length > 1 ? await runTestFiles(ROOT, sources, timeoutMs) : []
+  for (const source of sources) {
+    const result = passed.find((shared) => shared.source === source)
+    onResult(result ?? { ...(await runTestFile(ROOT, source, timeoutMs)), wasRepeated: sources.length > 1 })
   }
-  const shared = sources.filter((source) => !isIn(EXCLUSIVE, source))
-  await Promise.all(Array.from({ length: concurrency }, () => lane(shared)))
-  await lane(sources.filter((source) => isIn(EXCLUSIVE, source)))
 }
 
 const failSkipped = (test) => (test.outcome === 'skipped' ? { ...test, outcome: 'failed', error: `unexpected skip: ${test.reason}` } : test)
@@ -94,7 +99,7 @@ function printLeftOut(sources) {
 function printResult({ source, tests, durationMs, output }) {
   const failed = tests.filter((test) => test.outcome === 'failed')
   const mark = failed.length === 0 ? 'ok  ' : 'FAIL'
-  console.log(`${mark} ${source} (${tests.length} tests, ${(durationMs / 1000).toFixed(1)} s)`)
+  console.log(`${mark} ${source} (${tests.length} tests${durationMs === undefined ? '' : `, ${(durationMs / 1000).toFixed(1)} s`})`)
   for (const test of failed) {
     console.log(`\n  failed: ${test.name}\n  in ${source}`)
     console.log(indent(test.error ?? 'no reason was given'))
@@ -116,7 +121,9 @@ function printSummary(results, wallMs) {
   const failed = of('failed')
   if (failed.length > 0) console.log(`\nFailed:\n${failed.map(inShort).join('\n')}\n`)
   for (const test of of('skipped')) console.log(`skipped: ${test.source}: ${test.name} (${test.reason})`)
-  const slowest = results.toSorted((a, b) => b.durationMs - a.durationMs)[0]
+  for (const { source, wasRepeated } of results)
+    if (wasRepeated && !failed.some((test) => test.source === source)) console.log(`passed alone, but not in a shared process: ${source}`)
+  const slowest = results.toSorted((a, b) => (b.durationMs ?? 0) - (a.durationMs ?? 0))[0]
   console.log(
     `\n${results.length} files in ${(wallMs / 1000).toFixed(1)} s, slowest ${slowest?.source ?? '-'}; ${of('skipped').length} tests skipped`,
   )
@@ -129,11 +136,12 @@ async function main() {
   const sources = select(listTests(), options)
   const results = []
   const startMs = performance.now()
-  await runAll(sources, options.concurrency, (result) => {
+  const onResult = (result) => {
     if (!options.allowsSkips) result.tests = result.tests.map(failSkipped)
     results.push(result)
     printResult(result)
-  })
+  }
+  await runJobs(planJobs(ROOT, sources, !options.isolates), options, (job) => runJob(job, onResult))
   if (options.area === 'quick') printLeftOut(listTests())
   process.exitCode = printSummary(results, performance.now() - startMs) ? 0 : 1
 }

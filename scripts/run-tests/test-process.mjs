@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// One test file in a process group of its own: what it reported, what it printed, and whether it ended as it should.
+// Runs test files in a process group: what they reported, what they printed, and whether the process ended as it should.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { fileURLToPath } from 'node:url'
 
 const REPORTER = new URL('./reporter.mjs', import.meta.url).href
+const SHARED_PROCESS = fileURLToPath(new URL('./shared-process.mjs', import.meta.url))
+/** The name of the test that a shared process reports after each file. */
+export const END_OF_FILE = '(end of file)'
 /** The end of what a file prints is kept, so that a chatty one cannot fill the memory. */
 const OUTPUT_CHARACTERS = 64 * 1024
 /** How long the pipes of a file that has ended may stay open. */
@@ -13,26 +17,48 @@ const FLUSH_MS = 2_000
 
 const running = new Set()
 
-/**
- * Runs the compiled form of `source` (test/….test.ts). Never rejects: whatever goes wrong with the process is a failed test.
- * The file reports to a file of its own, so that nothing it prints can be taken for a result.
- */
+const compiledOf = (source) => path.join('dist', source.replace(/\.ts$/, '.js'))
+
+/** Runs the compiled form of `source` (test/….test.ts). Never rejects: whatever goes wrong with the process is a failed test. */
 export async function runTestFile(root, source, timeoutMs) {
+  const { tests, failure, output, durationMs } = await runAndRead(root, [compiledOf(source)], timeoutMs)
+  if (failure !== undefined) tests.push({ outcome: 'failed', name: 'the file as a whole', error: failure })
+  return { source, tests, output, durationMs }
+}
+
+/**
+ * Runs several files in one process, and resolves with the results of those that passed there. The others may have disturbed each
+ * other, so the caller runs them alone. A problem that cannot be attributed to one file leaves no result.
+ */
+export async function runTestFiles(root, sources, timeoutMs) {
+  const { tests, failure, hasWarnings } = await runAndRead(root, [SHARED_PROCESS, ...sources.map(compiledOf)], timeoutMs)
+  const byFile = [[]]
+  for (const test of tests) {
+    if (test.name === END_OF_FILE) byFile.push([])
+    else byFile.at(-1).push(test)
+  }
+  if (failure !== undefined || hasWarnings || byFile.pop().length > 0 || byFile.length !== sources.length) return []
+  return sources
+    .map((source, at) => ({ source, tests: byFile[at], output: '' }))
+    .filter((result) => result.tests.length > 0 && result.tests.every(({ outcome }) => outcome !== 'failed'))
+}
+
+/** The process reports to a file, so that nothing it prints can be taken for a result. */
+async function runAndRead(root, argv, timeoutMs) {
   const directory = mkdtempSync(path.join(tmpdir(), 'robustmq-test-'))
   const report = path.join(directory, 'report.jsonl')
-  const compiled = path.join('dist', source.replace(/\.ts$/, '.js'))
   const startMs = performance.now()
   try {
-    const ended = await run(
-      ['--enable-source-maps', `--test-reporter=${REPORTER}`, `--test-reporter-destination=${report}`, compiled],
-      root,
-      timeoutMs,
-    )
+    const options = ['--enable-source-maps', `--test-reporter=${REPORTER}`, `--test-reporter-destination=${report}`]
+    const ended = await run([...options, ...argv], root, timeoutMs)
     const lines = readReport(report)
-    const tests = lines.filter(({ outcome }) => outcome !== 'warning' && outcome !== 'end')
-    const reason = failureOf(ended, lines, timeoutMs)
-    if (reason !== undefined) tests.push({ outcome: 'failed', name: 'the file as a whole', error: reason })
-    return { source, tests, output: ended.output, durationMs: performance.now() - startMs }
+    return {
+      tests: lines.filter(({ outcome }) => outcome !== 'warning' && outcome !== 'end'),
+      failure: failureOf(ended, lines, timeoutMs),
+      hasWarnings: lines.some(({ outcome }) => outcome === 'warning'),
+      output: ended.output,
+      durationMs: performance.now() - startMs,
+    }
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }

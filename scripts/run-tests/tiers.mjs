@@ -9,9 +9,25 @@ const SWEEPS = [
   'unit/sim/reference-broker',
 ]
 
+/** Tests that need no installed program, but take too much CPU time for what they add to the quick tier. */
+const EXTENDED = [
+  'conformance/message/bursts',
+  'conformance/message/large-sessions',
+  'conformance/message/moving-topics',
+  'fuzz/two-party',
+  'unit/deploy/kubernetes',
+  'unit/engine/archive/pack/pack-cost',
+  'unit/engine/archive/pack/pack-model',
+  'unit/engine/log/replicas-random',
+  'unit/raft/log/file/random-history',
+  'unit/roles/operator-day',
+  'unit/roles/reload-process',
+]
+
 /** The areas of the full tier. A file belongs to the first area that matches, so every file belongs to exactly one. */
 export const AREAS = {
   simulator: ['sim/', ...SWEEPS],
+  extended: EXTENDED,
   clients: ['cluster/clients/', 'cluster/bridging/'],
   disk: ['cluster/disk/'],
   upgrade: ['cluster/released/', 'cluster/nodes/rolling-upgrade', 'cluster/nodes/meta-cluster-upgrade'],
@@ -29,22 +45,54 @@ export const AREAS = {
 
 /** What CI runs after the quick tier. */
 export const CORE = [
-  'cluster/released/',
+  'cluster/released/released-versions',
+  'cluster/released/version-floor',
   'cluster/nodes/rolling-upgrade',
+  'cluster/nodes/all-protocols-failover',
   'cluster/disk/durability',
   'cluster/kafka/transactions',
   'cluster/rocketmq/consumer-requests',
   'cluster/amqp/connections',
   'cluster/amqp/queue-failover',
   'cluster/nodes/broker-cluster',
-  'cluster/nodes/role-layouts',
   'cluster/operation/rights',
   'cluster/operation/security',
   'cluster/operation/console.',
   'cluster/sinks/postgresql-sink',
   'sim/smoke',
   'sim/cluster/cluster-smoke',
+  'sim/kafka/kafka-smoke',
+  'sim/queue/queue-smoke',
 ]
+
+/** The order in which files start, so that no long one is left to run alone at the end. Files that match nothing follow. */
+export const LONGEST_FIRST = [
+  'cluster/released/',
+  'cluster/nodes/',
+  'cluster/amqp/queue-failover',
+  'sim/',
+  'cluster/',
+  'smoke/',
+  'unit/roles/process',
+  'unit/scripts/run-tests',
+  'conformance/',
+  'fuzz/',
+]
+
+/** Unit tests on simulated ports. Loading their modules costs more than running them, so they share processes. */
+export const DETERMINISTIC = [
+  'backup',
+  'base',
+  'broker',
+  'cli',
+  'connector',
+  'contract',
+  'engine',
+  'messaging',
+  'meta',
+  'protocol',
+  'raft',
+].map((layer) => `unit/${layer}/`)
 
 /** Files that run alone: they measure memory, or keep eight nodes busy. */
 export const EXCLUSIVE = [

@@ -14,7 +14,7 @@ const SEED = process.env['TEST_SEED'] ?? String(randomInt(1_000_000, 1_000_000_0
 const DAY = Math.floor(Date.now() / 86_400_000)
 
 const tests = (...words) => ({ command: ['scripts/run-tests.mjs', '--no-skips', ...words] })
-const files = (area) => tests('--area', area)
+const files = (area) => tests('--isolate', '--area', area)
 const simulator = (...words) => ({ command: ['dist/test/sim/main.js', ...words] })
 const onNode = (node, ...parts) => ({ ...tests('--all', 'unit/runtime', 'unit/roles', 'smoke/', 'installed-package', ...parts), node })
 
@@ -25,7 +25,8 @@ function conformance(layout, coresPerCluster) {
 
 /** A step is `{ command, env?, node? }`: arguments for Node.js, added environment variables, and another version of Node.js. */
 export const FULL_AREAS = {
-  quick: { debian: ['openssl'], steps: [{ ...files('quick'), env: { FUZZ_SECONDS: '30' } }] },
+  quick: { debian: ['openssl'], steps: [files('quick')] },
+  extended: { debian: ['openssl'], steps: [{ ...files('extended'), env: { FUZZ_SECONDS: '30' } }] },
   simulator: { steps: [files('simulator')] },
   seeds: { steps: [simulator('--seeds', '100', '--from', SEED)] },
   mutants: { steps: [simulator('--mutant-sample', String(DAY))] },

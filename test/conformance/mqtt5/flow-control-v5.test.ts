@@ -11,6 +11,8 @@ const INBOUND = 2
 /** Unacknowledged messages that the server sends to a client which takes more. */
 const OUTBOUND = 4
 const broker = new Broker(5, [`mqtt.receive_maximum=${INBOUND}`, `mqtt.inflight_max=${OUTBOUND}`])
+/** With the default windows, 65,535 packet ids take far fewer round trips. */
+const wide = new Broker(5)
 
 const atOnce = (count: number): Properties => [['receiveMaximum', count]]
 
@@ -271,10 +273,10 @@ test('MQTT-3.3.1-12 a message at QoS 0 that passed by a full window does not com
 })
 
 test('Q6 packet ids come round, and pass by one that is still in use', async () => {
-  const topic = broker.name()
-  const subscriber = await broker.client()
+  const topic = wide.name()
+  const subscriber = await wide.client()
   await subscriber.subscribe(topic, 1)
-  const publisher = await broker.client({ version: 4 })
+  const publisher = await wide.client({ version: 4 })
   await publisher.publish(topic, 'held', { qos: 1 })
   const held = await subscriber.next('publish')
   const count = 66_000
@@ -289,7 +291,7 @@ test('Q6 packet ids come round, and pass by one that is still in use', async () 
       assert.equal(payload, `${from + at}`)
       assert.notEqual(packetId, held.packetId)
       acknowledgements.push(encodeAck('puback', packetId))
-      if (acknowledgements.length === OUTBOUND - 1) subscriber.send(...acknowledgements.splice(0))
+      if (acknowledgements.length === 256) subscriber.send(...acknowledgements.splice(0))
     }
     subscriber.send(...acknowledgements)
     for (let at = 0; at < batch; at++) await publisher.next('puback')

@@ -116,6 +116,30 @@ test('with --no-skips, a skipped test and a skipped suite fail with their reason
   assert.match(outcome.lines.join('\n'), /unexpected skip: no server.*unexpected skip: no browser/s)
 })
 
+test('deterministic files share a process, and one that fails there is judged alone', () => {
+  const files = {
+    'unit/base/a': "test('pollutes', () => { globalThis.polluted = true })",
+    'unit/base/b': "test('needs a fresh process', () => { if (globalThis.polluted) throw new Error('polluted') })",
+    'unit/base/c': "describe('group', () => { it('fails', () => { throw new Error('the reason') }); it('holds', () => {}) })",
+    'unit/base/d': '',
+  }
+  const shared = runOn(files)
+  assert.equal(shared.lastLine, '3 passed, 2 failed')
+  assert.deepEqual(
+    shared.lines.filter((line) => /^(FAIL|passed alone)/.test(line)).map((line) => line.replace(/ \(.*/, '')),
+    [
+      'FAIL test/unit/base/c.test.ts',
+      'FAIL test/unit/base/d.test.ts',
+      'passed alone, but not in a shared process: test/unit/base/b.test.ts',
+    ],
+  )
+  const late = runOn({
+    'unit/base/a': "test('forgets', () => { setImmediate(() => { throw new Error('late') }) })",
+    'unit/base/b': PASSING,
+  })
+  assert.ok(late.lines.some((line) => line.startsWith('FAIL test/unit/base/a')))
+})
+
 test('the quick tier names what it left out, and a new folder of process tests belongs to an area', () => {
   const files = { 'unit/a': PASSING, 'smoke/b': PASSING, 'cluster/disk/c': PASSING, 'cluster/new/d': PASSING }
   const quick = runOn(files)
@@ -125,10 +149,10 @@ test('the quick tier names what it left out, and a new folder of process tests b
 })
 
 test('the tiers name only files that exist, and the full tier runs every area', async () => {
-  const { AREAS, CORE, EXCLUSIVE } = await import(path.join(SCRIPTS, 'run-tests/tiers.mjs'))
+  const { AREAS, CORE, EXCLUSIVE, LONGEST_FIRST } = await import(path.join(SCRIPTS, 'run-tests/tiers.mjs'))
   const { FULL_AREAS } = await import(path.join(SCRIPTS, 'test-full/areas.mjs'))
   const files = readdirSync(path.join(SCRIPTS, '../test'), { recursive: true, encoding: 'utf8' })
-  for (const prefix of [...CORE, ...EXCLUSIVE])
+  for (const prefix of [...CORE, ...EXCLUSIVE, ...LONGEST_FIRST, ...AREAS.extended])
     assert.ok(
       files.some((file) => file.startsWith(prefix)),
       prefix,
