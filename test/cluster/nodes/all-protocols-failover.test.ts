@@ -1,11 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // All four protocols on split roles, while a node of each role is killed.
 import { test } from 'node:test'
+import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { type Broker, chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 
 const META = 1
 const LEADING_ENGINE = 2
+
+/** Makes the engine lead every log, so that every protocol fails over when it is killed. */
+const leadAllLogs = (cluster: MetaCluster, engine: number): Promise<unknown> =>
+  until(async () => {
+    const others = (await cluster.status(engine)).filter(({ votesMax, leader }) => votesMax > 0 && leader !== engine)
+    await Promise.allSettled(others.map(({ group, leader }) => cluster.admin(leader).transferLeadership(group, engine)))
+    return others.length === 0
+  })
 
 test('MQTT, Kafka, AMQP and RocketMQ deliver every acknowledged value after kill -9 of an engine, a broker and the meta node', async (context) => {
   const settings = ['engine.stripes=2']
@@ -21,7 +30,7 @@ test('MQTT, Kafka, AMQP and RocketMQ deliver every acknowledged value after kill
   await traffic.progress()
 
   await traffic.during(async () => {
-    await cluster.mustCtl('transfer', String(LEADING_ENGINE))
+    await leadAllLogs(cluster, LEADING_ENGINE)
     await cluster.process(LEADING_ENGINE).kill()
   })
   await traffic.during(() => brokers[0].process.kill())
