@@ -60,7 +60,8 @@ export class Node {
   /** Applies a configuration to the components in start order. Returns their errors and never rejects. */
   async reload(config: Config): Promise<readonly string[]> {
     const problems: string[] = []
-    for (const component of this.#components) {
+    const excluded = new Set(this.#components.map(({ reloadsInsteadOfNode }) => reloadsInsteadOfNode))
+    for (const component of this.#components.filter((one) => !excluded.has(one))) {
       if (this.#state !== 'running') break
       try {
         await component.reload?.(config)

@@ -174,6 +174,7 @@ function viewOf(
       historyDisk,
       addresses: () => node.addresses(),
       settings: () => listEffective(running().settings),
+      sourceOf: (path) => running().settings.get(path)?.source.kind,
       config: target,
       logLevel: () => logger.level,
       setLogLevel: (level) => logger.setLevel(level),

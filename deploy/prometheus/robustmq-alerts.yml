@@ -27,6 +27,15 @@ groups:
           summary: "corrupt data on {{ $labels.instance }}"
           description: "`robustmq ctl logs` shows the affected ranges; see also /health/ready."
 
+      - alert: RobustmqSettingsDiffer
+        expr: robustmq_alarm{alarm="settings"} == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} differs from its cluster in a setting that deletes data"
+          description: "Retention may be suspended. `robustmq ctl config diff` shows the keys."
+
       - alert: RobustmqArchiveFails
         expr: robustmq_alarm{alarm="archive"} == 1
         for: 5m

@@ -32,7 +32,7 @@ import {
   UsedTokens,
 } from '#meta'
 import type { DiskReserve, EntryCopies, FileLogOptions, LogStore, RaftGroup, RaftHost, RaftHostLimits, ReplicaModes } from '#raft'
-import { AllNodes, type JoinService } from '#server'
+import { AllNodes, type ClusterSettings, type JoinService } from '#server'
 import type { DiskGuard } from '../cluster/disk-guard.ts'
 import { composeAdmin, type NodeView } from '../wiring/admin.ts'
 import { GROUP } from '../wiring/group-ids.ts'
@@ -40,10 +40,11 @@ import { composeHealth } from '../wiring/health.ts'
 import { scrubTargets } from '../wiring/scrub-targets.ts'
 import { type ArchiveDeps, archiveOptions } from './archives.ts'
 import { composeBackups } from './backups.ts'
-import { composeEngine } from './engine.ts'
+import { composeEngine, type LogReplication } from './engine.ts'
 import { composeMessaging, type MessagingComponents, viewOf } from './messaging.ts'
 import { composeMemberMeta, dropLog, type MemberMetaOptions, membersOf, toAdministeredGroup, toLogGroup } from './meta.ts'
 import { composePlacement, composeRoutes, localReplicas, type PlacedGroups, type Placement } from './placement.ts'
+import { composeSettings, defaultReplicas } from './settings.ts'
 
 /** Deadline of a status or membership query to another node. */
 const QUERY_TIMEOUT_MS = 5_000
@@ -93,7 +94,7 @@ export function composeMember(
   protocols: readonly ProtocolFactory[],
   cluster: ClusterLinks,
 ): readonly Component[] {
-  const { server, transport, client, book, bootEpoch, workers } = cluster
+  const { server, transport, client, book, workers } = cluster
   const clock = new ClusterClock(basePorts.clock, { isStandalone: false, holdMs: config.meta.clockJumpHold })
   const ports = { ...basePorts, clock }
   const { metaAddrs, nodeId, join, roles } = config
@@ -110,48 +111,73 @@ export function composeMember(
   const roster = new Roster(clock, service.tables, { self: nodeId, liveness: controller, members, rolesOf, leads })
   const messagingPeers = (): readonly number[] => others().filter((node) => hasLogs(rolesOf(node)))
   const clusterDeps = brokerDepsOf(controller, roster, cluster, messagingPeers, () => placement.admin)
-  const conf = (): ReturnType<RaftGroup['status']>['conf'] => metadata.group.status().conf
   const replicas = new ReplicaCounts(config.engine.defaultReplicas, config.topic)
-  const fullNodes = (): readonly number[] => placement.fullNodes()
-  const own = { node: nodeId, boot: bootEpoch, server, client, directory: service.logDirectory, ...featuresOf(service) }
-  const placeLog: Placement['placeLog'] = (log) => placement.placeLog(log)
-  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members: conf, placeLog, replicas, fullNodes }
-  const shared = { routes: groupRoutes, options, copies: stores.copies, reserve: stores.reserve }
   const nodes = new AllNodes(nodeId, ports.clock, { server, client, others })
-  const archiving = { ...archiveOptions(stores, config, service), fullNodes }
-  const engine = hasLogs(roles) ? composeEngine(ports, config, host, service, stores.segments, shared, archiving) : undefined
+  const engineDeps = { service, controller, root: metadata.group, others, replicas, routes: groupRoutes, placement: () => placement }
+  const engine = hasLogs(roles) ? composeReplicatedEngine(ports, config, host, stores, cluster, engineDeps) : undefined
   const messaging =
     engine === undefined
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
   const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, QUERY_TIMEOUT_MS).status()
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf, queries: nodes }
-  const placed = { ...all, ...logViewOf(engine, replicas), holdings: holdingsOf(service, engine) }
+  const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), holdings: holdingsOf(service, engine) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
+  const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
   serveMembership(server, config, view, service, placed, placement)
   // Starts before the Raft host, because a removed node would wait there forever.
   const removal = watchRemoval(ports, nodeId, placement, [metadata.group], { directory, client, liveness: controller })
-  const [adminView, barrier] = [viewOf(view, host, messaging), messaging.transactionBarrier]
-  const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, { ...cluster, groupRoutes, others, barrier })
+  const adminView = { ...viewOf(view, host, messaging), agreedLimits: () => settings.agreedLimits() }
+  const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
+  const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, backupLinks)
   const { engineShortage, isMoving } = placement
-  const watched = { ...adminView, engineShortage, isMoving, components: [...time, ...messaging.components, ...backups.components] }
+  const watched = { ...adminView, engineShortage, isMoving, components: [...time, settings, ...messaging.components, ...backups.components] }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
   const metaUsers = [...trust.late, ...admin.access, directory, ...time, controller, ...placement.late]
-  const starting = [placement.routes, metaGroups, service, ...metaUsers, ...messaging.components, roster]
-  const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
+  const archives = settings.followers.add([stores.archives])
+  const beforeQuorum = [...archives, ...admin.server, server, ...health.components, ...trust.early, removal, host]
+  const dataUsers = settings.followers.add([defaultReplicas(replicas), ...messaging.components])
+  const starting = [placement.routes, metaGroups, service, ...metaUsers, settings, ...dataUsers, roster]
   return [
     ...beforeQuorum,
     ...placement.early,
     ...starting,
     service.awaitLeadersDuringStart(starting),
-    ...backups.components,
+    ...settings.followers.add(backups.components),
     leadershipTransfer(host),
     ...(workers === undefined ? [] : [workers.component((ended) => removeDeadWorker(ended, controller, placement))]),
   ]
+}
+
+interface EngineDeps extends Pick<LogReplication, 'routes'> {
+  readonly service: MetaService
+  readonly controller: Controller
+  readonly root: RaftGroup
+  readonly others: () => readonly number[]
+  readonly replicas: ReplicaCounts
+  /** Composed after the engine, whose logs it places. */
+  readonly placement: () => Placement
+}
+
+function composeReplicatedEngine(
+  ports: Ports,
+  config: Config,
+  host: RaftHost,
+  stores: MemberStores,
+  { server, client, bootEpoch }: ClusterLinks,
+  { service, controller, root, others, replicas, routes, placement }: EngineDeps,
+): EngineService {
+  const members = (): ReturnType<RaftGroup['status']>['conf'] => root.status().conf
+  const fullNodes = (): readonly number[] => placement().fullNodes()
+  const placeLog: Placement['placeLog'] = (log) => placement().placeLog(log)
+  const own = { node: config.nodeId, boot: bootEpoch, server, client, directory: service.logDirectory, ...featuresOf(service) }
+  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members, placeLog, replicas, fullNodes }
+  const shared = { routes, options, copies: stores.copies, reserve: stores.reserve }
+  return composeEngine(ports, config, host, service, stores.segments, shared, { ...archiveOptions(stores, config, service), fullNodes })
 }
 
 const timeViewOf = (
@@ -208,8 +234,13 @@ const featuresOf = (service: MetaService) => ({
 })
 
 /** What placement asks the engine about a log's group. */
-const logViewOf = (engine: EngineService | undefined, replicas: ReplicaCounts): Pick<PlacedGroups, 'votesMax' | 'knowsLeader'> => ({
+const logViewOf = (
+  engine: EngineService | undefined,
+  replicas: ReplicaCounts,
+  isSettled: () => boolean,
+): Pick<PlacedGroups, 'votesMax' | 'mayShrink' | 'knowsLeader'> => ({
   votesMax: (group) => engine?.partitions.replicasOf(group - GROUP.log) ?? replicas.ofLog(engine?.describe(group - GROUP.log) ?? {}),
+  mayShrink: (group) => isSettled() || engine?.partitions.replicasOf(group - GROUP.log) !== undefined,
   knowsLeader: (group) => engine?.partitions.replicaSetOf(group - GROUP.log).leader !== undefined,
 })
 

@@ -76,9 +76,9 @@ export function composeNode(
   )
   copies?.serve(host)
   const stores = { segments, copies, reserve, archives, cacheDisk: basePorts.disk, random: basePorts.random }
-  const first = [...storage.components, ...(reserve ? [reserve] : []), archives]
+  const first = [...storage.components, ...(reserve ? [reserve] : [])]
   if (cluster !== undefined) return [...first, ...composeMember(ports, config, view, host, stores, alarms, protocols, cluster)]
-  return [...first, ...composeStandalone(ports, config, view, host, stores, alarms, protocols)]
+  return [...first, archives, ...composeStandalone(ports, config, view, host, stores, alarms, protocols)]
 }
 
 function composeStandalone(

@@ -60,6 +60,8 @@ export interface PlacedGroups extends LocalReplicas, Pick<ManualPlacementOptions
   readonly votesMax: (group: number) => number
   /** Whether the engine knows a leader of a log, as a host or as a client. */
   readonly knowsLeader: (group: number) => boolean
+  /** Whether `votesMax` is certain enough to remove replicas by. */
+  readonly mayShrink: (group: number) => boolean
   readonly holdings: ReplicaModes
 }
 
@@ -78,6 +80,7 @@ export interface Placement {
   readonly late: readonly Component[]
   readonly nodes: Pick<MetaAdminClient, 'admitBroker' | 'drain' | 'assignments'>
   readonly admin: PlacementAdmin
+  readonly profiles: NodeProfiles
   readonly placeLog: PlacementPlanner['place']
   /** A member that has not reported its roles counts as having all. */
   readonly rolesOf: (node: number) => readonly string[]
@@ -131,7 +134,7 @@ export function composePlacement(
   const table = composeTable(config, service, links)
   const clusterVersion = async (): Promise<number> => (await members.members()).clusterVersion
   const planner = new PlacementPlanner(ports, table, nodes, { self, leads, clusterVersion })
-  const policy = new AssignedMembership(table, nodes, modes, votesMax)
+  const policy = new AssignedMembership(table, nodes, modes, votesMax, groups.mayShrink)
   const followed = (): readonly RaftGroup[] => (routes.isPlaced ? [root] : meta())
   const brokers = new BrokerNodes(ports, self, tables, members, incarnations, statusOf, followed, links.worker === undefined)
   const isMoving = (group: number): boolean => policy.isMoving(self, replicas.get(group))
@@ -155,6 +158,7 @@ export function composePlacement(
       assignments: async () => planner.assignments(),
     },
     admin: new ManualPlacement(table, nodes, { firstLogGroup: GROUP.log, queries: groups.queries, root, replicas, clusterVersion }),
+    profiles: nodes,
     placeLog: (log) => planner.place(log),
     rolesOf: (node) => nodes.rolesOf(node),
     machineOf: (node) => nodes.machineOf(node),

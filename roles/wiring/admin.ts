@@ -25,6 +25,7 @@ import {
   createIngestApp,
   createRegistryApp,
   type DescriptorUsage,
+  differencesRoute,
   type ForwardingPeers,
   type HttpListener,
   HttpServer,
@@ -66,6 +67,8 @@ export interface AdminView extends NodeView {
   readonly connections: () => number
   /** Undefined on a meta-only node. */
   readonly traffic: TrafficCounters | undefined
+  /** The limits that the cluster has agreed on. Absent on a standalone node. */
+  readonly agreedLimits?: () => ReadonlyMap<string, string>
 }
 
 /** Additional APIs that a broker serves on the admin port. */
@@ -160,8 +163,14 @@ function composeProcessAdmin(
   const runtime = new RuntimeConfig(ports.clock, tables, process.config)
   const history = new NodeHistory({ ...ports, cpu: process.cpu, disk: process.historyDisk }, view.traffic)
   const info = { ...view, ...process, nodeId, clusterName, roles, resources: () => history.resources() }
+  const differences = differencesRoute(nodes, () => ({ roles, settings: process.settings() }), view.agreedLimits ?? (() => new Map()))
   return {
-    routes: [...nodeRoutes(nodes, info), historyRoute(nodes, history, ports.clock), ...configRoutes(process.settings, runtime)],
+    routes: [
+      ...nodeRoutes(nodes, info),
+      historyRoute(nodes, history, ports.clock),
+      ...configRoutes(process.settings, runtime),
+      differences,
+    ],
     watchers: [runtime, history],
   }
 }

@@ -13,6 +13,8 @@ export interface Component {
   stop(): Promise<void>
   /** Applies a new configuration, which differs from the previous one only in reloadable keys. */
   reload?(config: Config): void | Promise<void>
+  /** Another component whose `reload` the node must not call, because it gets a different configuration than the node's own. */
+  readonly reloadsInsteadOfNode?: Component
   /** The reason why the component is not ready, or undefined. */
   unready?(): string | undefined
   /** Conditions that need attention but do not affect readiness. */

@@ -159,6 +159,7 @@ export function composeShared(
     sequences: state.producerSequences,
     shareDeps: cluster,
     settings: () => currentConfig().mqtt,
+    retentionMs: () => currentConfig().engine.retention.maxAge,
     logger,
     metrics,
     events: {

@@ -56,6 +56,8 @@ export interface MessagingHost {
   /** Releases the deduplication sequences of delayed messages. On a single node this is the store itself. */
   readonly sequences: Pick<ShardStore, 'release'>
   readonly settings: () => MessagingSettings
+  /** How long an empty shared subscription may be kept. */
+  readonly retentionMs: () => number
   readonly mayPublishDelayed: DelayedPermission
   readonly guardOf: GuardOf
   /** Flushes buffered output to subscribers. */
@@ -73,7 +75,7 @@ export function composeMessaging(
 ): Messaging {
   const { clock, random } = ports
   const { logger, metrics, events, settings, sequences, mayPublishDelayed, guardOf } = host
-  const { defaultStorage, defaultModel, retention } = config.engine
+  const { defaultStorage, defaultModel } = config.engine
   const { enable, storeQos0 } = config.mqttOfflineMessage
   const cluster = { storage: defaultStorage, model: defaultModel, offline: enable, storeQos0 }
   const router = new ShardRouter(store, cluster, config.topic, guardOf)
@@ -91,7 +93,7 @@ export function composeMessaging(
   const saver = new CursorSaver(meta, clock, logger)
   const services = { clock, logger, metrics, events, saver, durableLogs }
   const { shareDeps } = host
-  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, retention.maxAge, shareDeps !== undefined)
+  const shares = new ShareGroups(store, meta, services, random.stream('shared groups'), settings, host.retentionMs, shareDeps !== undefined)
   return {
     store,
     reads: new RetryingReads(store, clock),

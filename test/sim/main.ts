@@ -18,6 +18,7 @@ import { QueueSimulation } from './queue/queue-simulation.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
 import { seedRunner } from './seed-runner.ts'
+import { SettingsSimulation } from './settings/settings-simulation.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
 
 const TAIL_LINES_DEFAULT = 60
@@ -49,11 +50,13 @@ const FLAGS: readonly string[] = [
   '--archive',
   '--history',
   '--partitions',
+  '--settings',
   '--queues',
   '--kafka',
 ]
 
 const runPartitions = seedRunner('partitions', PartitionSimulation)
+const runSettings = seedRunner('settings', SettingsSimulation)
 const runQueues = seedRunner('queues', QueueSimulation)
 const runKafka = seedRunner('kafka', KafkaSimulation)
 
@@ -84,6 +87,8 @@ interface Arguments {
   readonly history: boolean
   /** Only nodes with Kafka partitions. */
   readonly partitions: boolean
+  /** Only clusters in which one node has other settings. */
+  readonly settings: boolean
   /** Only nodes with AMQP queues. */
   readonly queues: boolean
   /** Only nodes with Kafka clients. */
@@ -111,8 +116,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --queues | --kafka | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --queues | --kafka] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --settings | --queues | --kafka | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --settings | --queues | --kafka] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -130,6 +135,7 @@ async function main(): Promise<number> {
   if (given.archive) return runArchives(given)
   if (given.history) return runLongHistory(given)
   if (given.partitions) return runPartitions(given)
+  if (given.settings) return runSettings(given)
   if (given.queues) return runQueues(given)
   if (given.kafka) return runKafka(given)
   const exitCode = await runSingle(given)
@@ -143,6 +149,7 @@ async function main(): Promise<number> {
     (await runBrokerClusters({ ...given, count: Math.ceil(given.count / BROKERS_SHARE) })) ||
     (await runArchives({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runPartitions({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runSettings({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runQueues({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runKafka({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
@@ -237,6 +244,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     archive: flags.has('--archive'),
     history: flags.has('--history'),
     partitions: flags.has('--partitions'),
+    settings: flags.has('--settings'),
     queues: flags.has('--queues'),
     kafka: flags.has('--kafka'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,

@@ -19,6 +19,8 @@ export const NO_RUNTIME_VALUES: RuntimeValues = Object.freeze({ version: 0, valu
 const NODE_SPECIFIC =
   /^(roles|data_path|node_ip|grpc_port|meta_addrs|join|http_host|http_port|listener|cluster\.\w+|tls\.(cert|key|ca|certificates)|mqtt\.(bind|\w+_port))$/
 
+export const isNodeSpecific = (path: string): boolean => NODE_SPECIFIC.test(path.replace(/\[.*$/, ''))
+
 interface RuntimeKey {
   /** Why it can't be set at run time; undefined when it can. */
   readonly obstacle: string | undefined
@@ -28,7 +30,7 @@ interface RuntimeKey {
 const keyOf = (path: string, needsRestart: boolean, isFixed: boolean, isSecret: boolean): [string, RuntimeKey] => {
   const obstacles: readonly (readonly [boolean, string])[] = [
     [isFixed, 'it is fixed once a node holds data'],
-    [NODE_SPECIFIC.test(path), 'it belongs to one node: set it in the configuration of that node'],
+    [isNodeSpecific(path), 'it belongs to one node: set it in the configuration of that node'],
     [isSecret, 'it holds secrets, and runtime overrides are kept in a history: set it in the configuration of each node'],
   ]
   return [path, { obstacle: obstacles.find(([applies]) => applies)?.[1], needsRestart }]

@@ -13,7 +13,7 @@ export interface TopicReplicas {
 }
 
 export class ReplicaCounts {
-  readonly defaultCount: number
+  defaultCount: number
   #topics: FilterList<TopicReplicas>
 
   constructor(defaultCount: number, topics: readonly TopicReplicas[]) {

@@ -74,7 +74,7 @@ export class ShareGroups implements ShareRegistry {
   readonly #random: Random
   readonly #settings: () => ShareSettings
   /** An empty group may be deleted after this time, when its backlog has expired. */
-  readonly #emptyMsMax: number
+  readonly #emptyMsMax: () => number
   /** In a cluster each group has a record, by which the other brokers find it. */
   readonly #recordsAll: boolean
   readonly #byName = new Map<string, Entry>()
@@ -93,7 +93,7 @@ export class ShareGroups implements ShareRegistry {
     services: RegistryServices,
     random: Random,
     settings: () => ShareSettings,
-    emptyMsMax: number,
+    emptyMsMax: () => number,
     recordsAll = false,
   ) {
     this.#recordsAll = recordsAll
@@ -409,7 +409,7 @@ export class ShareGroups implements ShareRegistry {
   #sweep(): void {
     const nowMs = expiryTime(this.#services.clock)
     for (const entry of [...this.#byName.values()]) {
-      if (entry.emptySinceMs !== undefined && nowMs - entry.emptySinceMs >= this.#emptyMsMax) this.#end(entry)
+      if (entry.emptySinceMs !== undefined && nowMs - entry.emptySinceMs >= this.#emptyMsMax()) this.#end(entry)
     }
   }
 

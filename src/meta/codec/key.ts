@@ -441,12 +441,16 @@ const retainedText = (tenant: string, topic: string): string => `${tenant}\0${to
  * different records, so it needs new prefixes.
  */
 const CLUSTER_SPECIFIC_KEYS = [Buffer.from('connector-ids'), Buffer.from('archive-owner')]
+/** The nodes' votes on settings. Without them a restored node counts as new, so that a key it omits keeps its agreed value. */
+const NODE_SETTINGS = Buffer.from('table/node-settings/')
 
 /** Whether a restore must omit the key: the old cluster's node addresses and generated identifiers. */
 export function isClusterSpecificKey(key: Buffer): boolean {
   if (key[0] !== LAYER) return false
   const table = key[PREFIX_BYTES - 1]
-  return table === TABLE.member || (table === TABLE.kvPair && CLUSTER_SPECIFIC_KEYS.some((name) => key.subarray(PREFIX_BYTES).equals(name)))
+  if (table !== TABLE.kvPair) return table === TABLE.member
+  const name = key.subarray(PREFIX_BYTES)
+  return CLUSTER_SPECIFIC_KEYS.some((other) => name.equals(other)) || name.subarray(0, NODE_SETTINGS.length).equals(NODE_SETTINGS)
 }
 
 const WITH_POSITIONS = ['cursor', 'subscription', 'retainedHead', 'retainedBody', 'kvPair'] as const

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Admin routes for node status, the cluster's node list and the log level.
 import { z } from 'zod'
+import type { Source } from '#base/config/config-error'
 import type { EffectiveSetting } from '#base/config/text/render'
 import type { Disk } from '#base/port/disk'
 import type { LogLevel } from '#base/port/logger'
@@ -19,6 +20,7 @@ export interface ProcessView {
   readonly historyDisk: Disk
   readonly addresses: () => readonly string[]
   readonly settings: () => readonly EffectiveSetting[]
+  readonly sourceOf: (path: string) => Source['kind'] | undefined
   readonly config: ConfigTarget
   readonly logLevel: () => LogLevel
   readonly setLogLevel: (level: LogLevel) => void
@@ -38,7 +40,7 @@ export interface RaftGroupReport {
   readonly learners: readonly number[]
 }
 
-export interface NodeInfo extends Omit<ProcessView, 'settings' | 'config' | 'cpu' | 'historyDisk'> {
+export interface NodeInfo extends Omit<ProcessView, 'settings' | 'sourceOf' | 'config' | 'cpu' | 'historyDisk'> {
   readonly nodeId: number
   readonly clusterName: string
   readonly roles: readonly string[]

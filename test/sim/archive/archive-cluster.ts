@@ -145,7 +145,8 @@ export class ArchiveCluster {
     const retention = { maxAge: retentionMs, maxBytes: 0, checkInterval: RETENTION_ROUND_MS }
     const engine = { ...config.engine, segmentBytes, walBytes, tailBytes, topicCacheBytes: 1024, archiveCacheBytes: cacheBytes, retention }
     const limits = diskBytes === undefined ? config.limits : { ...config.limits, diskFreeMin: Number.POSITIVE_INFINITY }
-    return { ...config, engine, limits, topic: tables.map(rowOf) }
+    const adjusted = { ...config, engine, limits, topic: tables.map(rowOf) }
+    return this.configuration.cluster.adjust?.(adjusted) ?? adjusted
   }
 }
 

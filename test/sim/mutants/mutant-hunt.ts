@@ -17,6 +17,7 @@ import type { Hunt, Mutant, Replacement } from './mutant.ts'
 import { PARTITION_MUTANTS } from './partition-mutants.ts'
 import { QUEUE_MUTANTS } from './queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
+import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BROKER_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...PARTITION_MUTANTS,
+  ...SETTINGS_MUTANTS,
   ...FEED_MUTANTS,
   ...QUEUE_MUTANTS,
   ...KAFKA_MUTANTS,
@@ -51,6 +53,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   brokers: ['--brokers', '--fixed-roles'],
   archive: ['--archive'],
   partitions: ['--partitions'],
+  settings: ['--settings'],
   queues: ['--queues'],
   kafka: ['--kafka'],
 }

@@ -12,6 +12,7 @@ export type Hunt =
   | 'brokers'
   | 'archive'
   | 'partitions'
+  | 'settings'
   | 'queues'
   | 'kafka'
 

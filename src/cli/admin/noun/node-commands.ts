@@ -154,6 +154,9 @@ export const NODE_COMMANDS: readonly Command[] = [
     options: [OTHER_NODE],
     columns: SETTING_COLUMNS,
   }),
+  command('config diff', 'GET /config/differences', 'List the settings that differ between nodes', {
+    columns: columns('KEY path', 'VALUE value', 'NODES nodes', 'AGREED agreed'),
+  }),
   command('config set', 'PATCH /config', 'Set keys on all nodes at runtime: config set mqtt.max_packet_size=2MiB', {
     operands: [operand('KEY=VALUE...', 'body.values', 'Keys and values that override the configuration file', 'table')],
   }),

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Configuration page: effective values with their sources, runtime overrides and their history.
+// The Configuration page: effective values with their sources, differences between nodes, runtime overrides and their history.
 
-import type { ClusterMember, ConfigVersion, ListResponse, Setting } from '../../api/types.ts'
+import type { ClusterMember, ConfigVersion, ListResponse, Setting, SettingDifference } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { DialogForm, Field } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatTime } from '../../component/format.ts'
+import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
@@ -16,16 +17,20 @@ import type { PageProps } from '../page.ts'
 const PATH = ['configuration']
 const TABS = [
   ['values', 'Effective values'],
+  ['differences', 'Differences between nodes'],
   ['history', 'Change history'],
 ] as const
 
 export function ConfigurationPage(props: PageProps) {
   const { query } = props.route
+  const tab = tabIn(query, TABS)
   return (
     <>
       <Title text="Configuration" />
       <Tabs path={['configuration']} params={query} tabs={TABS} />
-      {tabIn(query, TABS) === 'history' ? <History {...props} /> : <Values {...props} />}
+      {tab === 'values' && <Values {...props} />}
+      {tab === 'differences' && <Differences {...props} />}
+      {tab === 'history' && <History {...props} />}
     </>
   )
 }
@@ -120,6 +125,32 @@ const columnsOf = (shown: readonly Setting[], actions: ActionRunner, change: Cha
 /** Parses form input as a boolean or number where possible, as the configuration file would. */
 const parseInput = (text: string): string | number | boolean =>
   text === 'true' || text === 'false' ? text === 'true' : /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+
+const DIFFERENCE_COLUMNS: readonly Column<SettingDifference>[] = [
+  { title: 'Setting', kind: 'text', render: ({ path }) => <code>{path}</code> },
+  { title: 'Value', kind: 'text', render: ({ value }) => (value === null ? <span class="muted">not set</span> : <code>{value}</code>) },
+  { title: 'Nodes', kind: 'text', render: ({ nodes }) => nodes.join(', ') },
+  {
+    title: 'Agreed by the cluster',
+    kind: 'text',
+    render: ({ value, agreed }) => agreed !== undefined && <code class={agreed === value ? '' : 'warn'}>{agreed}</code>,
+  },
+]
+
+function Differences({ api }: PageProps) {
+  const differences = usePolled('config differences', 10_000, () => api.get<ListResponse<SettingDifference>>('/config/differences'))
+  const { data, meta } = differences.value ?? {}
+  return (
+    <>
+      <Failure of={differences.failure} />
+      <MissingNodes nodes={meta?.missingNodes} />
+      {data !== undefined && data.length > 0 && (
+        <Table label="Differences" entries={data} keyOf={({ path, value }) => `${path} ${value}`} columns={DIFFERENCE_COLUMNS} />
+      )}
+      {data?.length === 0 && <p class="empty">All nodes have the same settings, apart from addresses, ports and secrets.</p>}
+    </>
+  )
+}
 
 function History({ api }: PageProps) {
   const history = usePolled(

@@ -22,6 +22,7 @@ export const QUERY_SERVICES = Object.freeze([
   'events',
   'trace',
   'alarms',
+  'settings',
   'clock',
   'placement',
   'latency',

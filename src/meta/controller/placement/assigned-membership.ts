@@ -31,13 +31,24 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
   readonly #nodes: NodeProfiles
   readonly #modes: ReplicaModes
   readonly #votesMax: (log: number) => number
+  readonly #mayShrink: (log: number) => boolean
 
-  /** `votesMax` is the configured replica count of a log's group, which meta-only nodes do not know. */
-  constructor(table: PlacementTable, nodes: NodeProfiles, modes: ReplicaModes, votesMax: (log: number) => number) {
+  /**
+   * `votesMax` is the configured replica count of a log's group, which meta-only nodes do not know. A lower count applies only
+   * while `mayShrink`.
+   */
+  constructor(
+    table: PlacementTable,
+    nodes: NodeProfiles,
+    modes: ReplicaModes,
+    votesMax: (log: number) => number,
+    mayShrink: (log: number) => boolean,
+  ) {
     this.#table = table
     this.#nodes = nodes
     this.#modes = modes
     this.#votesMax = votesMax
+    this.#mayShrink = mayShrink
   }
 
   mayLead(node: NodeId): boolean {
@@ -125,7 +136,9 @@ export class AssignedMembership implements MembershipPolicy, LeaderPolicy {
   }
 
   #isMiscounted({ id, replicas }: Assignment): boolean {
-    return this.#isLog(id) && replicas !== this.#votesMax(id)
+    if (!this.#isLog(id)) return false
+    const wanted = this.#votesMax(id)
+    return wanted > replicas || (wanted < replicas && this.#mayShrink(id))
   }
 
   #isLog(group: number): boolean {

@@ -280,8 +280,9 @@ export class Coordinator implements Component {
 
   #onTopics(removed: readonly KafkaTopic[]): void {
     this.#catalogue.version++
-    if (removed.length === 0) return
-    const gone = new Set(removed.map(({ id }) => id))
+    // A view may only be missing from this node's file. Its offsets stay until they expire.
+    const gone = new Set(removed.filter(({ filter }) => filter === undefined).map(({ id }) => id))
+    if (gone.size === 0) return
     void inTurns(this.#context.ports.clock, this.#loaded.values(), (group) => {
       for (const id of group.offsets.topics.keys()) if (gone.has(id)) group.step(() => group.offsets.deleteOfTopic(id))
     })

@@ -313,7 +313,8 @@ export class ShareNode {
       durableLogs: new Set([LOG, LATE_LOG]),
     }
     const random = { range: () => 0 } as never
-    this.own = new ShareGroups(store, meta, services, random, () => ({ ...SETTINGS, ...changes }), 1e9, true)
+    const settings = () => ({ ...SETTINGS, ...changes })
+    this.own = new ShareGroups(store, meta, services, random, settings, () => 1e9, true)
     const registered = new Map<string, RpcService>()
     cluster.services.set(id, registered)
     const server: RpcServer = { register: (name, service) => void registered.set(name, service) }

@@ -66,7 +66,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const routes = new PlacedRoutes(1, () => FOUNDERS)
   const replica = { lastIndex: 1 }
   await routes.follow(table, nodes, ports.clock, () => String(replica.lastIndex)).start()
-  const settings = { version: 6, replicas: 3 }
+  const settings = { version: 6, replicas: 3, mayShrink: true }
   const planner = new PlacementPlanner(ports, table, nodes, { self: 1, leads: () => true, clusterVersion: async () => settings.version })
   await planner.start()
   const plan = async (): Promise<void> => {
@@ -79,6 +79,7 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
     nodes,
     { areSupported: () => true, of: () => 'whole', set: async () => {} },
     () => settings.replicas,
+    () => settings.mayShrink,
   )
   /** The log's leader reports these voters. */
   const report = (current: readonly number[], readIndex = async () => {}): Promise<void> => {
@@ -171,6 +172,17 @@ test('replica counts follow the settings, and meta.replicas applies once every v
   settings.replicas = 5
   await report([2, 3, 4])
   assert.deepEqual(table.assignmentOf(LOG)?.voters, [2, 3, 4, 1])
+})
+
+test('a lower replica count waits until the settings of the leader are those of the cluster', async () => {
+  const { table, settings, plan, report } = await started()
+  await plan()
+  Object.assign(settings, { replicas: 1, mayShrink: false })
+  await report([2, 3, 4])
+  assert.deepEqual(table.assignmentOf(LOG)?.voters, [2, 3, 4])
+  settings.mayShrink = true
+  await report([2, 3, 4])
+  assert.equal(table.assignmentOf(LOG)?.voters.length, 1)
 })
 
 test('new logs are spread evenly and need no rows, and a deleted log loses its row', async () => {

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// The configuration keys that can delete stored data, and that the nodes of a cluster therefore agree on.
+import { must } from '#base/assert'
+import type { ArchiveRow } from '#base/config/check/archive-check'
+import { type Config, keysOf, SCHEMA, tablesOf } from '#base/config/schema'
+import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
+
+interface AgreedKey {
+  readonly path: string
+  /** Whether a node with this configuration has a vote. Other nodes follow. */
+  readonly isVoter: (config: Config) => boolean
+}
+
+/** A number. The higher value keeps more data, and 0 is no limit. */
+export interface LimitKey extends AgreedKey {
+  readonly kind: 'limit'
+  readonly default: number
+  readonly read: (config: Config) => number
+  readonly format: (value: number) => string
+}
+
+/** A list of tables. Two lists are either equal or incomparable. */
+export interface ListKey extends AgreedKey {
+  readonly kind: 'list'
+  /** Returns the part of the list that must be equal, as JSON values. */
+  readonly read: (config: Config) => readonly object[]
+}
+
+const NAMES: ReadonlyMap<string, readonly string[]> = new Map(
+  [...keysOf(SCHEMA), ...tablesOf(SCHEMA)].map(({ path, names }) => [path, names]),
+)
+
+export const valueAt = (config: Config, path: string): unknown =>
+  NAMES.get(path)?.reduce<unknown>((section, name) => Reflect.get(section as object, name), config)
+
+export const isEngine = ({ roles }: Config): boolean => roles.includes('engine')
+const isBroker = ({ roles }: Config): boolean => roles.includes('broker')
+const serves =
+  (protocol: 'kafka' | 'rocketmq') =>
+  (config: Config): boolean =>
+    isBroker(config) && (config[protocol].port > 0 || config[protocol].tlsPort > 0)
+
+function limit(path: string, isVoter: AgreedKey['isVoter']): LimitKey {
+  const { key } = must(
+    keysOf(SCHEMA).find((known) => known.path === path),
+    'an agreed key is in the schema',
+  )
+  const read = (config: Config): number => valueAt(config, path) as number
+  return { kind: 'limit', path, isVoter, read, default: key.default as number, format: (value) => key.format(value) }
+}
+
+/** What identifies an archive and limits its contents. Paths, endpoints and credentials may differ between nodes. */
+export function archiveTerms(row: ArchiveRow) {
+  const { name, type, bucket, prefix, table, maxAge, deleteAfter } = { ...ARCHIVE_DEFAULTS, ...row }
+  return { name, type, bucket, prefix, table, maxAge: String(maxAge), deleteAfter }
+}
+
+export const TOPICS: ListKey = { kind: 'list', path: 'topic', isVoter: isEngine, read: ({ topic }) => topic }
+
+export const ARCHIVES: ListKey = {
+  kind: 'list',
+  path: 'archive',
+  isVoter: isEngine,
+  read: ({ archive }) => archive.map(archiveTerms).sort((a, b) => (a.name < b.name ? -1 : 1)),
+}
+
+export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
+  limit('engine.retention.max_age', isEngine),
+  limit('engine.retention.max_bytes', isEngine),
+  limit('engine.default_replicas', isEngine),
+  TOPICS,
+  ARCHIVES,
+  limit('mqtt.session_expiry_max', isBroker),
+  limit('mqtt_offline_message.max_age', isBroker),
+  limit('mqtt_offline_message.max_messages', isBroker),
+  limit('kafka.offsets_retention', serves('kafka')),
+  limit('kafka.transactional_id_expiry', serves('kafka')),
+  limit('rocketmq.transaction_timeout', serves('rocketmq')),
+]

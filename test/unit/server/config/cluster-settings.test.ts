@@ -1,0 +1,277 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { loadConfig } from '#base/config/load'
+import type { Config } from '#base/config/schema'
+import { ClusterSettings } from '#server'
+import { Node } from '../../../../roles/node.ts'
+import { SILENT } from '../../../../roles/wiring/silent-logger.ts'
+import { HandClock } from '../../hand-clock.ts'
+
+const DAY = 86_400_000
+const LIFTED = 36_500 * DAY
+const AGE = (text: string): string => `engine.retention.max_age=${text}`
+const TOPIC = (row: object): string => `topic=${JSON.stringify([{ filter: 'a/#', ...row }])}`
+const ARCHIVE = (row: object): string =>
+  `archive=${JSON.stringify([{ name: 'cold', type: 's3', region: 'x', bucket: 'one', access_key: 'a', secret_key: 'b', ...row }])}`
+
+/** A table that all nodes share, and that stores JSON as the real one does. */
+class SharedTable {
+  readonly entries = new Map<string, unknown>()
+  readonly #listeners: (() => void)[] = []
+
+  watch = async (listener: () => void) => void this.#listeners.push(listener)
+  revisionOf = () => 0
+  remove = async (name: string) => this.entries.delete(name)
+  put = async (name: string, entry: unknown) => void (await this.commitIf(undefined, new Map([[name, entry]])))
+
+  async commitIf(_: unknown, changes: ReadonlyMap<string, unknown>): Promise<boolean> {
+    for (const [name, entry] of changes) this.entries.set(name, JSON.parse(JSON.stringify(entry)))
+    for (const listener of this.#listeners) listener()
+    return true
+  }
+}
+
+interface Member {
+  readonly node: Node
+  readonly settings: ClusterSettings
+  /** Every configuration that a follower was given. */
+  readonly seen: Config[]
+  loaded: ReturnType<typeof load>
+}
+
+function load(id: number, roles: string, settings: readonly string[], runtime: Record<string, string> = {}) {
+  const outcome = loadConfig({ settings, runtime: { version: 1, values: runtime } })
+  assert.ok(outcome.kind === 'loaded', JSON.stringify(outcome))
+  return { ...outcome, config: { ...outcome.config, nodeId: id, roles: roles.split(',') } as Config }
+}
+
+class Cluster {
+  readonly clock = new HandClock()
+  readonly roles = new Map<number, string>()
+  readonly drained: number[] = []
+  readonly #tables = { 'node-settings': new SharedTable(), 'agreed-settings': new SharedTable() }
+  readonly #members = new Map<number, Member>()
+
+  /** Starts the engines 1 to 3 with these settings. */
+  static async of(...files: readonly (readonly string[])[]): Promise<Cluster> {
+    const cluster = new Cluster()
+    for (const id of [1, 2, 3]) cluster.roles.set(id, 'engine')
+    for (const id of [1, 2, 3]) await cluster.start(id, files[id - 1] ?? files[0] ?? [])
+    return cluster
+  }
+
+  async start(id: number, file: readonly string[], roles = 'engine'): Promise<void> {
+    this.roles.set(id, roles)
+    await this.#members.get(id)?.node.stop()
+    const open = (name: 'node-settings'): never => this.#tables[name] as never
+    const hashing = { hash: (digest: string, content: Buffer) => createHash(digest).update(content).digest() }
+    const loaded = load(id, roles, file)
+    this.#members.delete(id)
+    const settings = new ClusterSettings(
+      { clock: this.clock, logger: SILENT, hashing } as never,
+      { table: open, versionedTable: open } as never,
+      loaded.config,
+      {
+        mayVote: true,
+        members: () => [...this.roles.keys()],
+        engines: () => [...this.roles].filter(([, its]) => its.includes('engine')).map(([node]) => node),
+        drained: () => this.drained,
+        originOf: (path) => {
+          const kind = (this.#members.get(id)?.loaded ?? loaded).settings.get(path)?.source.kind
+          return kind === 'default' || kind === 'runtime' ? kind : 'configured'
+        },
+      },
+    )
+    const seen = [loaded.config]
+    const follower = { name: 'engine', start: async () => {}, stop: async () => {}, reload: (config: Config) => void seen.push(config) }
+    const member = { node: new Node(this.clock, SILENT), settings, seen, loaded }
+    this.#members.set(id, member)
+    await member.node.start([settings, ...settings.followers.add([follower])])
+    await this.pass(0)
+  }
+
+  async reload(id: number, file: readonly string[], runtime?: Record<string, string>): Promise<void> {
+    const member = this.member(id)
+    member.loaded = load(id, this.roles.get(id) as string, file, runtime)
+    assert.deepEqual(await member.node.reload(member.loaded.config), [])
+    await this.pass(0)
+  }
+
+  async stop(id: number): Promise<void> {
+    await this.member(id).node.stop()
+  }
+
+  async remove(id: number): Promise<void> {
+    await this.stop(id)
+    this.roles.delete(id)
+    await this.pass(1000)
+  }
+
+  async pass(ms: number): Promise<void> {
+    await setImmediate()
+    this.clock.pass(ms)
+    await setImmediate()
+  }
+
+  member = (id: number): Member => this.#members.get(id) as Member
+  config = (id: number): Config => this.member(id).seen.at(-1) as Config
+  ages = (...ids: readonly number[]): readonly number[] => ids.map((id) => this.config(id).engine.retention.maxAge)
+
+  alarm(id: number): string | undefined {
+    let reported: string | undefined
+    this.member(id).settings.reportAlarms({ report: (_: string, problem: string) => (reported = problem) } as never)
+    return reported
+  }
+}
+
+test('nodes with equal files act on them, without an alarm', async () => {
+  const cluster = await Cluster.of([AGE('90d'), TOPIC({ max_age: '1h', replicas: 1 }), ARCHIVE({ max_age: '365d' })])
+  for (const id of [1, 2, 3]) {
+    assert.deepEqual(cluster.config(id), cluster.member(id).loaded.config)
+    assert.equal(cluster.alarm(id), undefined)
+    assert.equal(cluster.member(id).settings.isSettled, true)
+  }
+})
+
+test('retention waits for an engine that has not reported, but message expiry does not', async () => {
+  const cluster = new Cluster()
+  cluster.roles.set(2, 'engine')
+  const file = [AGE('1h'), TOPIC({ max_age: '1m', message_expiry: '5s' })]
+  await cluster.start(1, file)
+  assert.deepEqual(cluster.ages(1), [LIFTED])
+  assert.deepEqual(cluster.config(1).topic, [{ filter: 'a/#', maxAge: LIFTED, messageExpiry: 5000 }])
+  assert.equal(cluster.alarm(1), undefined)
+  await cluster.pass(300_000)
+  assert.match(cluster.member(1).settings.warnings().join(), /suspended until the engines 2 /)
+  await cluster.start(2, file)
+  assert.deepEqual(cluster.ages(1, 2), [DAY / 24, DAY / 24])
+})
+
+test('a new engine that omits the settings gets those of the cluster, and an alarm names the keys', async () => {
+  const cluster = await Cluster.of([AGE('90d'), 'engine.default_replicas=5', TOPIC({ max_age: '365d', model: 'independent' })])
+  await cluster.start(4, [])
+  const { engine, topic } = cluster.config(4)
+  assert.deepEqual([engine.retention.maxAge, engine.defaultReplicas, topic], [90 * DAY, 5, cluster.config(1).topic])
+  assert.match(
+    cluster.alarm(4) ?? '',
+    /engine.retention.max_age is "7d" on this node and "90d" in the cluster.*default_replicas.*\[\[topic\]\]/,
+  )
+  assert.equal(cluster.alarm(1), undefined)
+})
+
+test('a new engine with a longer default does not change what the others keep', async () => {
+  const cluster = await Cluster.of([AGE('1d')])
+  await cluster.start(4, [])
+  assert.deepEqual(cluster.ages(1, 2, 3, 4), [DAY, DAY, DAY, DAY])
+})
+
+test('engines that omit a key do not shorten it by replacing all others, but a runtime override does', async () => {
+  const cluster = await Cluster.of([AGE('90d')])
+  for (const id of [4, 5, 6]) await cluster.start(id, [])
+  for (const id of [1, 2, 3]) await cluster.remove(id)
+  await cluster.pass(DAY)
+  assert.deepEqual(cluster.ages(4, 5, 6), [90 * DAY, 90 * DAY, 90 * DAY])
+  for (const id of [4, 5, 6]) await cluster.reload(id, [], { 'engine.retention.max_age': '7d' })
+  assert.deepEqual([...cluster.ages(4, 5, 6), cluster.alarm(4)], [7 * DAY, 7 * DAY, 7 * DAY, undefined])
+})
+
+test('a shorter limit applies once the last node has it, and never before', async () => {
+  const cluster = await Cluster.of([AGE('90d')])
+  await cluster.reload(1, [AGE('1d')])
+  await cluster.start(2, [AGE('1d')])
+  assert.deepEqual(cluster.ages(1, 2, 3), [90 * DAY, 90 * DAY, 90 * DAY])
+  assert.ok(cluster.member(1).seen.every(({ engine }) => engine.retention.maxAge >= 90 * DAY))
+  await cluster.reload(3, [AGE('1d')])
+  assert.deepEqual([...cluster.ages(1, 2, 3), cluster.alarm(1)], [DAY, DAY, DAY, undefined])
+})
+
+test('a longer limit applies on all nodes as soon as one has it', async () => {
+  const cluster = await Cluster.of([AGE('1d')])
+  await cluster.reload(2, [AGE('90d')])
+  assert.deepEqual(cluster.ages(1, 2, 3), [90 * DAY, 90 * DAY, 90 * DAY])
+  await cluster.reload(2, [AGE('1d')])
+  assert.deepEqual(cluster.ages(1, 2, 3), [DAY, DAY, DAY])
+})
+
+test('a node that is down blocks a shorter limit until it is drained, but not a runtime override', async () => {
+  const cluster = await Cluster.of([AGE('90d')])
+  await cluster.stop(3)
+  for (const id of [1, 2]) await cluster.reload(id, [AGE('30d')])
+  assert.deepEqual(cluster.ages(1, 2), [90 * DAY, 90 * DAY])
+  for (const id of [1, 2]) await cluster.reload(id, [], { 'engine.retention.max_age': '60d' })
+  assert.deepEqual(cluster.ages(1, 2), [60 * DAY, 60 * DAY])
+  for (const id of [1, 2]) await cluster.reload(id, [AGE('30d')])
+  cluster.drained.push(3)
+  await cluster.pass(1000)
+  assert.deepEqual(cluster.ages(1, 2), [30 * DAY, 30 * DAY])
+})
+
+test('files that differ from the start keep the most, whichever node starts first', async () => {
+  const cluster = new Cluster()
+  await cluster.start(1, [AGE('1s')])
+  await cluster.start(2, [])
+  assert.deepEqual(cluster.ages(1, 2), [7 * DAY, 7 * DAY])
+  await cluster.start(3, [])
+  assert.deepEqual(cluster.ages(1, 2, 3), [7 * DAY, 7 * DAY, 7 * DAY])
+  assert.deepEqual(
+    [1, 2, 3].map((id) => cluster.alarm(id) !== undefined),
+    [true, false, false],
+  )
+})
+
+test('tables of the first node alone are not inherited', async () => {
+  const cluster = new Cluster()
+  await cluster.start(1, [TOPIC({ max_age: '1s' })])
+  await cluster.start(2, [])
+  assert.deepEqual([cluster.config(1).topic, cluster.config(2).topic], [[{ filter: 'a/#', maxAge: LIFTED }], []])
+})
+
+test('an edit of the tables suspends retention on all nodes until all have it, and keeps the replicas', async () => {
+  const cluster = await Cluster.of([])
+  const file = [TOPIC({ max_age: '1s', max_messages: 1, replicas: 1, store_qos0: true })]
+  await cluster.reload(1, file)
+  assert.deepEqual(cluster.ages(1, 2, 3), [LIFTED, LIFTED, LIFTED])
+  assert.deepEqual(cluster.config(1).topic, [{ filter: 'a/#', maxAge: LIFTED, replicas: 3, storeQos0: true }])
+  assert.equal(cluster.member(1).settings.isSettled, false)
+  for (const id of [2, 3]) await cluster.reload(id, file)
+  for (const id of [1, 2, 3]) assert.deepEqual(cluster.config(id), cluster.member(id).loaded.config)
+})
+
+test('a new engine with another archive deletes nothing and does not use that archive; its credentials may differ', async () => {
+  const cluster = await Cluster.of([ARCHIVE({ max_age: '365d' })])
+  await cluster.start(4, [ARCHIVE({ max_age: '365d', access_key: 'other' })])
+  assert.deepEqual([cluster.alarm(4), cluster.config(4).archive[0]?.maxAge], [undefined, 365 * DAY])
+  await cluster.start(5, [ARCHIVE({ max_age: '1s' })])
+  assert.deepEqual([cluster.config(5).archive[0]?.maxAge, ...cluster.ages(1, 5)], [Number.POSITIVE_INFINITY, 7 * DAY, LIFTED])
+  await cluster.start(6, [ARCHIVE({ max_age: '365d', bucket: 'two' })])
+  assert.deepEqual(cluster.config(6).archive, [])
+  assert.match(cluster.alarm(6) ?? '', /\[\[archive\]\] tables of this node differ/)
+})
+
+test('a broker follows the engines without an alarm, unless it sets another value', async () => {
+  const cluster = await Cluster.of([AGE('90d'), TOPIC({ storage: 'rocksdb' })])
+  await cluster.start(100, [], 'broker')
+  await cluster.start(101, [AGE('1s')], 'broker')
+  assert.deepEqual([...cluster.ages(100, 101), cluster.config(100).topic], [90 * DAY, 90 * DAY, cluster.config(1).topic])
+  assert.deepEqual([cluster.alarm(100), /max_age is "1s"/.test(cluster.alarm(101) ?? '')], [undefined, true])
+})
+
+test('brokers that are all replaced change their own limits only after five minutes of unanimity', async () => {
+  const cluster = await Cluster.of([])
+  const file = (text: string) => [
+    'kafka.port=9092',
+    `kafka.offsets_retention=${text}`,
+    `mqtt_offline_message.max_messages=${parseInt(text, 10)}`,
+  ]
+  const limits = (id: number) => [cluster.config(id).kafka.offsetsRetention, cluster.config(id).mqttOfflineMessage.maxMessages]
+  await cluster.start(100, file('30d'), 'broker')
+  await cluster.start(101, file('1d'), 'broker')
+  await cluster.remove(100)
+  await cluster.pass(200_000)
+  assert.deepEqual(limits(101), [30 * DAY, 30])
+  await cluster.pass(100_000)
+  assert.deepEqual(limits(101), [DAY, 1])
+})
