@@ -55,9 +55,13 @@ export class PackScheduler {
     this.#onCorruption = onCorruption
   }
 
-  /** Append time of the oldest unarchived record. Undefined without a backlog, or on a follower. */
+  /**
+   * Append time of the oldest unarchived record, or the start of the open transaction that holds it back. Undefined without a backlog, or
+   * on a follower.
+   */
   waitingSinceMs(series: Series): number | undefined {
-    return this.#works.get(series)?.backlog.first?.timeMs
+    const work = this.#works.get(series)
+    return work?.backlog.first?.timeMs ?? work?.stripe.machine.tables.transactions.unstableSinceMs
   }
 
   /** Unarchived bytes, capped at about one pack. */

@@ -152,11 +152,13 @@ test('archives get only committed messages, and retention then prunes the index'
   const { node, log, begin, end, send, append, values } = await setUp({ maxAgeMs: SECOND }, true)
   const rowCount = async () => (await node.node.kv.scan(keysOfKind(log, 'v'))).length
   await append('=a')
+  const beganMs = node.node.clock.nowMs
   await begin(1)
   await send(1, '=aborted')
   await append('=b')
   await node.pass(10 * SECOND)
   assert.deepEqual([node.archives.report()[0]?.records, await values()], [1, ['a']])
+  assert.equal(node.archives.report()[0]?.waitingSinceMs, beganMs, 'the backlog includes what the transaction holds back')
   await assert.rejects(node.during(node.archives.packNow(1)), /open Kafka transaction in topic 't'/)
   await end(1, false)
   assert.deepEqual([await values(), await rowCount()], [['a', 'b'], 3])
