@@ -30,7 +30,7 @@ const SESSION = z
 
 export const WAITING = z.object({
   messages: z.number().int(),
-  isMore: z.boolean().describe('Counting stopped at a limit, so `messages` is a lower bound.'),
+  isMore: z.boolean().describe('Counting stopped at a limit or at an open Kafka transaction, so `messages` is a lower bound.'),
   estimate: z.number().int().optional().describe('With `isMore`: the total, extrapolated from the counted part.'),
   logs: z.array(z.object({ log: z.number().int(), messages: z.number().int() })),
 })

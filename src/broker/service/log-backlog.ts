@@ -9,7 +9,7 @@ import type { ScanBudget, ShardStore } from '#messaging'
 const READ_BYTES = 1024 * 1024
 const READ_RECORDS = 2048
 
-type Store = Pick<ShardStore, 'extent' | 'read'>
+type Store = Pick<ShardStore, 'extent' | 'heldBack' | 'read'>
 
 /** The QoS 1 and 2 messages from a position on that match any of the filters. */
 export interface BacklogRange {
@@ -43,7 +43,8 @@ export async function scanBacklog(
 
 /**
  * The non-empty backlogs of one reader. Counting stops at `countMax` per log and at `totalMax` in all, or when the budget is spent. The
- * rest of a log is estimated from its scanned part, or else from the other logs.
+ * rest of a log is estimated from its scanned part, or else from the other logs. Records behind an open transaction cannot be read,
+ * and all enter the estimate.
  */
 export async function countBacklogs(
   store: Store,
@@ -53,7 +54,7 @@ export async function countBacklogs(
   totalMax = Number.POSITIVE_INFINITY,
 ): Promise<readonly LogBacklog[]> {
   const total = { messages: 0, scanned: 0 }
-  const counts: (LogBacklog & { readonly scanned: number; readonly left: number })[] = []
+  const counts: (LogBacklog & { readonly scanned: number; readonly left: number; readonly held: number })[] = []
   for (const range of ranges) {
     const { first, end } = store.extent(range.log)
     const from = Math.max(range.from, first)
@@ -69,14 +70,16 @@ export async function countBacklogs(
       isMore,
       scanned: Math.max(0, next - from),
       left: end - Math.max(next, from),
+      held: store.heldBack?.(range.log) ?? 0,
     }
     total.messages += count.messages
     total.scanned += count.scanned
-    if (count.messages > 0 || isMore) counts.push(count)
+    if (count.messages > 0 || isMore || count.held > 0) counts.push(count)
   }
-  return counts.map(({ scanned, left, ...count }) => {
-    if (!count.isMore || total.scanned === 0) return count
+  return counts.map(({ scanned, left, held, ...count }) => {
+    if (!count.isMore) return held === 0 ? count : { ...count, isMore: true, estimate: count.messages + held }
+    if (total.scanned === 0) return count
     const density = scanned > 0 ? count.messages / scanned : total.messages / total.scanned
-    return { ...count, estimate: count.messages + Math.round(density * Math.max(0, left)) }
+    return { ...count, estimate: count.messages + Math.round(density * Math.max(0, left)) + held }
   })
 }

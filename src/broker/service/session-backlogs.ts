@@ -18,7 +18,7 @@ const SUMMARY_MESSAGES_MAX = 1000
 const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
 const PAGE_BYTES_PER_LOG_MAX = 4 * 1024 * 1024
 
-type Store = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'read' | 'refreshExtents'>
+type Store = Pick<ShardStore, 'logs' | 'describe' | 'extent' | 'heldBack' | 'read' | 'refreshExtents'>
 
 export class SessionBacklogs {
   readonly #store: Store

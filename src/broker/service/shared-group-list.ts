@@ -11,10 +11,14 @@ const COUNTED_MAX = 1_000
 
 export class SharedGroupList implements SharedGroupDirectory {
   readonly #shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>
-  readonly #store: Pick<ShardStore, 'extent' | 'read'>
+  readonly #store: Pick<ShardStore, 'extent' | 'heldBack' | 'read'>
   readonly #clock: Clock
 
-  constructor(shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>, store: Pick<ShardStore, 'extent' | 'read'>, clock: Clock) {
+  constructor(
+    shares: Pick<ShareRegistry, 'size' | 'page' | 'recount'>,
+    store: Pick<ShardStore, 'extent' | 'heldBack' | 'read'>,
+    clock: Clock,
+  ) {
     this.#clock = clock
     this.#shares = shares
     this.#store = store

@@ -28,6 +28,10 @@ export class GroupProgress {
     const { filter } = subscription.topic
     const total = { lag: 0, isLagEstimated: false, inFlight: 0 }
     for (const log of rangeQueues.logsOf(filter)) {
+      // Records behind an open Kafka transaction cannot be read, and some may be aborted.
+      const held = this.#engine.heldBack(log)
+      total.lag += held
+      total.isLagEstimated ||= held > 0
       const end = await partitions.endOfMatching(log, filter)
       if (end === undefined) continue
       const { next = partitions.offsetsOf(log).first, unsettled = 0 } = (await rangeQueues.progress(queueOf(subscription, log))) ?? {}

@@ -38,6 +38,15 @@ test('a short backlog is counted exactly, and an empty one is left out', async (
   assert.deepEqual(backlogs, [{ log: 1, messages: 3, isMore: false }])
 })
 
+test('records behind an open transaction are estimated, even if nothing else is waiting', async () => {
+  const { clock, store } = createLogs(1)
+  const ranges = [rangeOf(1, END - 3), rangeOf(2, END)]
+  assert.deepEqual(await countBacklogs({ ...store, heldBack: () => 50 }, ranges, new ScanBudget(clock), 10_000), [
+    { log: 1, messages: 3, isMore: true, estimate: 53 },
+    { log: 2, messages: 0, isMore: true, estimate: 50 },
+  ])
+})
+
 test('large messages spend one budget for all logs, and the rest is estimated', async () => {
   const { clock, store, reads } = createLogs(MIB)
   const backlogs = await countBacklogs(store, [rangeOf(1), rangeOf(2, 1_000)], new ScanBudget(clock), 10_000)
