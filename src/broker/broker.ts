@@ -35,7 +35,7 @@ export class Broker implements Component {
   readonly name = 'broker'
   readonly shared: SharedServices
   readonly protocols: readonly Protocol[]
-  /** In start order: the broker itself, then the components and listeners of each protocol. */
+  /** In start order: the configuration, the broker itself, then the components and listeners of each protocol. */
   readonly components: readonly Component[]
   /** The admin routes of the broker and of all protocols. */
   readonly routes: readonly ApiRoute[]
@@ -79,7 +79,7 @@ export class Broker implements Component {
       const { components, frontend } = protocol
       return frontend === undefined ? components : [...components, new ProtocolListeners(services, protocol, frontend)]
     }
-    this.components = [this, ...this.protocols.flatMap(componentsOf)]
+    this.components = [this.#configuration(), this, ...this.protocols.flatMap(componentsOf)]
     const names = this.protocols.map(({ name }) => name)
     this.routes = [...brokerRoutes(services, names), ...this.protocols.flatMap(({ routes }) => routes)]
   }
@@ -99,7 +99,6 @@ export class Broker implements Component {
   }
 
   async reload(config: Config): Promise<void> {
-    this.#config = config
     this.shared.delayed.setLimits(config.mqtt)
     this.#operation.reload(config)
     await this.shared.managedSecurity.applyNow()
@@ -144,6 +143,14 @@ export class Broker implements Component {
   async reportRetentionHolds(sink: RetentionHoldSink): Promise<void> {
     await this.shared.shares.reportRetentionHolds?.(sink)
     for (const protocol of this.protocols) await protocol.reportRetentionHolds?.(sink)
+  }
+
+  /** A component of its own, so that a cluster's settings are in place when the broker starts and recovers shared subscriptions. */
+  #configuration(): Component {
+    const reload = (config: Config): void => {
+      this.#config = config
+    }
+    return { name: 'broker configuration', start: async () => {}, stop: async () => {}, reload }
   }
 
   /** Applies the users, ACL rules and bans of the configuration file together with those stored in the cluster. */

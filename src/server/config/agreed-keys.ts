@@ -11,11 +11,13 @@ interface AgreedKey {
   readonly isVoter: (config: Config) => boolean
 }
 
-/** A number. The higher value keeps more data, and 0 is no limit. */
+/** A number, or a flag as a number. The higher value keeps more data, and 0 is no limit. */
 export interface LimitKey extends AgreedKey {
   readonly kind: 'limit'
   readonly default: number
   readonly read: (config: Config) => number
+  /** The inverse of `read`. */
+  readonly toSetting: (value: number) => unknown
   readonly format: (value: number) => string
 }
 
@@ -40,13 +42,18 @@ const serves =
   (config: Config): boolean =>
     isBroker(config) && (config[protocol].port > 0 || config[protocol].tlsPort > 0)
 
+const FLAG = { off: 1, on: 2 }
+
 function limit(path: string, isVoter: AgreedKey['isVoter']): LimitKey {
   const { key } = must(
     keysOf(SCHEMA).find((known) => known.path === path),
     'an agreed key is in the schema',
   )
-  const read = (config: Config): number => valueAt(config, path) as number
-  return { kind: 'limit', path, isVoter, read, default: key.default as number, format: (value) => key.format(value) }
+  const isFlag = typeof key.default === 'boolean'
+  const toNumber = (setting: unknown): number => (isFlag ? FLAG[setting === true ? 'on' : 'off'] : (setting as number))
+  const toSetting = (value: number): unknown => (isFlag ? value === FLAG.on : value)
+  const read = (config: Config): number => toNumber(valueAt(config, path))
+  return { kind: 'limit', path, isVoter, default: toNumber(key.default), read, toSetting, format: (value) => key.format(toSetting(value)) }
 }
 
 /** What identifies an archive and limits its contents. Paths, endpoints and credentials may differ between nodes. */
@@ -71,6 +78,7 @@ export const AGREED_KEYS: readonly (LimitKey | ListKey)[] = [
   TOPICS,
   ARCHIVES,
   limit('mqtt.session_expiry_max', isBroker),
+  limit('mqtt.shared_persistent', isBroker),
   limit('mqtt_offline_message.max_age', isBroker),
   limit('mqtt_offline_message.max_messages', isBroker),
   limit('kafka.offsets_retention', serves('kafka')),

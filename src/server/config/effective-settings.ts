@@ -31,7 +31,7 @@ export interface EffectiveSettings {
 export function effectiveSettings(own: Config, states: readonly KeyState[]): EffectiveSettings {
   if (!hasLogs(own.roles)) return { config: own, isSuspended: false, differences: [] }
   const values = new Map<string, unknown>()
-  for (const state of states) if (state.key.kind === 'limit') values.set(state.key.path, limitInEffect(state))
+  for (const state of states) if (state.key.kind === 'limit') values.set(state.key.path, state.key.toSetting(limitInEffect(state)))
   const lists = states.filter(({ key }) => key === TOPICS || (key === ARCHIVES && isEngine(own)))
   const replicas = Number(values.get('engine.default_replicas'))
   for (const state of lists)
@@ -43,7 +43,7 @@ export function effectiveSettings(own: Config, states: readonly KeyState[]): Eff
   return {
     config: isSuspended ? withoutLimits(agreed, isDisputed) : agreed,
     isSuspended,
-    differences: states.filter((state) => differs(own, state)).map((state) => describeDifference(state, values.get(state.key.path))),
+    differences: states.filter((state) => differs(own, state)).map(describeDifference),
   }
 }
 
@@ -95,14 +95,14 @@ function differs(config: Config, { key, own, poll }: KeyState): boolean {
   return poll.agreed === undefined ? objections(poll).some((value) => value !== own.value) : own.value !== poll.agreed
 }
 
-function describeDifference(state: KeyState, inEffect: unknown): string {
+function describeDifference(state: KeyState): string {
   const { key, own, poll } = state
   if (key.kind === 'list') {
     const effect = inherits(state) && !isListDisputed(state) ? "the cluster's tables apply" : 'retention is suspended'
     return `the [[${key.path}]] tables of this node differ from the cluster's, so ${effect}`
   }
   const others = poll.agreed ?? objections(poll).find((value) => value !== own.value)
-  const [here, there, applied] = [own.value, others, inEffect].map((value) => key.format(Number(value)))
+  const [here, there, applied] = [own.value, others, limitInEffect(state)].map((value) => key.format(Number(value)))
   return `${key.path} is ${here} on this node and ${there} in the cluster, so ${applied} applies`
 }
 

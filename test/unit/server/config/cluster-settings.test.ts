@@ -275,3 +275,11 @@ test('brokers that are all replaced change their own limits only after five minu
   await cluster.pass(100_000)
   assert.deepEqual(limits(101), [DAY, 1])
 })
+
+test('a new broker that omits mqtt.shared_persistent keeps the positions of shared subscriptions', async () => {
+  const cluster = await Cluster.of([])
+  for (const id of [100, 101]) await cluster.start(id, ['mqtt.shared_persistent=true'], 'broker')
+  await cluster.start(102, [], 'broker')
+  assert.equal(cluster.config(102).mqtt.sharedPersistent, true)
+  assert.match(cluster.alarm(102) ?? '', /mqtt.shared_persistent is false on this node and true in the cluster, so true applies/)
+})
