@@ -106,6 +106,7 @@ export class AppendLanes {
     this.#busy.delete(log)
     route?.retry?.cancel()
     route?.lane.abort('removed')
+    for (const stream of this.#streams.values()) stream.forget(log)
   }
 
   /** Fails all pending batches. */

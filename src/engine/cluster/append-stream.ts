@@ -55,6 +55,11 @@ export class AppendStream implements DuplexListener {
     stream.write(encodeRequest(log, number, batch))
   }
 
+  /** Forgets a removed log, whose lane has failed its batches. */
+  forget(log: LogId): void {
+    this.#unanswered.delete(log)
+  }
+
   close(): void {
     this.#stream?.end()
     this.#failPending()

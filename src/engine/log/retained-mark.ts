@@ -47,7 +47,7 @@ export class RetainedMark {
     })
   }
 
-  /** Call when this replica stops leading. */
+  /** Call when this replica stops leading or is deleted. */
   pause(): void {
     this.#timer?.cancel()
     this.#timer = undefined

@@ -173,6 +173,7 @@ export class Stripe implements Proposals, AppendOwner {
   /** Call when the log or this replica is deleted. */
   abandon(): void {
     this.close('removed')
+    this.#mark.pause()
     this.machine.abandon()
   }
 

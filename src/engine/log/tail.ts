@@ -76,6 +76,8 @@ export class TailBudget {
   readonly #candidates = new Heap<Candidate>((a, b) => (a.order as number) < (b.order as number))
   #bytes = 0
   #order = 0
+  /** Tails abandoned since the heap was last rebuilt. */
+  #abandonedCount = 0
 
   constructor(bytesMax: number, onEvict: (sizeBytes: number) => void) {
     this.#bytesMax = bytesMax
@@ -102,6 +104,17 @@ export class TailBudget {
   /** Accounts for entries that a tail dropped by itself. */
   release(sizeBytes: number): void {
     this.#bytes -= sizeBytes
+  }
+
+  /** Call when a tail is abandoned. Only eviction pops stale candidates, and a node below its budget never evicts. */
+  forgetAbandoned(): void {
+    if (++this.#abandonedCount * 2 < this.#candidates.size) return
+    this.#abandonedCount = 0
+    const all = Array.from({ length: this.#candidates.size }, () => this.#candidates.pop() as Candidate)
+    for (const candidate of all) {
+      candidate.order = undefined
+      this.offer(candidate)
+    }
   }
 
   /** Evicts the oldest evictable batches until the budget is met. */
@@ -230,6 +243,7 @@ export class Tail {
     this.#entries.clear()
     this.#sizeBytes = 0
     this.#first = this.#end
+    this.#budget.forgetAbandoned()
   }
 
   /** Index, for `entry`, of the first batch that ends after `position`; `count` when there is none. */

@@ -8,6 +8,8 @@ import type { CataloguedLog, CatalogueListener, LogCatalogue, LogDirectory, LogE
 import type { RpcClient } from '#contract/client/cluster/rpc'
 import { type LogId, PROVISIONAL_LOGS } from '#contract/client/engine-client'
 import { ReplicaCounts } from '#engine'
+import { StripeMachine } from '../../../../../src/engine/log/stripe-machine.ts'
+import { survivorsOf } from '../../../garbage.ts'
 import { batchOf, EngineNode, NotingSink, type SampleRecord, settled } from '../../engine-node.ts'
 import { partitionOf } from '../partition/partition-node.ts'
 
@@ -272,4 +274,24 @@ test('no queue log is created before all members support queues, and it gets the
     directory.logs.map(({ id, replication }) => [id, replication?.replicas]),
     [[log, 3]],
   )
+})
+
+test('a removed log that this node led leaves neither its state nor its tail in memory', async () => {
+  const directory = new FakeDirectory()
+  const node = await startNode(directory)
+  const log = node.engine.logOf('segment', 'a', 'independent')
+  await come(node)
+  node.append(log, batchOf([sample('1')]))
+  await node.group(FIRST).commit()
+  const watch = (): ReadonlyMap<string, WeakRef<object>> => {
+    const machine = node.engine.machines().find(({ id }) => id === FIRST)?.machine
+    assert.ok(machine instanceof StripeMachine)
+    return new Map(Object.entries({ machine, tail: machine.tail }).map(([name, part]) => [name, new WeakRef<object>(part)]))
+  }
+  const watched = watch()
+
+  await directory.removeLog(directory.logs[0] as CataloguedLog)
+  await come(node)
+
+  assert.deepEqual(await survivorsOf(watched), [])
 })
