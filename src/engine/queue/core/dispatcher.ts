@@ -4,7 +4,6 @@
 // the entry fails.
 
 import { must } from '#base/assert'
-import type { Hold } from '#base/clock-hold'
 import { Heap } from '#base/collection/heap'
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
@@ -16,7 +15,7 @@ import { type ClientEndpoint, costOf, type Operation, type OperationOf, type Que
 import { EntryBuilder, type QueueRecord } from './entry-builder.ts'
 import type { QueueLimit, QueueLimits } from './limits.ts'
 import { type Message, RecordCache } from './message.ts'
-import { type LogState, Queue, stampOf } from './queue.ts'
+import { type LogState, Queue, type StepTime, stampOf } from './queue.ts'
 import { QueueDispatcher, type Task } from './queue-dispatcher.ts'
 import type { RangeOutput } from './range/range-dispatcher.ts'
 import { RangeQueues } from './range/range-queues.ts'
@@ -85,7 +84,14 @@ export class Dispatcher {
   #output = emptyOutput()
 
   /** Takes time in proportion to the queues and their unsettled messages, whatever the backlog. */
-  constructor(table: QueueTable, end: Position, nowMs: number, limits: QueueLimits, listener: LimitListener, source?: RecordSource) {
+  constructor(
+    table: QueueTable,
+    end: Position,
+    { nowMs, hold }: StepTime,
+    limits: QueueLimits,
+    listener: LimitListener,
+    source?: RecordSource,
+  ) {
     this.#listener = listener
     this.#log = {
       limits,
@@ -93,6 +99,7 @@ export class Dispatcher {
       cache: new RecordCache(limits.cacheBytes),
       unsettled: 0,
       nowMs,
+      hold,
       detachedMs: table.sessions.size > 0 ? nowMs : 0,
       onLimit: (limit, queue) => listener.onLimit(limit, queue),
     }
@@ -119,7 +126,7 @@ export class Dispatcher {
     return this.#wakeups.peek()?.atMs ?? Number.POSITIVE_INFINITY
   }
 
-  begin(nowMs: number, hold?: Hold): void {
+  begin({ nowMs, hold }: StepTime): void {
     this.#log.nowMs = nowMs
     this.#log.hold = hold
     while (this.wakeAtMs <= nowMs) {

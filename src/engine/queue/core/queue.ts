@@ -30,6 +30,8 @@ export interface LogState {
   onLimit(limit: QueueLimit, queue: Queue): void
 }
 
+export type StepTime = Readonly<Pick<LogState, 'nowMs' | 'hold'>>
+
 /** The wall time of the current step, which is ahead of `nowMs` during a hold. */
 export const stampOf = ({ nowMs, hold }: LogState): number => nowMs + (hold?.aheadMs ?? 0)
 

@@ -4,7 +4,7 @@
 import { must } from '#base/assert'
 import { Ring } from '#base/collection/ring'
 import { errorOf, isPlatformError, messageOf } from '#base/error'
-import { expiryTime, type Timer } from '#base/port/clock'
+import { type Clock, expiryTime, type Timer } from '#base/port/clock'
 import type { LogFields } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { NodeId } from '#base/port/peer-transport'
@@ -13,7 +13,7 @@ import type { LogId } from '#contract/client/engine-client'
 import type { QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
 import { Dispatcher, type LimitListener, type StepOutput, type TaskOutcome, TICK_MS } from '../core/dispatcher.ts'
 import type { QueueLimit, QueueLimits } from '../core/limits.ts'
-import type { Queue } from '../core/queue.ts'
+import type { Queue, StepTime } from '../core/queue.ts'
 import type { Task } from '../core/queue-dispatcher.ts'
 import type { Scan } from '../core/range/range-dispatcher.ts'
 import { type ClientEndpoint, enqueuedBytesOf, type LeaderEndpoint, type QueueEvent, type RequestOf } from '../protocol.ts'
@@ -70,7 +70,7 @@ export class QueueLeader {
       onLimit: (limit, queue) => this.#onLimit(limit, queue),
       onSessionTimeout: (node) => this.#limitLog.log('session', node, { log: log.id, node }),
     }
-    this.#dispatcher = new Dispatcher(log.table, log.end, expiryTime(deps.ports.clock), deps.limits, listener, log.source)
+    this.#dispatcher = new Dispatcher(log.table, log.end, stepTimeOf(deps.ports.clock), deps.limits, listener, log.source)
     this.#submit(() =>
       this.#dispatcher.endSessions(({ node, boot }) => deps.boot === undefined || (node === deps.node && boot !== deps.boot)),
     )
@@ -154,7 +154,7 @@ export class QueueLeader {
   readonly #step = (): void => {
     if (this.#state === 'stopped') return
     const { clock } = this.#deps.ports
-    this.#dispatcher.begin(expiryTime(clock), clock.expiry?.hold())
+    this.#dispatcher.begin(stepTimeOf(clock))
     this.#entryBytes = 0
     while (this.#inbox.size > 0 && this.#entryBytes < ENTRY_BYTES) this.#inbox.shift()?.()
     if (clock.monotonic() >= this.#tickAtMs) this.#tick()
@@ -262,3 +262,5 @@ const FAILURES: Readonly<Record<Task['kind'], string>> = {
   forward: 'the dead letters of a queue could not be forwarded',
   unused: 'an unused queue could not be deleted',
 }
+
+const stepTimeOf = (clock: Clock): StepTime => ({ nowMs: expiryTime(clock), hold: clock.expiry?.hold() })

@@ -64,6 +64,7 @@ export interface TestConsumer {
 
 /** The wall clock stands still unless the test moves it, so that expiry does not depend on how long a failover takes. */
 class EventClock implements Clock {
+  expiry: Clock['expiry']
   wallMs = 1_000_000
   #nowMs = 0
   #count = 0
