@@ -30,7 +30,10 @@ export class RateLimitedLog {
       this.#suppressedCount++
       return
     }
-    this.#ports.logger.log(this.#level, this.#message, { ...fields, unsaid: this.#suppressedCount === 0 ? undefined : this.#suppressedCount })
+    this.#ports.logger.log(this.#level, this.#message, {
+      ...fields,
+      unsaid: this.#suppressedCount === 0 ? undefined : this.#suppressedCount,
+    })
     this.#loggedAtMs = nowMs
     this.#suppressedCount = 0
   }
