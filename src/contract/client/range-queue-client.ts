@@ -31,11 +31,17 @@ export interface DispatchProperties {
 /** Passed with each call instead of being stored, so that changing it takes no write to every log. */
 export interface LeasePolicy {
   readonly leaseMs: number
-  /** A record is discarded when this many of its leases have ended without acceptance. */
+  /**
+   * A record is discarded when this many of its leases have ended without acceptance. A queue of single messages leases it again instead,
+   * for the caller to dispose of. Grants narrow as attempts grow, and a last attempt is the only record of its grant.
+   */
   readonly attemptsMax: number
-  /** With this many leased or requeued records, the queue leases only requeued ones. */
+  /** With this many leased or requeued records, the queue leases only requeued ones. Waiting for an ordering key does not count. */
   readonly unsettledMax: number
-  /** Skips aborted transactions and waits for open ones. Transaction markers are always skipped. */
+  /**
+   * Skips aborted transactions and waits for open ones. Transaction markers are always skipped. A record that was first leased without
+   * this setting is leased again even if it is aborted, so the caller must read with the same isolation.
+   */
   readonly isReadCommitted: boolean
   /** Makes the queue lease single messages according to their properties. Needs `isReadCommitted`, and is the same in all calls. */
   readonly properties?: DispatchProperties | undefined
@@ -60,6 +66,10 @@ export interface LeasedRange extends Range {
   readonly attempt: number
 }
 
+/** A last attempt must reach its consumer alone, or a bad record from another queue could use it up. */
+export const isLastAttempt = ({ attempt }: LeasedRange, { attemptsMax }: Pick<LeasePolicy, 'attemptsMax'>): boolean =>
+  attempt >= attemptsMax
+
 export interface RangeSettlement extends Range {
   /**
    * 'renew' restarts the lease. 'skip' is for positions without a record, and 'revoke' undoes a lease whose records were not
@@ -82,7 +92,7 @@ export interface RangeProgress {
   readonly start: Position
   /** Nothing from this position on was ever leased. */
   readonly next: Position
-  /** The leased and requeued positions in between. */
+  /** The positions in between that are leased, requeued, or wait for their ordering key. */
   readonly unsettled: number
 }
 

@@ -6,6 +6,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type {
   LeasePolicy,
   Pull,
+  Range,
   RangeProgress,
   RangeQueueClient,
   RangeQueueId,
@@ -22,6 +23,7 @@ const IDLE_MS = 30_000
 
 export interface RangeServiceDeps extends SessionDeps {
   readonly isSupported: () => boolean
+  readonly supportsFormat9: () => boolean
   logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
 }
@@ -76,7 +78,8 @@ export class RangeQueueService implements RangeQueueClient {
 
   async acquire({ log, name }: RangeQueueId, policy: LeasePolicy, pull: Pull): ReturnType<RangeQueueClient['acquire']> {
     const used = this.#use(log, pull.isDetached ? 0 : policy.leaseMs)
-    const answer = await used.session.query({ kind: 'rangeAcquire', name, query: used.session.nextId(), policy, pull })
+    const query = used.session.nextId()
+    const answer = await used.session.query({ kind: 'rangeAcquire', name, query, policy: this.#compatible(policy), pull })
     if (answer === 'deleted') return answer
     if (!answer.hasMore) this.#awaitReady(used, name, policy).catch((error: unknown) => this.#deps.ports.crash(errorOf(error)))
     return answer.ranges
@@ -125,9 +128,14 @@ export class RangeQueueService implements RangeQueueClient {
     const key = watchKeyOf(name, policy)
     if (drained.has(key)) return
     drained.add(key)
-    await session.query({ kind: 'rangeWatch', name, query: session.nextId(), policy }).catch(ignoreFailure)
+    await session.query({ kind: 'rangeWatch', name, query: session.nextId(), policy: this.#compatible(policy) }).catch(ignoreFailure)
     drained.delete(key)
     for (const wake of watchers.get(name) ?? []) wake()
+  }
+
+  /** A leader of an earlier version would discard single messages at the limit. */
+  #compatible(policy: LeasePolicy): LeasePolicy {
+    return policy.properties === undefined || this.#deps.supportsFormat9() ? policy : { ...policy, attemptsMax: Number.MAX_SAFE_INTEGER }
   }
 
   #use(log: LogId, leaseMs = 0): UsedLog {
@@ -160,11 +168,13 @@ export function progressIn(table: QueueTable, name: string, first: Position): Ra
   if (stored === undefined) return undefined
   const next = Math.max(stored.row.next, first)
   const progress = { start: next, next, unsettled: 0 }
-  for (const range of stored.ranges.values()) {
+  const add = (range: Range, countMax: number): void => {
     const from = Math.max(range.from, first)
-    if (from >= range.to) continue
+    if (from >= range.to) return
     progress.start = Math.min(progress.start, from)
-    progress.unsettled += range.to - from
+    progress.unsettled += Math.min(range.to - from, countMax)
   }
+  for (const range of stored.ranges.values()) add(range, Number.POSITIVE_INFINITY)
+  for (const parking of stored.parkings.values()) add(parking, parking.count)
   return progress
 }

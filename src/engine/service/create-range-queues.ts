@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Connects range queues to the logs of topics. Such a log gets a queue leader only while processes have sessions with it.
 import { must } from '#base/assert'
+import type { LogLevel } from '#base/port/logger'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import { isString } from '#base/text/json-shape'
 import type { EngineClient, LogId } from '#contract/client/engine-client'
 import type { PartitionClient } from '#contract/client/partition-client'
-import { messageSpansOf, spansOf } from '../queue/core/range/record-source.ts'
+import { type LimitNotice, messageSpansOf, spansOf } from '../queue/core/range/record-source.ts'
 import type { RecordScanner } from '../queue/leader/queue-log.ts'
 import type { QueueServer } from '../queue/leader/queue-server.ts'
 import { progressIn, RangeQueueService } from '../queue/range-queue-service.ts'
@@ -14,6 +16,7 @@ import type { EnginePorts } from './engine-options.ts'
 import type { LogQueries } from './log-queries.ts'
 
 const SCAN = { bytesMax: 1024 * 1024, recordsMax: 4096 } as const
+const LOG_INTERVAL_MS = 10_000
 
 export interface RangeQueueWiring extends QueueWiring {
   readonly server: QueueServer
@@ -24,6 +27,8 @@ export interface RangeQueueWiring extends QueueWiring {
 export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring): RangeQueueService {
   const { node, table, cluster, peers, server, queries, engine } = wiring
   const isTopicLog = (log: LogId): boolean => table.describe(log) !== undefined && !table.holdsQueues(log)
+  const supportsFormat9 = (): boolean => peers?.supportsFormat9() ?? true
+  const limitLogs = limitLogsOf(ports)
   let isWatching = false
   server.openOnDemand = (log) => {
     const stripe = table.get(log)
@@ -31,12 +36,14 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
     if (!isWatching) engine.partitions.watch((grown) => (table.get(grown) === undefined ? server.remove(grown) : server.wake(grown)))
     isWatching = true
     stripe.onLeadershipChanged = () => server.remove(log)
-    return Object.assign(queueLogOf(stripe), { source: sourceOf(engine, log) })
+    const report = ({ kind, fields }: LimitNotice): void => limitLogs[kind].log({ ...fields, log })
+    return Object.assign(queueLogOf(stripe), { source: { ...sourceOf(engine, log), supportsParking: supportsFormat9, report } })
   }
   const connect = peers && multiplexedConnector(peers.client)
   return new RangeQueueService({
     ports,
     isSupported: () => peers?.supportsRangeQueues() ?? true,
+    supportsFormat9,
     logsOf: (filter) => table.matchingIds(filter).filter((log) => table.describe(log)?.storage !== 'memory'),
     boot: peers?.boot,
     incarnation: () => peers?.incarnations.own() ?? 0,
@@ -49,12 +56,25 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
   })
 }
 
-const sourceOf = (engine: RangeQueueWiring['engine'], log: LogId): RecordScanner => ({
+function limitLogsOf({ clock, logger }: EnginePorts): Readonly<Record<LimitNotice['kind'], RateLimitedLog>> {
+  const logOf = (level: LogLevel, message: string): RateLimitedLog =>
+    new RateLimitedLog({ clock, logger: logger.scope('queues') }, level, message, LOG_INTERVAL_MS)
+  return {
+    discarded: logOf('warn', 'a share group has discarded records at share.delivery.count.limit'),
+    unsettled: logOf('warn', 'a share group or RocketMQ group has its maximum of unacknowledged records; further ones wait'),
+    expired: logOf('warn', 'retention has deleted records before a share group or RocketMQ group received them'),
+    parked: logOf('info', 'a RocketMQ message group has a backlog behind an unacknowledged message; other message groups continue'),
+  }
+}
+
+const sourceOf = (engine: RangeQueueWiring['engine'], log: LogId): Pick<RecordScanner, 'endOf' | 'scan'> => ({
   endOf: (isReadCommitted) => engine.partitions.offsetsOf(log)[isReadCommitted ? 'stableEnd' : 'end'],
   async scan({ filter, from, isReadCommitted, properties }) {
     const asStored = properties === undefined && (isReadCommitted ? 'stable' : true)
     const result = await engine.read({ log, from, filters: [filter], ...SCAN, asStored })
     const first = Math.max(from, engine.partitions.offsetsOf(log).first)
-    return { spans: properties === undefined ? spansOf(result, first) : messageSpansOf(result, first, properties), next: result.next }
+    const spans = properties === undefined ? spansOf(result, first) : messageSpansOf(result, first, properties)
+    // A queue that starts at 0 stands for one at the start of the log, wherever that is.
+    return { spans, next: result.next, expiredTo: from > 0 && result.from > from ? result.from : undefined }
   },
 })

@@ -7,26 +7,24 @@ import { KAFKA_ERROR } from '../../../src/protocol/kafka/codec/kafka-error.ts'
 import { FETCH } from '../../../src/protocol/kafka/fetch/fetch-api.ts'
 import { DELETE_GROUPS, LIST_GROUPS } from '../../../src/protocol/kafka/group/message/admin-messages.ts'
 import { OFFSET_COMMIT } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
-import { PRODUCE } from '../../../src/protocol/kafka/produce/produce-api.ts'
 import { ALTER_CLIENT_QUOTAS } from '../../../src/protocol/kafka/quota/quota-services.ts'
 import {
   ALTER_SHARE_GROUP_OFFSETS,
   DELETE_SHARE_GROUP_OFFSETS,
-  DESCRIBE_SHARE_GROUP_OFFSETS,
   SHARE_GROUP_DESCRIBE,
   SHARE_GROUP_HEARTBEAT,
 } from '../../../src/protocol/kafka/share/share-api.ts'
-import { INCREMENTAL_ALTER_CONFIGS } from '../../../src/protocol/kafka/topic/request/alter-configs.ts'
-import { CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
+import { CREATE_PARTITIONS, CREATE_TOPICS } from '../../../src/protocol/kafka/topic/request/create-topics.ts'
 import { DELETE_RECORDS } from '../../../src/protocol/kafka/topic/request/delete-records.ts'
 import { DELETE_TOPICS } from '../../../src/protocol/kafka/topic/request/delete-topics.ts'
 import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
-import { messagesIn, SENT_MS, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
+import { messagesIn, SENT_MS } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { startSplitCluster } from '../nodes/split-cluster.ts'
 import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
+import { configure, prepare, produce, produceTo, startAndLag } from './share-setup.ts'
 import { WireClient } from './wire-client.ts'
 import { WireProducer } from './wire-producer.ts'
 import { ACK, WireShareConsumer } from './wire-share-consumer.ts'
@@ -40,33 +38,6 @@ const configWithView = (filter: string): string =>
 async function run(...words: readonly string[]): Promise<void> {
   const command = await ServerProcess.run(words)
   assert.equal(await command.exited, 0, command.stderr)
-}
-
-async function configure(wire: WireClient, name: string, values: Record<string, string | number>): Promise<number | undefined> {
-  const settings = Object.entries(values).map(([key, value]) => ({ name: `share.${key}`, operation: 0, value: String(value) }))
-  return (await wire.call(INCREMENTAL_ALTER_CONFIGS, { resources: [{ type: 32, name, settings }] })).resources[0]?.error
-}
-
-/** Each string is a batch with one record per letter. Both cases of a letter have the same key. */
-async function produce(wire: WireClient, name: string, ...batches: readonly string[]): Promise<void> {
-  for (const batch of batches) {
-    const topics = [
-      { name, partitions: [{ index: 0, records: sentBatch([...batch].map((value) => ({ key: value.toLowerCase(), value }))) }] },
-    ]
-    assert.equal((await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics })).topics[0]?.partitions[0]?.error, 0)
-  }
-}
-
-async function prepare(wire: WireClient, name: string, batches: readonly string[], values = {}): Promise<void> {
-  await wire.call(CREATE_TOPICS, { topics: [{ name }] })
-  const patient = { 'auto.offset.reset': 'earliest', 'record.lock.duration.ms': 600_000, 'session.timeout.ms': 600_000 }
-  assert.equal(await configure(wire, name, { ...patient, ...values }), 0)
-  await produce(wire, name, ...batches)
-}
-
-async function startAndLag(wire: WireClient, groupId: string): Promise<number[]> {
-  const { groups } = await wire.call(DESCRIBE_SHARE_GROUP_OFFSETS, { groups: [{ groupId, topics: null }] })
-  return groups[0]?.topics[0]?.partitions.flatMap(({ offset, lag }) => [offset, lag]) ?? []
 }
 
 test('share groups on one node', async (context) => {
@@ -87,11 +58,41 @@ test('share groups on one node', async (context) => {
     assert.equal(await one.acknowledge(0, 9), KAFKA_ERROR.invalidRequest)
     assert.equal(await one.acknowledge(0, accept, release, reject), 0)
     assert.deepEqual(await startAndLag(wire, 'jobs'), [1, 4])
-    assert.equal(await two.fetch({ topics: two.acks(3, accept) }), 'b2 f1')
+    assert.deepEqual([await two.fetch({ topics: two.acks(3, accept) }), await two.fetch()], ['b2', 'f1'])
     assert.equal(await two.acknowledge(4, renew), 0)
     const waiting = one.fetch()
     two.wire.socket.destroy()
-    assert.equal(await waiting, 'e2 f2')
+    assert.deepEqual([await waiting, await one.fetch()], ['e2', 'f2'])
+  })
+
+  await context.test('a record that crashes its consumer takes no record of any partition with it', async (life) => {
+    const name = 'poisoned'
+    await wire.call(CREATE_TOPICS, { topics: [{ name, partitionCount: 3 }] })
+    await prepare(wire, name, ['!ab'], { 'delivery.count.limit': 2 })
+    await Promise.all([produceTo(wire, name, 1, 'cd'), produceTo(wire, name, 2, 'e!')])
+    const done: string[] = []
+    let member = await join(life, name, 'first')
+    for (let crashes = 0; crashes < 3; ) {
+      const values = await member.poll()
+      if (values.includes('!')) {
+        member.wire.socket.destroy()
+        member = await join(life, name, `after-${++crashes}`)
+      } else done.push(...values)
+    }
+    await until(async () => done.push(...(await member.poll(NOW))) >= 5)
+    assert.deepEqual(done.sort(), [...'abcde'])
+    await node.process.untilWritten('a share group has discarded records')
+  })
+
+  await context.test('a partition that is added later is read from its beginning', async (life) => {
+    const name = 'growing'
+    await prepare(wire, name, ['a'], { 'auto.offset.reset': 'latest' })
+    const before = await join(life, name)
+    assert.deepEqual(await before.poll(NOW), [])
+    await before.leave()
+    await wire.call(CREATE_PARTITIONS, { topics: [{ name, partitionCount: 2 }] })
+    await produceTo(wire, name, 1, 'bc')
+    assert.deepEqual(await (await join(life, name)).poll({ waitMsMax: 10_000 }), ['b', 'c'])
   })
 
   await context.test('locks and silent members time out', async (life) => {
@@ -150,6 +151,21 @@ test('share groups on one node', async (context) => {
       assert.deepEqual([await one.acknowledge(0, accept), await one.acknowledge(2, accept, accept)], [0, 0])
       await eventually(async () => assert.deepEqual(await startAndLag(wire, name), [5, 0]))
     }
+  })
+
+  await context.test('after a switch to read_committed, released records wait for their transaction', async (life) => {
+    const name = 'switched'
+    await prepare(wire, name, ['a'])
+    const producer = new WireProducer(wire, name)
+    assert.deepEqual([await producer.init(), await producer.send('b'), await producer.end('abort'), await producer.send('c')], [0, 0, 0, 0])
+    await produce(wire, name, 'd')
+    const before = await join(life, name)
+    assert.equal(await before.fetch(), 'a1 b1 c1 d1')
+    await before.leave()
+    await configure(wire, name, { 'isolation.level': 'read_committed' })
+    const one = await join(life, name)
+    assert.deepEqual([await one.fetch(), await one.fetch(NOW)], ['a2', ''])
+    assert.deepEqual(await Promise.all([one.fetch(), producer.end('abort')]), ['d2', 0])
   })
 
   await context.test('a view delivers and counts only its own MQTT messages', async (life) => {
@@ -324,6 +340,18 @@ test('share groups on fully split roles', async (context) => {
     assert.equal((await Promise.all([two.fetch(), produce(wire, 'jobs', 'd')]))[0], 'd1')
     await produce(wire, 'jobs', 'e')
     await eventually(async () => assert.deepEqual((await Promise.all(wires.map((each) => startAndLag(each, 'jobs')))).flat(), [0, 4]))
+  })
+
+  await context.test('a member gets one last attempt at a time from all its brokers', async () => {
+    const name = 'spread'
+    await wire.call(CREATE_TOPICS, { topics: [{ name, partitionCount: 2 }] })
+    await prepare(wire, name, ['a'], { 'delivery.count.limit': 1 })
+    await produceTo(wire, name, 1, 'b')
+    const sessionAt = async (at: 0 | 1): Promise<WireShareConsumer> =>
+      Object.assign(await new WireShareConsumer(await connect(at), name, 'one').join(wires), { partitions: [at] })
+    const [first, second] = [await sessionAt(0), await sessionAt(1)]
+    assert.deepEqual([await first.fetch(), await second.fetch({ waitMsMax: 1000 })], ['a1', ''])
+    assert.deepEqual(await Promise.all([second.fetch(), first.acknowledge(0, accept)]), ['b1', 0])
   })
 
   await context.test('a restored backup has the acknowledgements, delivery counts and configs, but no locks', async (life) => {

@@ -11,11 +11,15 @@ export const ACK = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as con
 
 type FetchOptions = Partial<RequestOf<typeof SHARE_FETCH>>
 
-/** `name` is the group and the topic. Only partition 0 is consumed. */
+/** `name` is the group and the topic. `fetch` and `acknowledge` are for a single partition. */
 export class WireShareConsumer {
   readonly wire: WireClient
   readonly ids: { readonly groupId: string; readonly memberId: string }
   memberEpoch = 0
+  /** Of each topic. Joining assigns all of them. */
+  partitions: readonly number[] = []
+  /** Accepts the last poll. */
+  #polled: RequestOf<typeof SHARE_FETCH>['topics'] | undefined
   #topicIds: readonly string[] = []
   #epoch = 0
 
@@ -35,6 +39,7 @@ export class WireShareConsumer {
       const joined = (await Promise.all(brokers.map((wire) => wire.call(SHARE_GROUP_HEARTBEAT, request)))).find(({ error }) => error === 0)
       this.#topicIds = joined?.assignment?.topics.map(({ topicId }) => topicId) ?? []
       assert.equal(this.#topicIds.length, topicNames.length)
+      this.partitions = joined?.assignment?.topics[0]?.partitions ?? []
       this.memberEpoch = joined?.epoch ?? 0
     })
     return this
@@ -47,7 +52,8 @@ export class WireShareConsumer {
 
   request(options: FetchOptions = {}): Promise<ReturnType<typeof SHARE_FETCH.response.read>> {
     const epoch = options.epoch ?? this.#epoch++
-    const topics = epoch === 0 ? this.#topicIds.map((id) => ({ id, partitions: [{ index: 0, batches: [] }] })) : []
+    const topics =
+      epoch === 0 ? this.#topicIds.map((id) => ({ id, partitions: this.partitions.map((index) => ({ index, batches: [] })) })) : []
     return this.wire.call(SHARE_FETCH, {
       ...this.ids,
       epoch,
@@ -71,6 +77,25 @@ export class WireShareConsumer {
         Array.from({ length: last - first + 1 }, (_, at) => `${values.get(first + at) ?? '_'}${deliveryCount}`),
       )
       .join(' ')
+  }
+
+  /** Accepts the records of the previous poll, like a consumer in implicit mode, and returns the values of the next. */
+  async poll(options: FetchOptions = {}): Promise<string[]> {
+    const { error, topics } = await this.request({ ...(this.#polled && { topics: this.#polled }), ...options })
+    assert.equal(error, 0)
+    this.#polled = topics.map(({ id, partitions }) => ({
+      id,
+      partitions: partitions.map(({ index, acquired }) => ({
+        index,
+        batches: acquired.map((range) => ({ ...range, types: [ACK.accept] })),
+      })),
+    }))
+    return topics
+      .flatMap(({ partitions }) => partitions)
+      .flatMap(({ records, acquired }) =>
+        messagesIn(records).filter(({ offset }) => acquired.some(({ first, last }) => first <= offset && offset <= last)),
+      )
+      .map(({ value }) => value ?? '')
   }
 
   /** The `topics` of a request that acknowledges the offsets from `first` on. */

@@ -63,6 +63,38 @@ test('consumer requests', async (context) => {
     assert.equal((await receive(client, pollOf('push'))).deliveryAttempt, 2)
   })
 
+  await context.test('a push consumer gets a last attempt alone, and nothing else until it has settled it', async (life) => {
+    await api.ask('PATCH', '/rocketmq/groups/last', { attemptsMax: 1 })
+    await client.send(['a', 'b'].map((messageId) => messageOf('last', 'x', { messageId })))
+    const telemetry = client.open('Telemetry')
+    life.after(() => void telemetry.destroy())
+    telemetry.write(
+      grpcFrame(TelemetryCommand.encode({ settings: { clientType: CLIENT_TYPE.pushConsumer, subscription: { group: { name: 'last' } } } })),
+    )
+    await once(telemetry, 'data')
+    const poll = (waitMs: number): Buffer => pollOf('last', { autoRenew: true, batchSize: 32, longPollingTimeout: timeOf(waitMs) })
+    const first = await receive(client, poll(60_000))
+    assert.equal((await client.status('ReceiveMessage', poll(0))).code, CODE.MESSAGE_NOT_FOUND)
+    const [second] = await Promise.all([receive(client, poll(60_000)), ack('last', 'last', first.receiptHandle)])
+    assert.deepEqual([first.messageId, second.messageId], ['a', 'b'])
+  })
+
+  await context.test('12,000 messages behind a blocked message group do not hold up another', async () => {
+    const send = (messageGroup: string, count: number) =>
+      client.send(Array.from({ length: count }, () => messageOf('fifo', 'x', { messageGroup })))
+    for (let batch = 0; batch < 12; batch++) await send('blocked', 1000)
+    await send('free', 1)
+    const [blocked, free] = [await receive(client, pollOf('fifo')), await receive(client, pollOf('fifo'))]
+    assert.deepEqual([blocked.messageGroup, free.messageGroup], ['blocked', 'free'])
+    await untilLag(api, 'fifo', 12_001, 12_001)
+    for (let previous = blocked, count = 0; count < 200; count++) {
+      await ack('fifo', 'fifo', previous.receiptHandle)
+      const next = await receive(client, pollOf('fifo'))
+      assert.equal(next.queueOffset, (previous.queueOffset ?? 0) + 1)
+      previous = next
+    }
+  })
+
   await context.test('a receipt handle works only for its group and topic', async () => {
     await client.send([messageOf('own', 'x', { messageId: 'OWN' })])
     const { receiptHandle } = await receive(client, pollOf('own'))

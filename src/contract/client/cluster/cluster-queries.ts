@@ -37,6 +37,7 @@ export const QUERY_SERVICES = Object.freeze([
   'kafkaConnections',
   'kafkaGroups',
   'kafkaShareGroups',
+  'kafkaShareSessions',
   'kafkaPartitions',
   'kafkaStagedOffsets',
   'kafkaTransactions',

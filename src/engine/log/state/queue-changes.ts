@@ -146,6 +146,8 @@ export const CHANGE = union({
   rangeSettled: { uid: uint, from: uint },
   /** A range of one message, with its size and the hash of its ordering key. */
   rangeMessage: { ...RANGE, bytes: uint, key: optional(uint) },
+  /** The messages of an ordering key in [from, to), about `count`, are unsettled but have no rows. An empty stretch deletes the row. */
+  rangeParking: { uid: uint, key: uint, from: uint, to: uint, count: uint },
 })
 
 export const CHANGES = list(CHANGE)

@@ -20,7 +20,18 @@ import type { ReplicatedTable, TableHost, WrittenEntry } from './replicated-tabl
 export const QUEUE_COMMAND = 10
 
 /** A queue's settings sort first, because loading them creates the queue. */
-const ROW = { header: 0, session: 1, settings: 2, progress: 3, page: 4, consumer: 5, origin: 6, rangeQueue: 7, range: 8 } as const
+const ROW = {
+  header: 0,
+  session: 1,
+  settings: 2,
+  progress: 3,
+  page: 4,
+  consumer: 5,
+  origin: 6,
+  rangeQueue: 7,
+  range: 8,
+  parking: 9,
+} as const
 const PAGE_POSITIONS = 256
 const NO_HEADER: ChangeOf<'header'> = { kind: 'header', version: 0, lastSession: 0 }
 
@@ -38,6 +49,8 @@ export interface StoredRangeQueue {
   readonly row: ChangeOf<'rangeQueue'>
   /** By first position, in no particular order. */
   readonly ranges: Map<Position, ChangeOf<'range' | 'rangeMessage'>>
+  /** By ordering key. */
+  readonly parkings: Map<number, ChangeOf<'rangeParking'>>
 }
 
 type RangeChange = ChangeOf<`range${string}` & Change['kind']>
@@ -188,15 +201,18 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
 
   #applyToRangeQueue(change: RangeChange): void {
     const { uid } = change
-    const ranges: StoredRangeQueue['ranges'] = this.rangeQueues.get(uid)?.ranges ?? new Map()
+    const { ranges, parkings }: Omit<StoredRangeQueue, 'row'> = this.rangeQueues.get(uid) ?? { ranges: new Map(), parkings: new Map() }
     if (change.kind === 'rangeQueue') {
-      this.rangeQueues.set(uid, { row: change, ranges })
+      this.rangeQueues.set(uid, { row: change, ranges, parkings })
       this.#save(uid, ROW.rangeQueue, 0, change)
     } else if (change.kind === 'rangeQueueDeleted') {
       this.rangeQueues.delete(uid)
       this.#save(uid, ROW.rangeQueue, 0, undefined)
       for (const from of ranges.keys()) this.#save(uid, ROW.range, from, undefined)
-    } else this.#set(ranges, uid, ROW.range, change.from, change.kind === 'rangeSettled' ? undefined : change)
+      for (const key of parkings.keys()) this.#save(uid, ROW.parking, key, undefined)
+    } else if (change.kind === 'rangeParking')
+      this.#set(parkings, uid, ROW.parking, change.key, change.from < change.to ? change : undefined)
+    else this.#set(ranges, uid, ROW.range, change.from, change.kind === 'rangeSettled' ? undefined : change)
   }
 
   #delete({ uid, pages, consumers, origins }: StoredQueue): void {

@@ -65,6 +65,7 @@ const emptyOutput = (): StepOutput => ({
   scans: [],
   hints: [],
   discarded: 0,
+  notices: [],
 })
 
 export class Dispatcher {

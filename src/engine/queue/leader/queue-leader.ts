@@ -180,10 +180,11 @@ export class QueueLeader {
     for (const client of this.#clients) client.send([{ kind: 'disk', isFull: false }])
   }
 
-  #perform({ responses, closed, tasks, peeks, scans, hints, discarded }: StepOutput): void {
+  #perform({ responses, closed, tasks, peeks, scans, hints, discarded, notices }: StepOutput): void {
     const crash = (error: unknown): void => this.#deps.ports.crash(errorOf(error))
     this.#state = 'idle'
     if (discarded > 0) this.#deps.discarded.add(discarded)
+    for (const notice of notices) this.#log.source?.report(notice)
     for (const { client, events } of responses) this.#send(client, events)
     for (const { client, event } of hints) this.#send(client, [event])
     for (const client of closed) this.#close(client)

@@ -4,10 +4,11 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecordBatch } from '#contract/record/record-batch'
 import type { QueueTable } from '../../log/state/queue-table.ts'
 import type { QueueRecord } from '../core/entry-builder.ts'
-import type { RecordSource, ScanRequest, ScanResult } from '../core/range/record-source.ts'
+import type { LimitNotice, RecordSource, ScanRequest, ScanResult } from '../core/range/record-source.ts'
 
 export interface RecordScanner extends RecordSource {
   scan(request: ScanRequest): Promise<ScanResult>
+  report(notice: LimitNotice): void
 }
 
 export interface QueueLog {

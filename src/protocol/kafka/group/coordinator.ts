@@ -16,6 +16,7 @@ import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import { GROUP_ID_BYTES_MAX } from '../topic/setting/group-settings.ts'
 import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import type { TopicCatalogue } from './core/consumer-member.ts'
 import { type GroupHost, LoadedGroup } from './loaded-group.ts'
 import { ClaimStore, coordinatorOf, type StoredClaim } from './store/claim-store.ts'
 import { GROUP_KEYS } from './store/group-keys.ts'
@@ -51,7 +52,7 @@ export class Coordinator implements Component {
   readonly #unreadable = new Set<string>()
   readonly #sweeps: PeriodicTask
   readonly #expiries: PeriodicTask
-  readonly #catalogue: { version: number; byName: KafkaTopics['byName'] }
+  readonly #catalogue: TopicCatalogue & { version: number }
   #bytes = 0
   #haveBrokersChanged = false
   #isRunning = false
@@ -66,7 +67,7 @@ export class Coordinator implements Component {
     this.#expiries = new PeriodicTask(ports.clock, EXPIRY_PAUSE_MS, () =>
       inTurns(ports.clock, this.#loaded.values(), (group) => this.#expire(group)),
     )
-    this.#catalogue = { version: 0, byName: (name) => topics.byName(name) }
+    this.#catalogue = { version: 0, byName: (name) => topics.byName(name), absentPartitions: (name) => absentPartitionsOf(topics, name) }
     this.#host = {
       ports,
       catalogue: this.#catalogue,
@@ -307,4 +308,10 @@ export class Coordinator implements Component {
     if (subscribed === undefined) return
     for (const [id] of old) if (!subscribed.has(this.#topics.byId(id)?.name ?? '')) group.step(() => offsets.deleteOfTopic(id, beforeMs))
   }
+}
+
+function absentPartitionsOf(topics: KafkaTopics, name: string): readonly number[] {
+  const view = topics.byName(name)
+  if (view?.filter === undefined) return []
+  return [...new Array(view.partitionCount).keys()].filter((index) => topics.logOf(view, index) === undefined)
 }

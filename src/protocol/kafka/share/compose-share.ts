@@ -3,8 +3,10 @@
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { KafkaContext } from '../context.ts'
 import type { Coordinator } from '../group/coordinator.ts'
+import type { TrackedTopic } from '../group/core/share-group.ts'
 import { failureOf } from '../group/operator/local-groups.ts'
 import type { Service } from '../service.ts'
+import { LastAttempts } from './last-attempts.ts'
 import { membershipServices } from './membership-services.ts'
 import { shareOffsetServices } from './offset-services.ts'
 import { sessionServices } from './session-services.ts'
@@ -13,24 +15,26 @@ import { ShareSessions } from './share-sessions.ts'
 
 const REPLY_MS = 5_000
 
-export function shareServices(context: KafkaContext, deps: Omit<FetcherDeps, 'topicIdsOf'>): readonly Service[] {
+export function shareServices(context: KafkaContext, deps: Omit<FetcherDeps, 'topicsOf' | 'lastAttempts'>): readonly Service[] {
   const { coordinator } = deps
-  const nodes = context.nodes.share('kafkaShareGroups', { topicIds: (groupId: string) => storedTopicIds(coordinator, groupId) })
-  const fetcher = new ShareFetcher({
-    ...deps,
-    topicIdsOf: async (groupId) => (await nodes.at(await coordinator.nodeOf(groupId), 'topicIds', [groupId], REPLY_MS)) ?? [],
+  const nodes = context.nodes.share('kafkaShareGroups', {
+    topics: (groupId: string) => storedTopics(coordinator, groupId),
+    topicIds: async (groupId: string) => (await storedTopics(coordinator, groupId)).map(({ id }) => id),
   })
-  return [
-    ...membershipServices(deps),
-    ...sessionServices({ ...deps, fetcher, sessions: new ShareSessions(context) }),
-    ...shareOffsetServices(deps),
-  ]
+  const topicsOf = async (groupId: string): Promise<readonly TrackedTopic[]> => {
+    const node = await coordinator.nodeOf(groupId)
+    if (context.supportsFormat9()) return (await nodes.at(node, 'topics', [groupId], REPLY_MS)) ?? []
+    return ((await nodes.at(node, 'topicIds', [groupId], REPLY_MS)) ?? []).map((id) => ({ id }))
+  }
+  const sessions = new ShareSessions(context)
+  const fetcher = new ShareFetcher({ ...deps, topicsOf, lastAttempts: new LastAttempts(context, sessions) })
+  return [...membershipServices(deps), ...sessionServices({ ...deps, fetcher, sessions }), ...shareOffsetServices(deps)]
 }
 
-async function storedTopicIds(coordinator: Coordinator, groupId: string): Promise<readonly string[]> {
+async function storedTopics(coordinator: Coordinator, groupId: string): Promise<readonly TrackedTopic[]> {
   if ((await coordinator.ensureLoaded(groupId, 'find')) === KAFKA_ERROR.groupIdNotFound) return []
   const group = coordinator.loaded(groupId)
-  const ids = group?.members.type === 'share' ? group.topicIds : []
+  const topics = group?.members.type === 'share' ? group.members.topics : []
   if ((await group?.saved()) !== true) throw failureOf(groupId, KAFKA_ERROR.notCoordinator)
-  return ids
+  return topics
 }

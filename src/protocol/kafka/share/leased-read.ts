@@ -4,10 +4,24 @@ import type { Position } from '#contract/client/engine-client'
 import type { LeasedRange, RangeSettlement } from '#contract/client/range-queue-client'
 import type { ResponseBudget } from '../fetch/partition-fetch.ts'
 import type { Page } from '../fetch/partition-reader.ts'
+import { attributesOf, BATCH_AT, BATCH_ATTRIBUTE, readInt64 } from '../record/kafka-batch.ts'
 import type { ServedBatch } from '../record/view-batches.ts'
 
 /** Reads start small, because a lease may be for one record. */
 const READ_BYTES = { first: 32 * 1024, growth: 4, max: 1024 * 1024 } as const
+
+/** A share consumer gets no list of aborted transactions, so their batches become gaps. */
+export function withoutAborted(page: Page): Page {
+  const { batches, next, aborted = [] } = page
+  if (aborted.length === 0) return page
+  const isAborted = ({ bytes, baseOffset }: ServedBatch): boolean => {
+    if ((attributesOf(bytes) & BATCH_ATTRIBUTE.transactional) === 0) return false
+    // A log's producer ids start at 1, and Kafka's at 0.
+    const producer = readInt64(bytes, BATCH_AT.producer) + 1
+    return aborted.some((one) => one.producer === producer && one.first <= baseOffset && baseOffset < one.last)
+  }
+  return { batches: batches.filter((batch) => !isAborted(batch)), next }
+}
 
 export class LeasedRead {
   readonly batches: ServedBatch[] = []

@@ -96,6 +96,9 @@ async function acknowledge(
     if (batches.length === 0) return {}
     const settlements = settlementsOf(batches, request.hasRenewals)
     if (settlements instanceof Refusal) return settlements
+    const isRenewal = settlements.some(({ action }) => action === 'renew')
+    if (session.lastAttemptUntilMs > 0)
+      session.lastAttemptUntilMs = isRenewal ? deps.ports.clock.monotonic() + deps.settings.of(groupId).leaseMs : 0
     try {
       const queue = deps.shares.queueOf(groupId, partition)
       return queue && (await deps.queues.settle(queue, deps.settings.of(groupId), memberId, settlements)) === 'done' ? {} : NOT_ACQUIRED

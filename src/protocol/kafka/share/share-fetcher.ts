@@ -6,18 +6,28 @@
 // whose records would otherwise use up their delivery attempts in responses that arrive too late (D-1263).
 import { waitAtMost } from '#base/async/deadline'
 import { Semaphore } from '#base/async/semaphore'
+import { sleep } from '#base/async/sleep'
 import { groupBy } from '#base/collection/group-by'
 import { errorOf, ignoreFailure } from '#base/error'
-import type { LeasedRange, Pull, RangeQueueId, RangeSettlement } from '#contract/client/range-queue-client'
+import {
+  isLastAttempt,
+  type LeasedRange,
+  type LeasePolicy,
+  type Pull,
+  type RangeQueueId,
+  type RangeSettlement,
+} from '#contract/client/range-queue-client'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { WAIT_MS_MAX } from '../fetch/fetch-service.ts'
 import type { TopicPartition } from '../fetch/partition-ends.ts'
 import { piecesOf, type ResponseBudget } from '../fetch/partition-fetch.ts'
 import type { PartitionReader } from '../fetch/partition-reader.ts'
+import { isAdded, type TrackedTopic } from '../group/core/share-group.ts'
 import type { Caller } from '../service.ts'
 import { Refusal } from '../topic/refusal.ts'
-import { LeasedRead } from './leased-read.ts'
+import type { LastAttempts } from './last-attempts.ts'
+import { LeasedRead, withoutAborted } from './leased-read.ts'
 import type { SHARE_FETCH } from './share-api.ts'
 import { refusalOf, type ShareDeps } from './share-deps.ts'
 import { keyOf, type PartitionId, type SessionPartition, type ShareSession } from './share-sessions.ts'
@@ -27,8 +37,9 @@ export type FetchedPartition = PartitionId & NonNullable<ResponseOf<typeof SHARE
 
 export interface FetcherDeps extends ShareDeps {
   readonly reader: PartitionReader
-  /** Asks the group's coordinator for the ids of the topics that it has stored. */
-  topicIdsOf(groupId: string): Promise<readonly string[]>
+  readonly lastAttempts: LastAttempts
+  /** Asks the group's coordinator for the topics that it has stored. */
+  topicsOf(groupId: string): Promise<readonly TrackedTopic[]>
   onSent(messages: number, bytes: number): void
 }
 
@@ -36,12 +47,17 @@ export interface FetcherDeps extends ShareDeps {
 interface Fetch {
   readonly session: ShareSession
   readonly caller: Caller
-  /** The budget of the only round of acquisitions that may still add records. Undefined once the request is answered. */
-  round: ResponseBudget | undefined
+  /** The only round that may still add records. Undefined once the request is answered. */
+  round: Round | undefined
   pendingCalls: number
   /** Partitions with records or an error. */
   readonly results: FetchedPartition[]
-  topicIds?: Promise<readonly string[]>
+  topics?: Promise<readonly TrackedTopic[]>
+}
+
+/** Concurrent acquisitions that share one response. */
+interface Round extends ResponseBudget {
+  readonly partitionCount: number
 }
 
 interface Target extends TopicPartition {
@@ -60,6 +76,8 @@ const CONCURRENT_READS_MAX = 32
 const STRAGGLER_MS = 500
 /** How long a fetch without records waits for its pending calls, even if it asked for a shorter wait. */
 const PENDING_MS = 4_000
+/** The pause of a partition whose last attempt must wait for one from another broker. */
+const CLAIM_RETRY_MS = { min: 20, max: 200 } as const
 const NOT_ASSIGNED = new Refusal(KAFKA_ERROR.unknownTopicOrPartition, 'No share group of this name has subscribed to the topic.')
 
 export class ShareFetcher {
@@ -124,12 +142,13 @@ export class ShareFetcher {
       return
     }
     if (partition.state === 'missing' || (await shares.progressOf(groupId, target)) === undefined) {
-      fetch.topicIds ??= this.#deps.topicIdsOf(groupId)
-      if (!(await fetch.topicIds).includes(topic.id)) {
+      fetch.topics ??= this.#deps.topicsOf(groupId)
+      const tracked = (await fetch.topics).find(({ id }) => id === topic.id)
+      if (tracked === undefined) {
         fetch.results.push({ ...partition, ...NOT_ASSIGNED })
         return
       }
-      await shares.open(groupId, target, partition.state === 'empty' ? 0 : undefined)
+      await shares.open(groupId, target, partition.state === 'empty' || isAdded(tracked, target.index) ? 0 : undefined)
     }
     partition.state = 'open'
   }
@@ -143,21 +162,22 @@ export class ShareFetcher {
   }
 
   /** Divides the request's limits among a few partitions at a time, until some yield records. */
-  async #acquireFrom(fetch: Fetch, ready: OpenTarget[], { recordsMax, bytesMax, acquireMode }: Request): Promise<void> {
+  async #acquireFrom(fetch: Fetch, ready: readonly OpenTarget[], { recordsMax, bytesMax, acquireMode }: Request): Promise<void> {
     const { session, results } = fetch
-    while (ready.length > 0 && results.every(({ acquired }) => acquired === undefined) && !isAbandoned(fetch)) {
-      const budget = { takenBytes: 0, bytesMax: Math.max(0, Math.min(bytesMax, RESPONSE_BYTES_MAX)) }
-      fetch.round = budget
-      const round = ready.splice(0, Math.min(recordsMax, ROUND_PARTITIONS_MAX))
-      const pull = { owner: session.memberId, isBatchAligned: acquireMode === 0, bytesMax: Math.floor(budget.bytesMax / round.length) }
-      await this.#callEach(fetch, round, (target, at) =>
-        this.#acquire(fetch, budget, target, { ...pull, count: Math.floor((recordsMax + at) / round.length) }),
+    for (const targets of roundsOf(ready, Math.min(recordsMax, ROUND_PARTITIONS_MAX))) {
+      if (results.some(({ acquired }) => acquired !== undefined) || isAbandoned(fetch)) return
+      const round = { takenBytes: 0, bytesMax: Math.max(0, Math.min(bytesMax, RESPONSE_BYTES_MAX)), partitionCount: targets.length }
+      fetch.round = round
+      const pull = { owner: session.memberId, isBatchAligned: acquireMode === 0, bytesMax: Math.floor(round.bytesMax / targets.length) }
+      await this.#callEach(fetch, targets, (target, at) =>
+        this.#acquire(fetch, round, target, { ...pull, count: Math.floor((recordsMax + at) / targets.length) }),
       )
     }
   }
 
-  async #acquire(fetch: Fetch, budget: ResponseBudget, target: OpenTarget, pull: Pull): Promise<void> {
-    const { queues, settings } = this.#deps
+  /** A partition that delivers nothing for lack of space keeps its place in line. */
+  async #acquire(fetch: Fetch, round: Round, target: OpenTarget, pull: Pull): Promise<void> {
+    const { queues, settings, lastAttempts, ports } = this.#deps
     const { session } = fetch
     const { queue, partition } = target
     const policy = settings.of(session.groupId)
@@ -166,17 +186,25 @@ export class ShareFetcher {
     const ranges = await queues.acquire(queue, policy, pull)
     if (ranges === 'deleted') partition.state = 'missing'
     if (ranges === 'deleted' || ranges.length === 0) return
+    partition.isIsolated = ranges.some((range) => isLastAttempt(range, policy))
     let undelivered = ranges.map((range): RangeSettlement => ({ ...range, action: 'revoke' }))
+    let isClaimed = true
+    let isDelivered = false
     try {
-      const { batches, acquired, settlements } = await this.#read(budget, target, ranges)
-      partition.isSlow = fetch.round !== budget
-      if (partition.isSlow || isAbandoned(fetch)) return
+      if (partition.isIsolated && round.partitionCount > 1) {
+        partition.turn = turn
+        return
+      }
+      const { batches, acquired, settlements } = await this.#read(round, target, ranges, policy)
+      if (partition.isIsolated && batches.length > 0) isClaimed = await lastAttempts.claim(session, policy.leaseMs)
+      partition.isSlow = fetch.round !== round
+      if (partition.isSlow || isAbandoned(fetch) || !isClaimed) return
       undelivered = settlements
-      // A partition that did not fit keeps its place in line.
       if (batches.length === 0) {
         partition.turn = turn
         return
       }
+      isDelivered = true
       session.queues.set(keyOf(partition), queue)
       fetch.results.push({ ...partition, records: piecesOf(batches), acquired })
       this.#deps.onSent(
@@ -184,16 +212,22 @@ export class ShareFetcher {
         batches.reduce((sum, { bytes }) => sum + bytes.length, 0),
       )
     } finally {
+      if (partition.isIsolated && !isDelivered) session.lastAttemptUntilMs = 0
       if (undelivered.length > 0) await queues.settle(queue, policy, pull.owner, undelivered).catch(ignoreFailure)
+      if (!isClaimed) await sleep(ports.clock, ports.random.range(CLAIM_RETRY_MS.min, CLAIM_RETRY_MS.max))
     }
   }
 
-  async #read(budget: ResponseBudget, target: OpenTarget, ranges: readonly LeasedRange[]): Promise<LeasedRead> {
+  /** Records that were first locked with a weaker isolation level may be aborted, so the read applies the level again. */
+  async #read(round: Round, target: OpenTarget, ranges: readonly LeasedRange[], { isReadCommitted }: LeasePolicy): Promise<LeasedRead> {
     const { ends, reader } = this.#deps
     const { topic, index, queue } = target
     // The leader may be ahead of this node.
-    if (ends.ofLog(topic, index).end < (ranges.at(-1)?.to ?? 0)) await ends.catchUp([target])
-    const read = new LeasedRead((from, bytesMax) => reader.read(topic, queue.log, from, bytesMax), budget)
+    if (ends.ofLog(topic, index)[isReadCommitted ? 'stableEnd' : 'end'] < (ranges.at(-1)?.to ?? 0)) await ends.catchUp([target])
+    const read = new LeasedRead(
+      async (from, bytesMax) => withoutAborted(await reader.read(topic, queue.log, from, bytesMax, isReadCommitted)),
+      round,
+    )
     await this.#reads.run(() => read.run(ranges, ends.ofLog(topic, index).first))
     return read
   }
@@ -206,7 +240,6 @@ export class ShareFetcher {
     let isLate = false
     const run = async (target: T, at: number): Promise<void> => {
       const { partition } = target
-      partition.isBusy = true
       partition.isSlow = false
       fetch.pendingCalls++
       try {
@@ -214,14 +247,17 @@ export class ShareFetcher {
       } catch (error) {
         partition.failure = refusalOf(error, caller)
       }
-      partition.isBusy = false
+      partition.call = undefined
       fetch.pendingCalls--
       if (!isLate) return
       session.lateCalls++
       session.sleeper.wake()
     }
     const wasSlow = targets.map(({ partition }) => partition.isSlow)
-    const calls = targets.map((target, at) => run(target, at).catch((error: unknown) => crash(errorOf(error))))
+    const calls = targets.map((target, at) => {
+      target.partition.call = run(target, at).catch((error: unknown) => crash(errorOf(error)))
+      return target.partition.call
+    })
     await Promise.all([waitAtMost(clock, STRAGGLER_MS, Promise.all(calls)), ...calls.filter((_, at) => wasSlow[at])])
     isLate = true
   }
@@ -236,7 +272,20 @@ export class ShareFetcher {
 
 const isAbandoned = ({ session, caller }: Fetch): boolean => session.isClosed || caller.isClosed
 
-const isIdle = ({ isBusy, failure }: SessionPartition): boolean => !isBusy && failure === undefined
+const isIdle = ({ call, failure }: SessionPartition): boolean => call === undefined && failure === undefined
+
+/** Keeps the order of the targets. An isolated partition has a round to itself. */
+function roundsOf(targets: readonly OpenTarget[], sizeMax: number): readonly (readonly OpenTarget[])[] {
+  const rounds: OpenTarget[][] = []
+  let shared: OpenTarget[] = []
+  for (const target of targets)
+    if (target.partition.isIsolated) rounds.push([target])
+    else {
+      if (shared.length === sizeMax) shared = []
+      if (shared.push(target) === 1) rounds.push(shared)
+    }
+  return rounds
+}
 
 function reportFailures({ session, results }: Fetch): void {
   for (const partition of session.partitions.values()) {

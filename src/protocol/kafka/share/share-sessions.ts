@@ -28,8 +28,10 @@ export interface SessionPartition extends PartitionId {
   state: 'unknown' | 'missing' | 'empty' | 'open'
   /** When the partition was last served, counted in acquisitions. */
   turn: number
-  /** A call to its log is pending, possibly from an earlier fetch. */
-  isBusy: boolean
+  /** The pending call to its log, possibly from an earlier fetch. Never rejects. */
+  call: Promise<void> | undefined
+  /** Its last grant was a last attempt, so the next one gets a response to itself. */
+  isIsolated: boolean
   /** Its last records came too late for their response. The next call is awaited in full, so that the partition does not starve. */
   isSlow: boolean
   /** The failure of the last call, until a response reports it. */
@@ -49,9 +51,13 @@ export interface ShareSession {
   readonly unwatch: () => void
   /** Counts the calls to partitions that ended after their fetch had moved on. */
   lateCalls: number
+  /** Monotonic. Until then the member may hold a last attempt from this broker. */
+  lastAttemptUntilMs: number
   nextEpoch: number
   isClosed: boolean
 }
+
+const UNSERVED = { state: 'unknown', turn: 0, call: undefined, isIsolated: false, isSlow: false, failure: undefined } as const
 
 const idOf = (groupId: string, memberId: string): string => `${memberId.length} ${memberId}${groupId}`
 
@@ -64,6 +70,10 @@ export class ShareSessions {
   constructor(context: Pick<KafkaContext, 'ports' | 'config' | 'rangeQueues'>) {
     this.#context = context
     context.ports.metrics.gauge('robustmq_kafka_share_sessions', 'Share sessions on this node.', () => this.#sessions.size)
+  }
+
+  find(groupId: string, memberId: string): ShareSession | undefined {
+    return this.#sessions.get(idOf(groupId, memberId))
   }
 
   /** Replaces the member's session, whose locks it takes over. */
@@ -85,6 +95,7 @@ export class ShareSessions {
       sleeper: new Sleeper(ports.clock),
       unwatch: caller.whenClosed(() => void this.close(session).catch((error: unknown) => ports.crash(errorOf(error)))),
       lateCalls: 0,
+      lastAttemptUntilMs: 0,
       nextEpoch: 1,
       isClosed: false,
     }
@@ -96,7 +107,7 @@ export class ShareSessions {
   /** Checks and advances the epoch. */
   resume(groupId: string, memberId: string, epoch: number): ShareSession | Refusal {
     if (epoch === SESSION_EPOCH.opening) return new Refusal(KAFKA_ERROR.invalidShareSessionEpoch, 'Only ShareFetch opens a share session.')
-    const session = this.#sessions.get(idOf(groupId, memberId))
+    const session = this.find(groupId, memberId)
     if (session === undefined) return new Refusal(KAFKA_ERROR.shareSessionNotFound, 'The member has no share session on this broker.')
     if (epoch === SESSION_EPOCH.closing) return session
     if (epoch !== session.nextEpoch)
@@ -114,19 +125,22 @@ export class ShareSessions {
     if (this.#partitionCount + fresh.length > PARTITIONS_MAX)
       return limitReached(caller, `the sessions of this node have ${PARTITIONS_MAX} partitions`)
     this.#partitionCount -= partitions.size
-    for (const partition of fresh)
-      partitions.set(keyOf(partition), { ...partition, state: 'unknown', turn: 0, isBusy: false, isSlow: false, failure: undefined })
+    for (const partition of fresh) partitions.set(keyOf(partition), { ...partition, ...UNSERVED })
     for (const partition of forgotten) partitions.delete(keyOf(partition))
     this.#partitionCount += partitions.size
     return undefined
   }
 
-  /** Locks that cannot be released time out. */
+  /** Locks that cannot be released time out. A pending call first returns its undelivered records, which then cost no attempt. */
   async close(session: ShareSession): Promise<void> {
     if (session.isClosed) return
     this.#remove(session)
-    const { rangeQueues } = this.#context
-    await Promise.all(Array.from(session.queues.values(), (queue) => rangeQueues.releaseAll(queue, session.memberId).catch(ignoreFailure)))
+    await Promise.all(
+      Array.from(session.queues, async ([key, queue]) => {
+        await session.partitions.get(key)?.call
+        await this.#context.rangeQueues.releaseAll(queue, session.memberId).catch(ignoreFailure)
+      }),
+    )
   }
 
   #remove(session: ShareSession): void {

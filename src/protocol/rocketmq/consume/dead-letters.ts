@@ -3,6 +3,7 @@
 // duplicates the dead letter (D-1523).
 import { Semaphore } from '#base/async/semaphore'
 import type { Counter } from '#base/port/metrics'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { SettleOutcome } from '#contract/client/range-queue-client'
 import { decodeMessageProperties, encodeMessageProperties } from '#contract/record/message-properties'
 import type { RocketmqContext } from '../context.ts'
@@ -15,17 +16,26 @@ import type { Handle } from './receipt-handle.ts'
 /** The lease during a move, and so the delay before a failed move is repeated. */
 const MOVE_MS = 30_000
 const CONCURRENT_MOVES_MAX = 32
+const LOG_INTERVAL_MS = 10_000
 
 export class DeadLetters {
   readonly #context: RocketmqContext
   readonly #writer: TopicWriter
   readonly #moved: Counter
   readonly #moves = new Semaphore(CONCURRENT_MOVES_MAX)
+  readonly #movedLog: RateLimitedLog
+  readonly #failureLog: RateLimitedLog
 
   constructor(context: RocketmqContext, writer: TopicWriter, moved: Counter) {
     this.#context = context
     this.#writer = writer
     this.#moved = moved
+    this.#movedLog = new RateLimitedLog(context.ports, 'warn', "a message was moved to its group's dead-letter topic", LOG_INTERVAL_MS)
+    this.#failureLog = new RateLimitedLog(context.ports, 'warn', 'a dead letter could not be stored; retrying', LOG_INTERVAL_MS)
+  }
+
+  reportFailure({ group, topic }: Subscription, reason: string): void {
+    this.#failureLog.log({ group, topic: topic.name, reason })
   }
 
   async move(subscription: Subscription, handle: Handle): Promise<SettleOutcome> {
@@ -38,11 +48,12 @@ export class DeadLetters {
     return await rangeQueues.accept(queue, handle)
   }
 
-  async #store({ group, topic }: Subscription, { log, position }: Handle): Promise<void> {
+  async #store({ group, topic }: Subscription, { log, position, attempt }: Handle): Promise<void> {
     const record = (await fetchRecords(this.#context, log, [position])).get(position)
     if (record === undefined) return
     await this.#writer.append({ topic: `%DLQ%${group}`, headers: headersOf(record, topic.name), payload: record.payload })
     this.#moved.add(1)
+    this.#movedLog.log({ group, topic: topic.name, log, offset: position, attempt })
   }
 }
 

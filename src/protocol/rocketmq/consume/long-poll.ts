@@ -7,7 +7,7 @@ import { waitAtMost } from '#base/async/deadline'
 import { Sleeper, sleep } from '#base/async/sleep'
 import { errorOf, ignoreFailure, isPlatformError, type PlatformError } from '#base/error'
 import type { LogId } from '#contract/client/engine-client'
-import type { LeasedRange, LeasePolicy, Pull, RangeQueueId } from '#contract/client/range-queue-client'
+import { isLastAttempt, type LeasedRange, type LeasePolicy, type Pull, type RangeQueueId } from '#contract/client/range-queue-client'
 import type { Message, ReceiveMessageRequest } from '#contract/proto/generated/rocketmq'
 import type { MessageInit } from '#contract/proto/message-codec'
 import { queueOf, type Subscription } from '../group/group.ts'
@@ -21,9 +21,7 @@ import { fetchRecords } from './leased-records.ts'
 import { formatHandle, type Handle } from './receipt-handle.ts'
 import { BATCH_SIZE_MAX, invisibleMsOf, subscriptionOf, tagsOf } from './request.ts'
 
-const POLICY: Omit<LeasePolicy, 'leaseMs'> = {
-  // The broker enforces the group's limit, because the queue would discard the message.
-  attemptsMax: Number.MAX_SAFE_INTEGER,
+const POLICY: Omit<LeasePolicy, 'leaseMs' | 'attemptsMax'> = {
   unsettledMax: 10_000,
   isReadCommitted: true,
   properties: { tag: PROPERTY.tag, orderingKey: PROPERTY.messageGroup },
@@ -50,7 +48,7 @@ export class LongPoll {
   readonly #subscription: Subscription
   /** Set for a push consumer with a telemetry stream to this node. */
   readonly #member: Member | undefined
-  readonly #policy: LeasePolicy
+  readonly #leaseMs: number
   readonly #pull: Pull
   readonly #sleeper: Sleeper
   readonly #pulling = new Set<LogId>()
@@ -69,7 +67,7 @@ export class LongPoll {
     const member = this.#findMember()
     const pushMs = member === undefined ? DETACHED_PUSH_MS : deps.store.get(group).consumeTimeoutMs
     this.#member = member
-    this.#policy = { ...POLICY, leaseMs: autoRenew ? pushMs : invisibleMsOf(request.invisibleDuration, INVISIBLE_MS_MIN) }
+    this.#leaseMs = autoRenew ? pushMs : invisibleMsOf(request.invisibleDuration, INVISIBLE_MS_MIN)
     this.#pull = {
       owner: member?.owner ?? deps.ports.random.uint32().toString(36),
       count: Math.min(batchSize, BATCH_SIZE_MAX),
@@ -105,6 +103,15 @@ export class LongPoll {
     return this.#messages === undefined && !this.#caller.isClosed && this.#findMember() === this.#member
   }
 
+  get #policy(): LeasePolicy {
+    return { ...POLICY, leaseMs: this.#leaseMs, attemptsMax: this.#deps.store.get(this.#subscription.group).attemptsMax }
+  }
+
+  /** Whether the push consumer is processing a last attempt, and gets nothing else meanwhile. */
+  get #isPaused(): boolean {
+    return this.#member?.lastAttempt.isHeld === true
+  }
+
   #findMember(): Member | undefined {
     return this.#request.autoRenew ? this.#deps.members.find(this.#subscription.group, this.#caller.clientId) : undefined
   }
@@ -120,7 +127,7 @@ export class LongPoll {
     const { filter } = this.#subscription.topic
     while (this.#isOpen && this.#authorize().topic.filter === filter) {
       const logs = this.#deps.engine.rangeQueues.logsOf(filter)
-      const ready = logs.filter((log) => this.#isReady(log))
+      const ready = this.#isPaused ? [] : logs.filter((log) => this.#isReady(log))
       const isBusy = ready.length > 0 || this.#pulling.size > 0
       const leftMs = Math.ceil((isBusy ? busyUntilMs : idleUntilMs) - clock.monotonic())
       if (leftMs <= 0 || (!isBusy && this.#failures.size > 0)) return
@@ -141,8 +148,10 @@ export class LongPoll {
     const wake = (): void => this.#sleeper.wake()
     const { rangeQueues } = this.#deps.engine
     const stops = [this.#caller.whenClosed(wake), ...logs.map((log) => rangeQueues.watch(queueOf(this.#subscription, log), wake))]
+    const stopWatching = this.#member?.lastAttempt.watch(wake)
     await this.#sleeper.sleep(delayMs)
     for (const stop of stops) stop()
+    stopWatching?.()
   }
 
   async #pullFrom(log: LogId): Promise<void> {
@@ -164,7 +173,7 @@ export class LongPoll {
 
   /** Each range is one message. */
   async #dispatch(queue: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
-    const { attemptsMax } = this.#deps.store.get(this.#subscription.group)
+    const { attemptsMax } = this.#policy
     const exhausted = ranges.filter(({ attempt }) => attempt > attemptsMax)
     const deliverable = ranges.filter(({ attempt }) => attempt <= attemptsMax)
     await Promise.all([
@@ -178,12 +187,14 @@ export class LongPoll {
       await this.#settle(queue, ranges, 'revoke')
       throw error
     })
-    if (!this.#isOpen) return await this.#settle(queue, ranges, 'revoke')
+    if (!this.#isOpen || this.#isPaused) return await this.#settle(queue, ranges, 'revoke')
     const found = ranges.filter(({ from }) => records.has(from))
     const missing = ranges.filter(({ from }) => !records.has(from))
     if (found.length > 0) {
       this.#messages = found.map((range) => this.#messageOf(records.get(range.from) as StoredRecord, range))
       this.#member?.lastResponses.set(this.#subscription.topic.name, { attemptId: this.#request.attemptId, queue, ranges: found })
+      const last = found.find((range) => isLastAttempt(range, this.#policy))
+      if (last !== undefined) this.#member?.lastAttempt.hold(queue.log, last.from, this.#leaseMs)
     }
     if (missing.length > 0) await this.#settle(queue, missing, 'skip')
   }
@@ -202,12 +213,11 @@ export class LongPoll {
 
   /** A failure does not concern this consumer, and a later poll repeats the move. */
   async #deadLetter({ log }: RangeQueueId, ranges: readonly LeasedRange[]): Promise<void> {
-    const { deadLetters, ports } = this.#deps
-    const { group, topic } = this.#subscription
+    const { deadLetters } = this.#deps
     try {
       await Promise.all(ranges.map((range) => deadLetters.move(this.#subscription, this.#handleOf(log, range))))
     } catch (error) {
-      ports.logger.log('warn', 'a dead letter could not be stored; retrying', { group, topic: topic.name, reason: statusOf(error).message })
+      deadLetters.reportFailure(this.#subscription, statusOf(error).message)
     }
   }
 
@@ -216,7 +226,9 @@ export class LongPoll {
     const { name } = this.#subscription.topic
     const last = this.#member?.lastResponses.get(name)
     this.#member?.lastResponses.delete(name)
-    if (last?.attemptId === this.#request.attemptId && last.attemptId !== '') await this.#settle(last.queue, last.ranges, 'release')
+    if (last?.attemptId !== this.#request.attemptId || last.attemptId === '') return
+    await this.#settle(last.queue, last.ranges, 'release')
+    for (const { from } of last.ranges) this.#member?.lastAttempt.release(last.queue.log, from)
   }
 
   /** After a failure, the leases run until their deadline. */
@@ -229,7 +241,7 @@ export class LongPoll {
     return toMessage(this.#deps.ports.hashing, this.#subscription.topic.name, record, {
       receiptHandle: formatHandle(this.#handleOf(record.log, range)),
       deliveryAttempt: range.attempt,
-      invisibleDuration: timeOf(this.#policy.leaseMs),
+      invisibleDuration: timeOf(this.#leaseMs),
     })
   }
 

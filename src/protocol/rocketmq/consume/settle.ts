@@ -11,7 +11,7 @@ import {
   StatusResponse,
 } from '#contract/proto/generated/rocketmq'
 import { queueOf, retryDelayAfter, type Subscription } from '../group/group.ts'
-import { type Method, unary } from '../method.ts'
+import { type Caller, type Method, unary } from '../method.ts'
 import { CODE, combinedStatus, OK, statusOf } from '../status.ts'
 import type { ConsumerDeps } from './consumer-deps.ts'
 import { type Handle, parseHandle } from './receipt-handle.ts'
@@ -29,7 +29,7 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
     const entries = await Promise.all(
       request.entries.map(async (entry) => ({
         ...entry,
-        status: await acknowledge(deps, subscription, entry.receiptHandle).catch(statusOf),
+        status: await acknowledge(deps, caller, subscription, entry.receiptHandle).catch(statusOf),
       })),
     )
     return { status: combinedStatus(entries), entries }
@@ -37,7 +37,7 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
   unary('ChangeInvisibleDuration', ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, async (request, caller) => {
     const { receiptHandle, invisibleDuration } = request
     const subscription = subscriptionOf(deps.config(), caller, request)
-    const outcome = await withHandle(deps, subscription, receiptHandle, (handle) =>
+    const outcome = await withHandle(deps, caller, subscription, receiptHandle, (handle) =>
       handle.isPush
         ? retryLater(deps, subscription, handle)
         : deps.engine.rangeQueues.defer(queueOf(subscription, handle.log), handle, invisibleMsOf(invisibleDuration, 0)),
@@ -46,14 +46,14 @@ export const settleMethods = (deps: ConsumerDeps): readonly Method[] => [
   }),
   unary('ForwardMessageToDeadLetterQueue', ForwardMessageToDeadLetterQueueRequest, StatusResponse, async (request, caller) => {
     const subscription = subscriptionOf(deps.config(), caller, request)
-    await withHandle(deps, subscription, request.receiptHandle, (handle) => deps.deadLetters.move(subscription, handle))
+    await withHandle(deps, caller, subscription, request.receiptHandle, (handle) => deps.deadLetters.move(subscription, handle))
     // Clients repeat this call forever on any other status. If the lease has ended, the message is settled or will be redelivered.
     return { status: OK }
   }),
 ]
 
-async function acknowledge(deps: ConsumerDeps, subscription: Subscription, text: string): Promise<Status> {
-  const outcome = await withHandle(deps, subscription, text, (handle) =>
+async function acknowledge(deps: ConsumerDeps, caller: Caller, subscription: Subscription, text: string): Promise<Status> {
+  const outcome = await withHandle(deps, caller, subscription, text, (handle) =>
     deps.engine.rangeQueues.accept(queueOf(subscription, handle.log), handle),
   )
   if (outcome === 'done') deps.metrics.acknowledged.add(1)
@@ -68,8 +68,9 @@ function retryLater({ store, engine, deadLetters }: ConsumerDeps, subscription: 
 }
 
 async function withHandle(
-  { engine }: ConsumerDeps,
-  { topic }: Subscription,
+  { engine, members }: ConsumerDeps,
+  { clientId }: Caller,
+  { group, topic }: Subscription,
   text: string,
   settle: (handle: Handle) => Promise<SettleOutcome>,
 ): Promise<SettleOutcome> {
@@ -77,5 +78,10 @@ async function withHandle(
   const handle = parseHandle(text)
   // The broker that issued the handle may know a newer log.
   if (engine.describe(handle.log) === undefined) await partitions.catchUp([])
-  return rangeQueues.isSupported && rangeQueues.logsOf(topic.filter).includes(handle.log) ? await settle(handle) : 'deleted'
+  if (!rangeQueues.isSupported || !rangeQueues.logsOf(topic.filter).includes(handle.log)) return 'deleted'
+  try {
+    return await settle(handle)
+  } finally {
+    members.find(group, clientId)?.lastAttempt.release(handle.log, handle.position)
+  }
 }

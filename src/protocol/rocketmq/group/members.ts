@@ -6,6 +6,7 @@ import type { LeasedRange, RangeQueueId } from '#contract/client/range-queue-cli
 import type { RocketmqContext } from '../context.ts'
 import type { Caller } from '../method.ts'
 import { StatusError } from '../status.ts'
+import { LastAttempt } from './last-attempt.ts'
 
 export interface MemberDescription {
   readonly group: string
@@ -20,6 +21,7 @@ export interface Member extends MemberDescription {
   readonly queues: Map<string, RangeQueueId>
   /** By topic. A client that repeats the attempt id has not received the response. */
   readonly lastResponses: Map<string, { readonly attemptId: string; readonly queue: RangeQueueId; readonly ranges: readonly LeasedRange[] }>
+  readonly lastAttempt: LastAttempt
 }
 
 type Queries = { list(groups: readonly string[]): Promise<readonly MemberDescription[]> }
@@ -64,7 +66,8 @@ export class Members {
     if (known !== undefined || stream.isClosed) return
     const { clientId } = stream
     const owner = this.#context.ports.random.bytes(OWNER_BYTES).toString('base64url')
-    const member: Member = { group, clientId, type, owner, queues: new Map(), lastResponses: new Map() }
+    const lastAttempt = new LastAttempt(this.#context.ports.clock)
+    const member: Member = { group, clientId, type, owner, queues: new Map(), lastResponses: new Map(), lastAttempt }
     this.#byStream.set(stream, member)
     this.#byKey.set(keyOf(group, clientId), member)
     stream.whenClosed(() => this.#leave(member))

@@ -171,6 +171,7 @@ export class QueueCluster {
         ...deps,
         connect,
         isSupported: () => true,
+        supportsFormat9: () => this.#source?.supportsParking() === true,
         logsOf: () => [LOG],
         progress: async (_log, name) => progressIn(this.table, name, 0),
       }),

@@ -2,8 +2,9 @@
 // Range queues against a model with one entry per position, and what the model leaves out: waiting, idle logs and lost processes.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { partitionPoint } from '#base/collection/binary-search'
 import { type LeasePolicy, type Pull, RANGE_QUEUES_MAX, type Receipt } from '#contract/client/range-queue-client'
-import type { Span } from '../../../../src/engine/queue/core/range/record-source.ts'
+import type { LimitNotice, Span } from '../../../../src/engine/queue/core/range/record-source.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
 import { LOG, QueueCluster } from './queue-cluster.ts'
 
@@ -17,14 +18,23 @@ const positionsIn = (from: number, to: number): number[] => Array.from({ length:
 
 class World {
   readonly spans: Span[] = []
+  readonly notices: LimitNotice[] = []
+  isUpgraded = true
+  stableEnd = Number.POSITIVE_INFINITY
+  spansPerScan = 4096
+  scanned = 0
   readonly cluster = new QueueCluster(
     {},
     {
-      endOf: () => this.end,
-      scan: async ({ from }) => ({
-        spans: this.spans.filter(({ to }) => to > from).map((span) => ({ ...span, from: Math.max(from, span.from) })),
-        next: this.end,
-      }),
+      endOf: (isReadCommitted) => Math.min(this.end, isReadCommitted ? this.stableEnd : this.end),
+      supportsParking: () => this.isUpgraded,
+      report: (notice) => void this.notices.push(notice),
+      scan: async ({ from }) => {
+        const at = partitionPoint(0, this.spans.length, (index) => (this.spans[index] as Span).to <= from)
+        const spans = this.spans.slice(at, at + this.spansPerScan).map((span) => ({ ...span, from: Math.max(from, span.from) }))
+        this.scanned += spans.length
+        return { spans, next: spans.at(-1)?.to ?? this.end }
+      },
     },
   )
 
@@ -48,17 +58,25 @@ class World {
     this.spans.push({ from: this.end, to: this.end + 1, bytes: 1, ...fields })
   }
 
-  async receive(pull: Partial<Pull> = {}, node = 2): Promise<Receipt[]> {
+  async receive(pull: Partial<Pull> = {}, node = 2, policy = MESSAGE_POLICY): Promise<Receipt[]> {
     const defaults = { owner: 'a', count: 100, isBatchAligned: false, bytesMax: 1000 }
-    const ranges = await this.cluster.run(this.cluster.ranges(node).acquire(QUEUE, MESSAGE_POLICY, { ...defaults, ...pull }))
+    const ranges = await this.cluster.run(this.cluster.ranges(node).acquire(QUEUE, policy, { ...defaults, ...pull }))
     assert.ok(ranges !== 'deleted')
     return ranges.map(({ from, attempt }) => ({ owner: 'a', position: from, attempt }))
   }
 
+  /** Pulls until the queue is drained. */
+  async receiveAll(pull: Partial<Pull> = {}, node = 2, policy = MESSAGE_POLICY): Promise<Receipt[]> {
+    const receipts: Receipt[] = []
+    do receipts.push(...(await this.receive(pull, node, policy)))
+    while (this.cluster.ranges(node).mayBeReady(QUEUE, policy))
+    return receipts
+  }
+
   /** 'position/attempt' */
-  async acquire(owner: string, count: number, node = 2): Promise<string[]> {
+  async acquire(owner: string, count: number, node = 2, policy = POLICY): Promise<string[]> {
     const ranges = await this.cluster.run(
-      this.cluster.ranges(node).acquire(QUEUE, POLICY, { owner, count, isBatchAligned: false, bytesMax: 1000 }),
+      this.cluster.ranges(node).acquire(QUEUE, policy, { owner, count, isBatchAligned: false, bytesMax: 1000 }),
     )
     assert.ok(ranges !== 'deleted')
     return ranges.flatMap(({ from, to, attempt }) => positionsIn(from, to).map((position) => `${position}/${attempt}`))
@@ -89,10 +107,9 @@ for (let seed = 1; seed <= SEEDS; seed++)
     }
     const acquire = async (owner: string): Promise<void> => {
       const count = random.range(1, 8)
-      const taken = [...model.values()]
-        .slice(0, POLICY.unsettledMax)
-        .filter((record) => record.owner === undefined)
-        .slice(0, count)
+      const ready = [...model.values()].slice(0, POLICY.unsettledMax).filter((record) => record.owner === undefined)
+      const lastAttempt = ready.findIndex(({ attempt }) => attempt === POLICY.attemptsMax - 1)
+      const taken = ready.slice(0, lastAttempt < 0 ? count : Math.min(count, Math.max(1, lastAttempt)))
       for (const record of taken) Object.assign(record, { owner, attempt: record.attempt + 1, untilMs: clock.wallMs + POLICY.leaseMs })
       assert.deepEqual(
         await world.acquire(owner, count, random.range(1, 3)),
@@ -179,16 +196,15 @@ for (let seed = 1; seed <= SEEDS; seed++)
     const random = new SimRandom(seed)
     const world = await World.create()
     const { cluster } = world
-    for (let count = 0; count < 40; count++)
-      world.appendMessage({ key: random.range(0, 3) || undefined, tag: random.pick(['x', 'x', 'y']) })
+    world.spansPerScan = random.range(3, 20)
+    for (let count = 0; count < 60; count++)
+      world.appendMessage({ key: count % 8 === 0 ? undefined : random.range(1, 3), tag: random.pick(['x', 'x', 'y']) })
     let unsettled = world.spans.filter(({ tag }) => tag === 'x')
     const leased = new Set<Receipt>()
     cluster.fails = () => random.chance(0.05)
     while (unsettled.length > 0) {
-      for (const receipt of await world.receive({ tags: ['x'] }, random.range(1, 3))) leased.add(receipt)
-      const heads = unsettled
-        .slice(0, POLICY.unsettledMax)
-        .filter((span) => span.key === undefined || span === unsettled.find(({ key }) => key === span.key))
+      for (const receipt of await world.receiveAll({ tags: ['x'] }, random.range(1, 3))) leased.add(receipt)
+      const heads = unsettled.filter((span) => span.key === undefined || span === unsettled.find(({ key }) => key === span.key))
       assert.deepEqual(
         [...leased].map(({ position }) => position).sort((a, b) => a - b),
         heads.map(({ from }) => from),
@@ -205,6 +221,9 @@ for (let seed = 1; seed <= SEEDS; seed++)
       }
       cluster.save()
     }
+    assert.deepEqual(await world.receiveAll({ tags: ['x'] }), [])
+    assert.equal((await cluster.ranges(1).progress(QUEUE))?.unsettled, 0)
+    assert.ok(world.notices.some(({ kind }) => kind === 'parked'))
   })
 
 test('detached and deferred leases outlive their process, and a receipt is valid for one attempt', async () => {
@@ -235,15 +254,127 @@ test('the size limit of a pull also bounds requeued messages', async () => {
   }
 })
 
-test('records that use up their attempts are counted', async () => {
+for (const attemptsMax of [1, 2, 3, 5, 17])
+  for (const ending of ['crash', 'timeout', 'release'] as const)
+    test(`only bad records reach a delivery limit of ${attemptsMax} (${ending})`, async () => {
+      const world = await World.create()
+      const { cluster } = world
+      const client = cluster.ranges(2)
+      const policy = { ...POLICY, attemptsMax, unsettledMax: 100 }
+      const bad = [0, 7, 19]
+      const all = world.append(20)
+      const accepted: number[] = []
+      for (;;) {
+        const ranges = await cluster.run(client.acquire(QUEUE, policy, { owner: 'a', count: 10, isBatchAligned: true, bytesMax: 1000 }))
+        if (ranges === 'deleted' || ranges.length === 0) break
+        const positions = ranges.flatMap(({ from, to }) => positionsIn(from, to))
+        const action = positions.some((position) => bad.includes(position)) ? 'release' : 'accept'
+        if (action === 'accept') accepted.push(...positions)
+        if (action === 'accept' || ending === 'release')
+          await cluster.run(
+            client.settle(
+              QUEUE,
+              policy,
+              'a',
+              ranges.map((range) => ({ ...range, action })),
+            ),
+          )
+        else if (ending === 'crash') await cluster.run(client.releaseAll(QUEUE, 'a'))
+        else {
+          cluster.clock.wallMs += policy.leaseMs
+          await cluster.clock.pass(300)
+        }
+      }
+      assert.deepEqual(
+        accepted.sort((a, b) => a - b),
+        all.filter((position) => !bad.includes(position)),
+      )
+      assert.equal(cluster.discarded, bad.length)
+      assert.deepEqual(
+        world.notices.map(({ kind, fields }) => `${kind} ${fields['offset']}`),
+        bad.map((position) => `discarded ${position}`),
+      )
+    })
+
+test('grants narrow long before a high limit', async () => {
+  const world = await World.create()
+  const sizes: number[] = []
+  world.append(12)
+  for (let round = 0; round < 6; round++) {
+    sizes.push((await world.acquire('a', 12, 2, { ...POLICY, attemptsMax: 1000 })).length)
+    await world.cluster.run(world.cluster.ranges(2).releaseAll(QUEUE, 'a'))
+  }
+  assert.deepEqual(sizes, [12, 12, 6, 3, 2, 1])
+})
+
+test('a single message comes alone on its last attempt, and is leased again instead of discarded', async () => {
+  const world = await World.create()
+  const grants: string[] = []
+  for (let count = 0; count < 3; count++) world.appendMessage()
+  for (let round = 0; round < 3; round++) {
+    const receipts = await world.receive({}, 2, { ...MESSAGE_POLICY, attemptsMax: 2 })
+    grants.push(receipts.map(({ position, attempt }) => `${position}/${attempt}`).join(' '))
+    await world.cluster.run(world.cluster.ranges(2).releaseAll(QUEUE, 'a'))
+  }
+  assert.deepEqual(grants, ['0/1 1/1 2/1', '0/2', '0/3'])
+})
+
+test('a queue that is switched to read_committed holds back the requeued records of an open transaction', async () => {
   const world = await World.create()
   const { cluster } = world
-  world.append(4)
-  for (const discarded of [0, 0, 4]) {
-    await world.acquire('a', 4)
-    await cluster.run(cluster.ranges(2).releaseAll(QUEUE, 'a'))
-    assert.equal(cluster.discarded, discarded)
+  const committed = { ...POLICY, isReadCommitted: true }
+  world.append(3)
+  world.stableEnd = 1
+  await world.acquire('a', 3)
+  await cluster.run(cluster.ranges(2).releaseAll(QUEUE, 'a'))
+  assert.deepEqual(await world.acquire('a', 3, 2, committed), ['0/2'])
+  await cluster.clock.pass(500)
+  assert.equal(cluster.ranges(2).mayBeReady(QUEUE, committed), false)
+  world.stableEnd = 3
+  await cluster.clock.pass(500)
+  assert.equal(cluster.ranges(2).mayBeReady(QUEUE, committed), true)
+  assert.deepEqual(await world.acquire('a', 3, 2, committed), ['1/2', '2/2'])
+})
+
+test('100,000 messages behind a blocked key hold up no other key, take few rows, and follow in order', async () => {
+  const world = await World.create()
+  const { cluster } = world
+  const policy = { ...MESSAGE_POLICY, unsettledMax: 10_000 }
+  const positionsOf = async (): Promise<number[]> => (await world.receiveAll({}, 2, policy)).map(({ position }) => position)
+  const accept = (position: number) => cluster.run(cluster.ranges(2).accept(QUEUE, { owner: 'a', position, attempt: 1 }))
+  for (let count = 0; count < 100_000; count++) world.appendMessage({ key: 1 })
+  for (const key of [2, 2, undefined]) world.appendMessage({ key })
+  assert.deepEqual(await positionsOf(), [0, 100_000, 100_002])
+  await accept(100_000)
+  cluster.save()
+  cluster.elect(3)
+  assert.deepEqual(await positionsOf(), [100_001])
+  assert.ok(cluster.rows.size < 200, `${cluster.rows.size} rows`)
+  assert.deepEqual(await cluster.ranges(1).progress(QUEUE), { start: 0, next: 100_003, unsettled: 100_002 })
+  for (let position = 0; position < 400; position++) {
+    await accept(position)
+    assert.deepEqual(await positionsOf(), [position + 1])
   }
+  assert.ok(world.scanned < 120_000, `${world.scanned} records were scanned`)
+  await cluster.run(cluster.ranges(2).delete(QUEUE))
+  cluster.save()
+  assert.deepEqual([...cluster.rows.values()].map((pair) => cluster.table.decodeRow(pair).kind).sort(), ['header', 'session'])
+})
+
+test('no key is parked until every node is upgraded, and the limit that then acts is reported', async () => {
+  const world = await World.create()
+  world.isUpgraded = false
+  for (const key of [...new Array<number>(POLICY.unsettledMax).fill(1), 2]) world.appendMessage({ key })
+  assert.deepEqual(
+    (await world.receive()).map(({ position }) => position),
+    [0],
+  )
+  assert.deepEqual(world.notices, [{ kind: 'unsettled', fields: { queue: 'workers', topic: 'jobs', limit: POLICY.unsettledMax } }])
+  world.isUpgraded = true
+  assert.deepEqual(
+    (await world.receive()).map(({ position }) => position),
+    [POLICY.unsettledMax],
+  )
 })
 
 test('a release that fails for lack of a leader takes effect after the election', async () => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Serves the pulls of one range queue. The backlog is scanned ahead only while a pull or a watch waits for it.
+// Serves the pulls of one range queue. The backlog is scanned ahead only while a pull or a watch waits for it, and the messages of
+// parked ordering keys are rescanned only for a pull.
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
 import type { LeasePolicy, Pull, Range } from '#contract/client/range-queue-client'
@@ -7,8 +8,9 @@ import { NO_SESSION } from '../../../log/state/queue-changes.ts'
 import type { ClientEndpoint, QueueEvent } from '../../protocol.ts'
 import type { LogState } from '../queue.ts'
 import type { Attachment, Session } from '../session.ts'
-import { type Grant, hasCapacity, type RangeQueue } from './range-queue.ts'
-import type { RecordSource, ScanRequest, ScanResult, Span } from './record-source.ts'
+import { Grant } from './grant.ts'
+import type { RangeQueue } from './range-queue.ts'
+import type { LimitNotice, RecordSource, ScanRequest, ScanResult, Span } from './record-source.ts'
 
 /** A pull, or without one a watch. It ends with its connection. */
 export interface Waiter {
@@ -20,6 +22,7 @@ export interface Waiter {
 
 export interface Scan extends ScanRequest {
   readonly target: RangeDispatcher
+  readonly isRescan: boolean
 }
 
 export interface RangeOutput {
@@ -29,11 +32,13 @@ export interface RangeOutput {
   readonly hints: { readonly client: ClientEndpoint; readonly event: QueueEvent }[]
   /** The records that have used up their attempts. */
   discarded: number
+  readonly notices: LimitNotice[]
 }
 
 export class RangeDispatcher {
   readonly queue: RangeQueue
   readonly #log: LogState
+  readonly #source: RecordSource
   /** That of the latest waiter. */
   #policy: LeasePolicy | undefined
   #waiters: Waiter[] = []
@@ -43,10 +48,17 @@ export class RangeDispatcher {
   #scan: Scan | undefined
   /** A scan has ended in this step. A pull waits for one scan at most, since a filter may match nothing for a long stretch. */
   #hasScanned = false
+  /** A rescan that has ended in this step, for the first pull. */
+  #rescanned: { readonly from: Position; readonly result: ScanResult } | undefined
+  #wasRescan = false
+  /** Whether `unsettledMax` holds the backlog back. */
+  #isAtLimit = false
+  readonly #notices: LimitNotice[] = []
 
-  constructor(queue: RangeQueue, log: LogState) {
+  constructor(queue: RangeQueue, log: LogState, source: RecordSource) {
     this.queue = queue
     this.#log = log
+    this.#source = source
     this.#scanned = queue.next
   }
 
@@ -73,78 +85,155 @@ export class RangeDispatcher {
       this.answerAll((query) => ({ kind: 'unreadable', query, reason: result }))
       return
     }
+    this.#hasScanned = true
+    if (result.expiredTo !== undefined) this.#notify('expired', { offset: scan.from, nextOffset: result.expiredTo })
+    if (scan.isRescan) {
+      this.#rescanned = { from: scan.from, result }
+      return
+    }
     for (const span of result.spans) this.#ahead.push(span)
     this.#scanned = Math.max(this.#scanned, result.next)
-    this.#hasScanned = true
     this.#skipGap()
   }
 
-  advance(source: RecordSource, { scans, hints }: RangeOutput): void {
+  advance(output: RangeOutput): void {
     const policy = this.#policy
-    if (policy === undefined || this.#waiters.length === 0) return
-    const isBehind = this.#scanned < source.endOf(policy.isReadCommitted)
-    const canScan = (): boolean => isBehind && this.queue.unsettled < policy.unsettledMax
+    if (policy !== undefined && this.#waiters.length > 0) {
+      const end = this.#source.endOf(policy.isReadCommitted)
+      this.#answerPulls(policy, end)
+      this.#answerWatches(policy, end, output)
+      this.#startScan(policy, end, output)
+      this.#noteLimit(policy, end)
+      this.#hasScanned = false
+    }
+    this.#rescanned = undefined
+    for (const { from, to } of this.queue.takeDiscarded()) {
+      output.discarded += to - from
+      this.#notify('discarded', { offset: from, count: to - from })
+    }
+    if (this.#notices.length > 0) for (const notice of this.#notices.splice(0)) output.notices.push(notice)
+  }
+
+  #answerPulls(policy: LeasePolicy, end: Position): void {
     this.#waiters = this.#waiters.filter(({ query, session, attachment, pull }) => {
       if (session.attachment !== attachment) return false
-      if (pull === undefined || (canScan() && !this.#hasScanned && !this.#canFill(pull, policy))) return true
-      const { ranges } = this.#grant(session, pull, policy)
-      attachment.emit({ kind: 'leased', query, ranges, hasMore: this.#isReady(policy) || canScan() })
+      if (pull === undefined) return true
+      if (!this.#hasScanned && (this.queue.keys.starvedCount > 0 || this.#needsBacklog(pull, policy, end))) return true
+      const { ranges } = this.#grant(session, pull, policy, end)
+      attachment.emit({ kind: 'leased', query, ranges, hasMore: this.#isReady(policy, end) || this.#canScan(policy, end) })
       return false
     })
-    this.#hasScanned = false
-    if (this.#isReady(policy)) {
-      for (const { query, attachment, pull } of this.#waiters)
-        if (pull === undefined) hints.push({ client: attachment.client, event: { kind: 'ready', query } })
-      this.#waiters = this.#waiters.filter(({ pull }) => pull !== undefined)
-    }
-    if (this.#waiters.length === 0 || !isBehind || this.#scan !== undefined) return
-    if (this.#ahead.size > 0 && this.#waiters.every(({ pull }) => pull === undefined)) return
+  }
+
+  #answerWatches(policy: LeasePolicy, end: Position, { hints }: RangeOutput): void {
+    if (!this.#isReady(policy, end)) return
+    for (const { query, attachment, pull } of this.#waiters)
+      if (pull === undefined) hints.push({ client: attachment.client, event: { kind: 'ready', query } })
+    this.#waiters = this.#waiters.filter(({ pull }) => pull !== undefined)
+  }
+
+  /** Scans of the backlog and rescans take turns, so that neither starves the other. */
+  #startScan(policy: LeasePolicy, end: Position, { scans }: RangeOutput): void {
+    if (this.#waiters.length === 0 || this.#scan !== undefined) return
+    const { keys, row } = this.queue
+    const needsBacklog = this.#waiters.some(({ pull }) =>
+      pull === undefined ? this.#ahead.size === 0 && this.#scanned < end : this.#needsBacklog(pull, policy, end),
+    )
+    const isRescan = keys.starvedCount > 0 && !(needsBacklog && this.#wasRescan)
+    if (!isRescan && !needsBacklog) return
     const { isReadCommitted, properties } = policy
-    this.#scan = { target: this, filter: this.queue.row.filter, from: this.#scanned, isReadCommitted, properties }
+    this.#wasRescan = isRescan
+    this.#scan = {
+      target: this,
+      isRescan,
+      filter: row.filter,
+      from: isRescan ? keys.rescanFrom : this.#scanned,
+      isReadCommitted,
+      properties,
+    }
     scans.push(this.#scan)
   }
 
-  #isReady({ unsettledMax }: LeasePolicy): boolean {
-    return this.queue.ready > 0 || (this.#ahead.size > 0 && this.queue.unsettled < unsettledMax)
+  #noteLimit(policy: LeasePolicy, end: Position): void {
+    const isAtLimit = this.#ahead.size > 0 && this.#capacity(policy) <= 0 && !this.#isReady(policy, end)
+    if (isAtLimit && !this.#isAtLimit) this.#notify('unsettled', { limit: policy.unsettledMax })
+    this.#isAtLimit = isAtLimit
   }
 
-  /** Whether scanning further would add nothing to the pull. */
-  #canFill({ count, bytesMax }: Pull, { unsettledMax }: LeasePolicy): boolean {
-    const { next, ready, unsettled } = this.queue
-    let missing = Math.min(count - ready, unsettledMax - unsettled)
+  #notify(kind: LimitNotice['kind'], fields: LimitNotice['fields']): void {
+    const { name, filter } = this.queue.row
+    this.#notices.push({ kind, fields: { queue: name, topic: filter, ...fields } })
+  }
+
+  /** How many more positions may leave the backlog. Waiting messages have a limit of their own once their keys can be parked. */
+  #capacity({ unsettledMax }: LeasePolicy): number {
+    const { unsettled, keys } = this.queue
+    return unsettledMax - unsettled - keys.starvedCount + (keys.waiting > 0 && this.#source.supportsParking() ? keys.waiting : 0)
+  }
+
+  #isReady(policy: LeasePolicy, end: Position): boolean {
+    return this.queue.hasReadyBefore(end) || this.queue.keys.starvedCount > 0 || (this.#ahead.size > 0 && this.#capacity(policy) > 0)
+  }
+
+  #canScan(policy: LeasePolicy, end: Position): boolean {
+    return this.#scanned < end && this.#capacity(policy) > 0
+  }
+
+  /** Whether scanning further can add to the pull. */
+  #needsBacklog({ count, bytesMax }: Pull, policy: LeasePolicy, end: Position): boolean {
+    if (this.#scanned >= end) return false
+    const { next, ready } = this.queue
+    let missing = Math.min(count - ready, this.#capacity(policy))
     for (let at = 0, bytes = 0; missing > 0 && bytes <= bytesMax; at++) {
       const span = this.#ahead.at(at)
-      if (span === undefined) return false
+      if (span === undefined) return true
       missing -= span.to - Math.max(span.from, next)
       bytes += span.bytes
     }
-    return true
+    return false
   }
 
-  #grant(session: Session, pull: Pull, { leaseMs, attemptsMax, unsettledMax, properties }: LeasePolicy): Grant {
+  #grant(session: Session, pull: Pull, policy: LeasePolicy, end: Position): Grant {
     const { queue } = this
     const { entry, nowMs } = this.#log
+    const { leaseMs, attemptsMax, unsettledMax, properties } = policy
     const lease = {
       owner: pull.owner,
       untilMs: Math.ceil(nowMs + leaseMs),
-      attemptsMax,
+      attemptsMax: properties === undefined ? attemptsMax : Number.MAX_SAFE_INTEGER,
       session: pull.isDetached ? NO_SESSION : session.id,
       version: entry.version,
     }
-    const grant: Grant = { lease, ranges: [], count: pull.count, bytes: pull.bytesMax }
-    queue.leaseRequeued(grant)
-    if (properties !== undefined) this.#admitMessages(grant, pull.tags && new Set(pull.tags), unsettledMax)
-    else for (const range of this.#takeAhead({ ...pull, count: grant.count }, unsettledMax - queue.unsettled)) queue.leaseNew(range, grant)
+    const grant = new Grant(lease, pull, attemptsMax)
+    // Pulls apply the tag filter, not scans: a watch outlives its consumer, whose successor may want other tags.
+    const tags = pull.tags && new Set<string | undefined>(pull.tags)
+    const isWanted = ({ tag }: Span): boolean => tags?.has(tag) ?? true
+    if (this.#rescanned !== undefined) queue.unpark(this.#rescanned.from, this.#rescanned.result, isWanted, unsettledMax)
+    this.#rescanned = undefined
+    if (!queue.leaseRequeued(grant, end)) return grant
+    if (properties !== undefined) this.#admitMessages(grant, isWanted, policy)
+    else {
+      const capacity = Math.min(this.#capacity(policy), grant.allowance(1))
+      for (const range of this.#takeAhead({ ...pull, count: grant.wanted }, capacity)) queue.leaseNew(range, grant)
+    }
     this.#skipGap()
     return grant
   }
 
-  /** Pulls apply the tag filter, not scans: a watch outlives its consumer, whose successor may want other tags. */
-  #admitMessages(grant: Grant, tags: ReadonlySet<string | undefined> | undefined, unsettledMax: number): void {
+  #admitMessages(grant: Grant, isWanted: (span: Span) => boolean, policy: LeasePolicy): void {
+    const { queue } = this
+    const { keys } = queue
+    const mayPark = this.#source.supportsParking()
     for (let span = this.#ahead.at(0); span !== undefined; span = this.#ahead.at(0)) {
-      if (tags === undefined || tags.has(span.tag)) {
-        if (!hasCapacity(grant, span.bytes) || this.queue.unsettled >= unsettledMax) return
-        this.queue.admitMessage(span, grant)
+      const { key } = span
+      if (key !== undefined && keys.parked.has(key)) queue.parkMessage(span, key)
+      else if (isWanted(span)) {
+        if (grant.capacity(1, span.bytes) <= 0 || this.#capacity(policy) <= 0) return
+        if (key === undefined || !mayPark || keys.hasRoom(key, policy.unsettledMax)) queue.admitMessage(span, grant)
+        else {
+          queue.parkMessage(span, key)
+          this.#notify('parked', { offset: keys.firstOf(key) })
+        }
       }
       this.#ahead.shift()
     }

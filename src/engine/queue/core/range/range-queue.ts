@@ -1,85 +1,108 @@
 // SPDX-License-Identifier: Apache-2.0
 // The delivery state of one range queue, as the leader has it: the committed state plus the open entry. Positions from `next` on are
-// the backlog. Before it, a position is settled unless a leased or requeued range covers it.
+// the backlog. Before it, a position is settled unless a leased or requeued range covers it, or its ordering key is parked there.
 //
-// Only the first unsettled message of an ordering key can be leased. Later ones leave the backlog as requeued ranges with attempt 0, so
-// that they do not hold up other keys (D-1521).
+// A message that waits for an earlier one of its ordering key is a requeued range with attempt 0.
 import { partitionPoint } from '#base/collection/binary-search'
 import type { Position } from '#contract/client/engine-client'
-import type { LeasedRange, Range, RangeSettlement, Receipt } from '#contract/client/range-queue-client'
+import type { Range, RangeSettlement, Receipt } from '#contract/client/range-queue-client'
 import { type Change, type ChangeOf, NO_SESSION } from '../../../log/state/queue-changes.ts'
 import type { StoredRangeQueue } from '../../../log/state/queue-table.ts'
 import type { EntryBuilder } from '../entry-builder.ts'
-import type { Span } from './record-source.ts'
-
-type Row = ChangeOf<'range' | 'rangeMessage'>
-export type Lease = NonNullable<Row['lease']>
-
-export interface Grant {
-  readonly lease: Lease
-  readonly ranges: LeasedRange[]
-  /** What is left of the pull's limits. */
-  count: number
-  bytes: number
-}
-
-/** The first range may exceed the size limit. */
-export const hasCapacity = (grant: Grant, bytes: number): boolean => grant.count > 0 && (grant.ranges.length === 0 || bytes <= grant.bytes)
+import { bytesOf, type Grant, type Lease, type Row } from './grant.ts'
+import { OrderingKeys, type Parking } from './ordering-keys.ts'
+import type { ScanResult, Span } from './record-source.ts'
 
 export class RangeQueue {
   next: Position
-  /** Numbers of positions. */
+  /** The number of positions in ranges. */
   unsettled = 0
-  #requeued = 0
-  #discarded = 0
-  /** The requeued messages that follow another of their key. */
-  #blocked = 0
   /** As last saved. */
   row: ChangeOf<'rangeQueue'>
+  readonly keys = new OrderingKeys()
+  #requeued = 0
+  #discarded: Range[] = []
   readonly #entry: EntryBuilder
   /** Ascending and disjoint. */
   readonly #ranges: Row[]
-  /** The ascending unsettled positions of each ordering key. */
-  readonly #byKey = new Map<number, Position[]>()
   /** By first position; undefined for a removed range. */
   readonly #dirty = new Map<Position, Row | undefined>()
 
   /** After a disaster recovery, the stored state can refer to positions beyond the log's `end`, which new records will take. */
-  constructor({ row, ranges }: StoredRangeQueue, end: Position, entry: EntryBuilder) {
+  constructor({ row, ranges, parkings }: StoredRangeQueue, end: Position, entry: EntryBuilder) {
     this.row = row
     this.next = Math.min(row.next, Math.max(row.start, end))
     this.#entry = entry
     this.#ranges = [...ranges.values()].sort((a, b) => a.from - b.from)
     for (const range of this.#ranges) {
       this.#count(range, 1)
-      this.#addToKey(range)
+      if (isKeyed(range)) this.keys.add(range.key, range.from)
     }
+    for (const parking of parkings.values())
+      if (parking.to <= this.next) this.keys.restore(parking)
+      else this.#park({ ...parking, to: this.next })
     this.#update({ from: this.next, to: row.next }, () => undefined)
   }
 
   /** The number of requeued positions that can be leased. */
   get ready(): number {
-    return this.#requeued - this.#blocked
+    return this.#requeued - this.keys.waiting
   }
 
-  leaseRequeued(grant: Grant): void {
+  /** `end` can be before requeued positions if they were first leased with a weaker isolation. */
+  hasReadyBefore(end: Position): boolean {
+    return this.ready > 0 && (this.next <= end || this.#ranges.some((range) => range.from < end && this.#isReady(range)))
+  }
+
+  /** Returns false if the grant is full. */
+  leaseRequeued(grant: Grant, end: Position): boolean {
     for (let at = 0; this.ready > 0; at++) {
       const range = this.#ranges[at] as Row
-      if (range.lease !== undefined || (this.#positionsOfKey(range)?.[0] ?? range.from) < range.from) continue
-      if (!hasCapacity(grant, bytesOf(range))) return
-      this.#update({ from: range.from, to: Math.min(range.to, range.from + grant.count) }, (part) => leaseTo(grant, part))
+      if (range.from >= end) break
+      if (!this.#isReady(range)) continue
+      const capacity = grant.capacity(range.attempt + 1, bytesOf(range))
+      if (capacity <= 0) return false
+      this.#update({ from: range.from, to: Math.min(range.to, range.from + capacity, end) }, (part) => grant.add(part))
     }
+    return true
   }
 
   /** Leases the head of the backlog. The positions from `next` to `from` have no record to deliver. */
   leaseNew({ from, to }: Range, grant: Grant): void {
-    this.#append(leaseTo(grant, { kind: 'range', uid: this.row.uid, from, to, attempt: 0, lease: undefined }))
+    this.#insert(grant.add({ kind: 'range', uid: this.row.uid, from, to, attempt: 0, lease: undefined }))
+    this.next = to
   }
 
-  /** Like `leaseNew`, but sets the message aside if an earlier one of its key is unsettled. */
-  admitMessage({ from, to, bytes, key }: Span, grant: Grant): void {
-    const range: Row = { kind: 'rangeMessage', uid: this.row.uid, from, to, attempt: 0, lease: undefined, bytes, key }
-    this.#append(this.#positionsOfKey(range) === undefined ? leaseTo(grant, range) : range)
+  /** Like `leaseNew`, but the message waits if an earlier one of its key is unsettled. */
+  admitMessage(span: Span, grant: Grant): void {
+    const range = this.#rowOf(span)
+    this.#insert(this.keys.firstOf(span.key) === undefined ? grant.add(range) : range)
+    this.next = span.to
+  }
+
+  /** Moves the backlog past its first message, which stays in the log. */
+  parkMessage({ from, to }: Span, key: number): void {
+    const parking = this.keys.parked.get(key) ?? { kind: 'rangeParking', uid: this.row.uid, key, from, to, count: 0 }
+    this.#park({ ...parking, to, count: parking.count + 1 })
+    this.next = to
+  }
+
+  /** Turns the parked messages that a scan from `from` has found into rows, as far as their keys have room. Settles unwanted ones. */
+  unpark(from: Position, { spans, next }: ScanResult, isWanted: (span: Span) => boolean, waitingMax: number): void {
+    const covered = new Map<number | undefined, Parking>()
+    for (const parking of this.keys.parked.values()) if (from <= parking.from && parking.from < next) covered.set(parking.key, parking)
+    for (const span of spans) {
+      const parking = covered.get(span.key)
+      if (parking === undefined || span.from < parking.from || span.from >= parking.to) continue
+      if (this.keys.hasRoom(parking.key, waitingMax)) {
+        if (isWanted(span)) this.#insert(this.#rowOf(span))
+        covered.set(span.key, { ...parking, count: Math.max(0, parking.count - 1) })
+      } else {
+        this.#park({ ...parking, from: span.from })
+        covered.delete(span.key)
+      }
+    }
+    for (const parking of covered.values()) this.#park({ ...parking, from: next })
   }
 
   /** Returns whether the message is settled now. */
@@ -117,28 +140,42 @@ export class RangeQueue {
     }
     for (const [from, range] of this.#dirty) changes.push(range ?? { kind: 'rangeSettled', uid: this.row.uid, from })
     this.#dirty.clear()
+    this.keys.save(changes)
   }
 
-  /** The number of positions that have used up their attempts since the last call. */
-  takeDiscarded(): number {
-    const count = this.#discarded
-    this.#discarded = 0
-    return count
+  /** The positions that have used up their attempts since the last call. */
+  takeDiscarded(): readonly Range[] {
+    const ranges = this.#discarded
+    if (ranges.length > 0) this.#discarded = []
+    return ranges
   }
 
   /** Undefined if the range has used up its attempts. */
   #requeue(range: Row, action: 'release' | 'revoke'): Row | undefined {
     if (action === 'revoke') return { ...range, attempt: range.attempt - 1, lease: undefined }
     if (range.attempt < (range.lease?.attemptsMax ?? 0)) return { ...range, lease: undefined }
-    this.#discarded += range.to - range.from
+    this.#discarded.push(range)
     return undefined
   }
 
-  #append(range: Row): void {
-    this.#ranges.push(range)
+  #isReady(range: Row): boolean {
+    return range.lease === undefined && (!isKeyed(range) || this.keys.firstOf(range.key) === range.from)
+  }
+
+  #rowOf({ from, to, bytes, key }: Span): Row {
+    return { kind: 'rangeMessage', uid: this.row.uid, from, to, attempt: 0, lease: undefined, bytes, key }
+  }
+
+  #insert(range: Row): void {
+    if (range.from >= this.next) this.#ranges.push(range)
+    else this.#ranges.splice(this.#indexAt(range.from), 0, range)
     this.#record(range, 1)
-    this.#addToKey(range)
-    this.next = range.to
+    if (isKeyed(range)) this.keys.add(range.key, range.from)
+  }
+
+  #park(parking: Parking): void {
+    this.keys.park(parking)
+    this.#entry.markDirty(this)
   }
 
   /** Returns false if the receipt's lease has ended. */
@@ -177,7 +214,7 @@ export class RangeQueue {
       const changed = change({ ...range, from: Math.max(from, range.from), to: Math.min(to, range.to) })
       const parts = [{ ...range, to: from }, ...(changed ? [changed] : []), { ...range, from: to }].filter((part) => part.from < part.to)
       this.#record(range, -1)
-      if (changed === undefined) this.#removeFromKey(range)
+      if (changed === undefined && isKeyed(range)) this.keys.remove(range.key, range.from)
       for (const part of parts) this.#record(part, 1)
       this.#ranges.splice(at, 1, ...parts)
       at += parts.length
@@ -195,39 +232,6 @@ export class RangeQueue {
     this.unsettled += sign * (to - from)
     if (lease === undefined) this.#requeued += sign * (to - from)
   }
-
-  #positionsOfKey(range: Row): Position[] | undefined {
-    return isKeyed(range) ? this.#byKey.get(range.key) : undefined
-  }
-
-  #addToKey(range: Row): void {
-    const positions = this.#positionsOfKey(range)
-    if (positions !== undefined) {
-      positions.push(range.from)
-      this.#blocked++
-    } else if (isKeyed(range)) this.#byKey.set(range.key, [range.from])
-  }
-
-  #removeFromKey(range: Row): void {
-    const positions = this.#positionsOfKey(range)
-    if (positions !== undefined && positions.length > 1) {
-      positions.splice(positions.indexOf(range.from), 1)
-      this.#blocked--
-    } else if (isKeyed(range)) this.#byKey.delete(range.key)
-  }
 }
 
 const isKeyed = (range: Row): range is Row & { readonly key: number } => range.kind === 'rangeMessage' && range.key !== undefined
-
-/** 0 if unknown. */
-const bytesOf = (range: Row): number => (range.kind === 'rangeMessage' ? range.bytes : 0)
-
-/** Adds the range to the grant, and returns it as leased. */
-function leaseTo(grant: Grant, range: Row): Row {
-  const { from, to } = range
-  const attempt = range.attempt + 1
-  grant.ranges.push({ from, to, attempt })
-  grant.count -= to - from
-  grant.bytes -= bytesOf(range)
-  return { ...range, attempt, lease: grant.lease }
-}

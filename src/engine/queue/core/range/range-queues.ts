@@ -6,8 +6,9 @@ import type { QueueTable, StoredRangeQueue } from '../../../log/state/queue-tabl
 import type { Operation, OperationOf } from '../../protocol.ts'
 import type { LogState } from '../queue.ts'
 import type { Attachment, Session } from '../session.ts'
+import type { Lease } from './grant.ts'
 import { RangeDispatcher, type RangeOutput } from './range-dispatcher.ts'
-import { type Lease, RangeQueue } from './range-queue.ts'
+import { RangeQueue } from './range-queue.ts'
 import type { RecordSource } from './record-source.ts'
 
 type RangeOperation = OperationOf<`range${string}` & Operation['kind']>
@@ -65,10 +66,7 @@ export class RangeQueues {
   }
 
   advance(output: RangeOutput): void {
-    for (const target of this.#byName.values()) {
-      target.advance(this.#source, output)
-      output.discarded += target.queue.takeDiscarded()
-    }
+    for (const target of this.#byName.values()) target.advance(output)
   }
 
   #create({ name, filter, start, replaces }: OperationOf<'rangeCreate'>): Result {
@@ -78,14 +76,14 @@ export class RangeQueues {
     if (this.#byName.size >= RANGE_QUEUES_MAX) return 'full'
     const row = { kind: 'rangeQueue', uid: this.#lastUid + 1, name, filter, start, next: start } as const
     this.#log.entry.add(row)
-    this.#add({ row, ranges: new Map() })
+    this.#add({ row, ranges: new Map(), parkings: new Map() })
     return 0
   }
 
   #add(stored: StoredRangeQueue): void {
     const queue = new RangeQueue(stored, this.#source.endOf(false), this.#log.entry)
     this.#lastUid = Math.max(this.#lastUid, stored.row.uid)
-    this.#byName.set(stored.row.name, new RangeDispatcher(queue, this.#log))
+    this.#byName.set(stored.row.name, new RangeDispatcher(queue, this.#log, this.#source))
   }
 
   #delete(target: RangeDispatcher): void {

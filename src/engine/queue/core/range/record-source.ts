@@ -26,11 +26,21 @@ export interface ScanRequest {
 export interface ScanResult {
   readonly spans: readonly Span[]
   readonly next: Position
+  /** Set if retention has deleted matching records from the requested position up to this one. */
+  readonly expiredTo?: Position | undefined
 }
 
 export interface RecordSource {
   /** The last stable offset, or the end of the log. */
   endOf(isReadCommitted: boolean): Position
+  /** False during a rolling upgrade from a version that cannot store parked ordering keys. */
+  supportsParking(): boolean
+}
+
+/** A limit has acted on a queue: on its attempts, its unsettled records, the waiting messages of an ordering key, or its log's retention. */
+export interface LimitNotice {
+  readonly kind: 'discarded' | 'unsettled' | 'parked' | 'expired'
+  readonly fields: Readonly<Record<string, string | number | undefined>>
 }
 
 /** Converts an `asStored` read, leaving out markers, aborted records and the positions before `first`. */

@@ -60,6 +60,8 @@ export interface TopicCatalogue {
   /** Changes when topics are created, expanded or deleted. Never negative. */
   readonly version: number
   byName(name: string): { readonly id: string; readonly partitionCount: number; readonly filter?: string | undefined } | undefined
+  /** The partitions of a view whose logs do not exist yet. */
+  absentPartitions?(name: string): readonly number[]
 }
 
 export interface HeartbeatRules extends GroupLimits {

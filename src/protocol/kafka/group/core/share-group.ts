@@ -23,9 +23,25 @@ export interface ShareHeartbeat extends Pick<ShareMember, 'memberId' | 'epoch' |
   readonly topicNames: readonly string[] | null
 }
 
-interface ShareTopic {
-  readonly name: string
+/** A topic as the group first saw it. */
+interface InitialPartitions {
+  readonly count: number
+  /** The partitions of a view that had no log yet. */
+  readonly absent: readonly number[]
+}
+
+export interface TrackedTopic {
   readonly id: string
+  /** Absent in data before format 9. */
+  readonly initial?: InitialPartitions
+}
+
+/** Such a partition is read from its beginning, because all its records are newer than the group's subscription (D-1642). */
+export const isAdded = ({ initial }: TrackedTopic, index: number): boolean =>
+  initial !== undefined && (index >= initial.count || initial.absent.includes(index))
+
+interface ShareTopic extends TrackedTopic {
+  readonly name: string
   readonly partitionCount: number
 }
 
@@ -69,7 +85,7 @@ export class ShareGroup implements Membership {
   static restore(catalogue: TopicCatalogue, { generation, members, topics, viewIds }: ShareSnapshot, nowMs: number): ShareGroup {
     const group = new ShareGroup(catalogue, generation)
     for (const member of members) group.#put(member, nowMs)
-    for (const topic of topics) group.#topics.set(topic.name, topic)
+    for (const topic of topics) group.#topics.set(topic.name, { initial: { count: topic.partitionCount, absent: [] }, ...topic })
     for (const id of viewIds ?? []) group.#viewIds.add(id)
     return group
   }
@@ -91,8 +107,12 @@ export class ShareGroup implements Membership {
   }
 
   /** Without deleted topics. */
+  get topics(): readonly TrackedTopic[] {
+    return [...this.#topics.values()].filter(({ name, id }) => this.#catalogue.byName(name)?.id === id)
+  }
+
   get topicIds(): readonly string[] {
-    return [...this.#topics.values()].flatMap(({ name, id }) => (this.#catalogue.byName(name)?.id === id ? id : []))
+    return this.topics.map(({ id }) => id)
   }
 
   get removedViewIds(): readonly string[] {
@@ -147,7 +167,12 @@ export class ShareGroup implements Membership {
       const [before, topic] = [this.#topics.get(name), this.#catalogue.byName(name)]
       hasChanged ||= before?.id !== topic?.id || before?.partitionCount !== topic?.partitionCount
       if (topic === undefined) this.#topics.delete(name)
-      else this.#topics.set(name, { name, id: topic.id, partitionCount: topic.partitionCount })
+      else {
+        const { id, partitionCount } = topic
+        const known = before?.id === id ? before.initial : undefined
+        const initial = known ?? { count: partitionCount, absent: this.#catalogue.absentPartitions?.(name) ?? [] }
+        this.#topics.set(name, { name, id, partitionCount, initial })
+      }
       if (topic?.filter !== undefined) this.#viewIds.add(topic.id)
     }
     if (hasChanged) this.#raiseEpoch()
