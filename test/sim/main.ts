@@ -11,6 +11,7 @@ import { runMetaClusters } from './cluster/meta/meta-main.ts'
 import { composeProduction } from './composition.ts'
 import { runEngines } from './engine/engine-main.ts'
 import { explain, kindOf, messageOf } from './failure.ts'
+import { GroupSimulation } from './group/group-simulation.ts'
 import { KafkaSimulation } from './kafka/kafka-simulation.ts'
 import { huntMutants, MUTANTS, sampleMutants } from './mutants/mutant-hunt.ts'
 import { PartitionSimulation } from './partition/partition-simulation.ts'
@@ -31,7 +32,7 @@ const ENGINE_SHARE = 3
 const BROKERS_SHARE = 5
 /** Of so many seeds one is run on a cluster that an operator changes. */
 const SCALING_SHARE = 12
-/** Of so many seeds one is run on nodes with archives, one with partitions, one with queues and one with Kafka clients. */
+/** Of so many seeds one is run on nodes with archives, one with partitions, with queues, with Kafka clients and with groups. */
 const ARCHIVE_SHARE = 12
 const FLAGS: readonly string[] = [
   '--hash',
@@ -53,12 +54,14 @@ const FLAGS: readonly string[] = [
   '--settings',
   '--queues',
   '--kafka',
+  '--groups',
 ]
 
 const runPartitions = seedRunner('partitions', PartitionSimulation)
 const runSettings = seedRunner('settings', SettingsSimulation)
 const runQueues = seedRunner('queues', QueueSimulation)
 const runKafka = seedRunner('kafka', KafkaSimulation)
+const runGroups = seedRunner('groups', GroupSimulation)
 
 interface Arguments {
   readonly from: number
@@ -93,6 +96,8 @@ interface Arguments {
   readonly queues: boolean
   /** Only nodes with Kafka clients. */
   readonly kafka: boolean
+  /** Only nodes with share groups and RocketMQ groups. */
+  readonly groups: boolean
   /** Without clusters. */
   readonly single: boolean
   /** Of a failure only the seed and what has found it: for whoever hunts planted bugs. */
@@ -116,8 +121,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --settings | --queues | --kafka | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --settings | --queues | --kafka] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --settings | --queues | --kafka | --groups | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --settings | --queues | --kafka | --groups] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -138,6 +143,7 @@ async function main(): Promise<number> {
   if (given.settings) return runSettings(given)
   if (given.queues) return runQueues(given)
   if (given.kafka) return runKafka(given)
+  if (given.groups) return runGroups(given)
   const exitCode = await runSingle(given)
   if (exitCode !== 0 || given.single) return exitCode
   return (
@@ -152,6 +158,7 @@ async function main(): Promise<number> {
     (await runSettings({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runQueues({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runKafka({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runGroups({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     runBrokerClusters({ ...given, scales: true, count: Math.ceil(given.count / SCALING_SHARE) })
   )
 }
@@ -247,6 +254,7 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     settings: flags.has('--settings'),
     queues: flags.has('--queues'),
     kafka: flags.has('--kafka'),
+    groups: flags.has('--groups'),
     single: flags.has('--single') || flags.has('--reference') || seed !== undefined,
     brief: flags.has('--brief'),
     tailLines: numbers.get('--tail') ?? TAIL_LINES_DEFAULT,

@@ -25,7 +25,13 @@ const ignoreStray = (): void => {}
 /** Ends an application instance that has crashed or was fenced. */
 export class InstanceEnded extends Error {}
 
-function produceCall(client: KafkaClient, to: Partition, records: readonly SentRecord[], sender: Sender, transactionalId: string | null) {
+export function produceCall(
+  client: KafkaClient,
+  to: Partition,
+  records: readonly SentRecord[],
+  sender: Sender,
+  transactionalId: string | null,
+) {
   const attributes = transactionalId === null ? 0 : BATCH_ATTRIBUTE.transactional
   const batch = changed(sentBatch(records, sender), (bytes) => bytes.writeUInt16BE(attributes, BATCH_AT.attributes))
   const body = {

@@ -9,6 +9,7 @@ import { ARCHIVE_MUTANTS } from './archive-mutants.ts'
 import { BROKER_MUTANTS } from './broker-mutants.ts'
 import { ENGINE_MUTANTS } from './engine-mutants.ts'
 import { FEED_MUTANTS } from './feed-mutants.ts'
+import { GROUP_MUTANTS } from './group-mutants.ts'
 import { KAFKA_MUTANTS } from './kafka-mutants.ts'
 import { META_CLIENT_MUTANTS } from './meta-client-mutants.ts'
 import { META_MUTANTS } from './meta-mutants.ts'
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FEED_MUTANTS,
   ...QUEUE_MUTANTS,
   ...KAFKA_MUTANTS,
+  ...GROUP_MUTANTS,
 ]
 
 /** Of the repository: what is compiled, and where copies of it go. */
@@ -56,6 +58,7 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   settings: ['--settings'],
   queues: ['--queues'],
   kafka: ['--kafka'],
+  groups: ['--groups'],
 }
 
 type Outcome =

@@ -15,6 +15,7 @@ export type Hunt =
   | 'settings'
   | 'queues'
   | 'kafka'
+  | 'groups'
 
 export interface Replacement {
   /** Below the directory of the compiled program. */

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a seed draws for a run with share groups and RocketMQ groups.
+import type { Config } from '#base/config/schema'
+import type { ProtocolFactory } from '#broker'
+import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
+// A node imports this module when it starts. Reading it from disk then would take real time.
+import '../../../src/protocol/rocketmq/server.ts'
+import { drawKafkaConfiguration, type KafkaConfiguration } from '../kafka/kafka-configuration.ts'
+import { serveSimulatedGrpc } from '../port/grpc.ts'
+import type { SimRandom } from '../world/random.ts'
+
+/** A node's RocketMQ port is this far above its MQTT port. */
+export const ROCKETMQ_PORT_OFFSET = 20_000
+/** The lock duration, invisible duration and consume timeout. */
+export const LEASE_MS = 2_000
+
+/** What a consumer does when it meets a poison job. */
+export type Failure = 'crash' | 'timeout' | 'release'
+
+export interface GroupConfiguration extends KafkaConfiguration {
+  readonly attemptsMax: number
+  readonly failure: Failure
+  /** The brokers from which a share consumer fetches at once. */
+  readonly brokersPerConsumer: number
+  /** The messages that one message group gets at once. From 155 on, the queue parks the group. */
+  readonly burst: number
+}
+
+const withGrpc =
+  (factory: ProtocolFactory): ProtocolFactory =>
+  (services) =>
+    factory({ ...services, ports: { ...services.ports, loadGrpc: async () => serveSimulatedGrpc } })
+
+const withRocketmq = (config: Config): Config =>
+  config.roles.includes('broker')
+    ? { ...config, rocketmq: { ...config.rocketmq, port: config.mqtt.tcpPort + ROCKETMQ_PORT_OFFSET } }
+    : config
+
+export function drawGroupConfiguration(random: SimRandom): GroupConfiguration {
+  const kafka = drawKafkaConfiguration(random.stream('kafka'))
+  const { cluster } = kafka
+  return {
+    ...kafka,
+    cluster: {
+      ...cluster,
+      // A stalled response can cost a job an attempt, which the rounds without faults do not forgive.
+      network: { ...cluster.network, stallRatio: 0 },
+      protocols: PROTOCOLS.map(withGrpc),
+      adjust: (config) => withRocketmq(cluster.adjust?.(config) ?? config),
+    },
+    durationMs: 8_000,
+    attemptsMax: random.pick([1, 2, 2, 3, 5]),
+    failure: random.pick(['crash', 'crash', 'timeout', 'release'] as const),
+    brokersPerConsumer: random.pick([1, 2]),
+    burst: random.pick([0, 0, 170]),
+  }
+}

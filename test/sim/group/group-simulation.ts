@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// Share groups and RocketMQ groups on whole nodes: first a round without faults, in which only the poison jobs may reach the delivery
+// limit, and then under faults, after which every acknowledged job must be accounted for.
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { machinesOf } from '../archive/archive-cluster.ts'
+import { BrokerCluster } from '../cluster/broker/broker-cluster.ts'
+import { WorkloadRun } from '../cluster/broker/workload-run.ts'
+import { KafkaLedger } from '../kafka/kafka-ledger.ts'
+import { LogCollector } from '../port/logger.ts'
+import { SimNetwork } from '../port/network.ts'
+import { SimProbe } from '../port/probe.ts'
+import type { SimRandom } from '../world/random.ts'
+import { World } from '../world/world.ts'
+import { drawGroupConfiguration, type GroupConfiguration } from './group-configuration.ts'
+import type { GroupContext } from './group-ledger.ts'
+import { GroupWorkload } from './group-workload.ts'
+
+/** Covers the longest lease, which is that of a push consumer whose telemetry stream has failed, several times. */
+const PATIENCE_MS = { calm: 40_000, afterFaults: 200_000 } as const
+const POLL_MS = 100
+
+export class GroupSimulation {
+  readonly world: World
+  readonly log: LogCollector
+  readonly configuration: GroupConfiguration
+  readonly #random: SimRandom
+  readonly #context: GroupContext
+  readonly #run: WorkloadRun
+
+  constructor({ seed, recording = false }: { readonly seed: number; readonly recording?: boolean }) {
+    const world = new World({ seed, recording })
+    const configuration = drawGroupConfiguration(world.random.stream('group configuration'))
+    this.world = world
+    this.log = new LogCollector(world)
+    this.configuration = configuration
+    const network = new SimNetwork(world, world.random.stream('network'), configuration.cluster.network)
+    const probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
+    const cluster = new BrokerCluster(world, configuration.cluster, network, this.log, probe)
+    const random = world.random.stream('clients')
+    this.#random = world.random.stream('group faults')
+    this.#context = { world, network, probe, cluster, configuration, random, ledger: new KafkaLedger(), jobs: new Map() }
+    this.#run = new WorkloadRun(cluster, this.#random, () => cluster.describe())
+  }
+
+  /** Resolves with the probes reached, and throws what went wrong. */
+  async run(): Promise<ReadonlyMap<string, number>> {
+    const run = this.#run
+    const workload = new GroupWorkload(this.#context)
+    await run.start()
+    await run.finish('the groups are set up', workload.prepare())
+    const consumers = workload.consume().catch((error: unknown) => this.world.fail(error))
+    await run.finish('the first jobs are stored', workload.calmRound())
+    await this.#drain(workload, PATIENCE_MS.calm)
+    await run.underFaults(workload, this.configuration.durationMs, () => this.#disturb())
+    await this.#drain(workload, PATIENCE_MS.afterFaults)
+    workload.stopConsumers()
+    await run.finish('the consumers have stopped', consumers)
+    return this.#context.probe.counts()
+  }
+
+  async #drain(workload: GroupWorkload, patienceMs: number): Promise<void> {
+    if (!(await this.world.reaches(patienceMs, POLL_MS, () => workload.outstanding === undefined))) throw workload.outstanding
+  }
+
+  /** Crashes a broker, and with it some coordinators and sessions, or disturbs a log. */
+  #disturb(): void {
+    const random = this.#random
+    const { cluster } = this.#context
+    const brokers = cluster.servers()
+    const logs = cluster
+      .withRole('engine')
+      .flatMap(({ program }) => (program === undefined ? [] : machinesOf(program)))
+      .filter(({ tables }) => tables.queues.rangeQueues.size > 0)
+    if (logs.some(({ tables }) => [...tables.queues.rangeQueues.values()].some(({ parkings }) => parkings.size > 0)))
+      this.#context.probe.reached('group.parked')
+    if (brokers.length > 0 && random.chance(0.2)) random.pick(brokers).crash()
+    else if (logs.length > 0) this.#run.disturbGroup(GROUP.log + random.pick(logs).log)
+  }
+}
