@@ -3,6 +3,7 @@
 import { CoalescedCall } from '#base/async/coalesced-call'
 import { Semaphore } from '#base/async/semaphore'
 import type { Component } from '#base/component'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { SerialTable } from '#contract/client/cluster/cluster-table'
 import type { LeasePolicy } from '#contract/client/range-queue-client'
 import { KAFKA_ERROR } from '../../codec/kafka-error.ts'
@@ -30,6 +31,7 @@ export const UNSUPPORTED = new Refusal(
 
 export const GROUP_ID_BYTES_MAX = 2048
 const READ_DEADLINE_MS = 3_000
+const LOG_INTERVAL_MS = 10_000
 /** Each failed attempt means that another node has succeeded. */
 const ATTEMPTS_MAX = 100
 const BY_DURATION = /^by_duration:P(?=.)(?:(\d{1,6})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,12}(?:\.\d{1,9})?)S)?)?$/i
@@ -68,9 +70,11 @@ export class GroupSettings implements Component {
   readonly #refresh = new CoalescedCall(() => this.#table.upToDate(READ_DEADLINE_MS))
   /** Concurrent commits would only conflict. */
   readonly #writes = new Semaphore(1)
+  readonly #limitLog: RateLimitedLog
 
-  constructor(context: Pick<KafkaContext, 'config' | 'rangeQueues' | 'tables'>) {
+  constructor(context: Pick<KafkaContext, 'ports' | 'config' | 'rangeQueues' | 'tables'>) {
     this.#context = context
+    this.#limitLog = new RateLimitedLog(context.ports, 'warn', 'a group config was refused at kafka.groups_max', LOG_INTERVAL_MS)
     this.#table = context.tables.serialTable('kafka-group-settings', readOverrides)
   }
 
@@ -128,8 +132,10 @@ export class GroupSettings implements Component {
       const { entries } = this.#table
       const before = Object.entries(replacesAll ? {} : (entries.get(groupId) ?? {}))
       const after = [...new Map([...before, ...values])].filter((pair): pair is [string, string] => pair[1] !== undefined)
-      if (after.length > 0 && !entries.has(groupId) && entries.size >= this.#context.config().kafka.groupsMax)
+      if (after.length > 0 && !entries.has(groupId) && entries.size >= this.#context.config().kafka.groupsMax) {
+        this.#limitLog.log({ group: excerpt(groupId) })
         return new Refusal(KAFKA_ERROR.policyViolation, `${entries.size} groups have configs, which is the limit of kafka.groups_max.`)
+      }
       if (await this.#table.commit(new Map([[groupId, after.length > 0 ? Object.fromEntries(after) : undefined]]))) return undefined
     }
     return new Refusal(KAFKA_ERROR.requestTimedOut, 'Other nodes keep changing group configs; try again later.')
