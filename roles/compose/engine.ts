@@ -75,7 +75,12 @@ export function composeEngine(
   const keepsRecords = hasDurableLogs(config.roles)
   const scrubbed = scrubTargets(host, GROUP.log)
   const room = keepsRecords && {
-    diskSpace: { disk: ports.disk, freeMinBytes: config.limits.diskFreeMin, reclaimLog: () => host.reclaimDurable() },
+    diskSpace: {
+      disk: ports.disk,
+      freeMinBytes: config.limits.diskFreeMin,
+      queueBytesMax: config.limits.diskQueueMax,
+      reclaimLog: () => host.reclaimDurable(),
+    },
   }
   const relocateLog = (log: number, isRead: boolean): Promise<void> => host.locations.move(GROUP.log + log, isRead ? 'retained' : 'durable')
   const options = {

@@ -178,9 +178,10 @@ function composeReplicatedEngine(
 ): EngineService {
   const members = (): ReturnType<RaftGroup['status']>['conf'] => root.status().conf
   const fullNodes = (): readonly number[] => placement().fullNodes()
+  const disks = { fullNodes, diskPressureOf: (node: number) => placement().diskPressureOf(node) }
   const placeLog: Placement['placeLog'] = (log) => placement().placeLog(log)
   const own = { node: config.nodeId, boot: bootEpoch, server, client, directory: service.logDirectory, ...featuresOf(service) }
-  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members, placeLog, replicas, fullNodes }
+  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members, placeLog, replicas, ...disks }
   const shared = { routes, options, copies: stores.copies, reserve: stores.reserve }
   return composeEngine(ports, config, host, service, stores.segments, shared, { ...archiveOptions(stores, config, service), fullNodes })
 }
@@ -238,12 +239,13 @@ const featuresOf = (service: MetaService) => ({
   supportsRangeQueues: () => service.supportsRangeQueues,
 })
 
-/** What placement asks the engine about a log's group. */
+/** What placement asks the engine about its logs and its disk. */
 const logViewOf = (
   engine: EngineService | undefined,
   replicas: ReplicaCounts,
   isSettled: () => boolean,
-): Pick<PlacedGroups, 'votesMax' | 'mayShrink' | 'knowsLeader'> => ({
+): Pick<PlacedGroups, 'votesMax' | 'mayShrink' | 'knowsLeader' | 'diskPressure'> => ({
+  diskPressure: () => engine?.diskPressure,
   votesMax: (group) => engine?.partitions.replicasOf(group - GROUP.log) ?? replicas.ofLog(engine?.describe(group - GROUP.log) ?? {}),
   mayShrink: (group) => isSettled() || engine?.partitions.replicasOf(group - GROUP.log) !== undefined,
   knowsLeader: (group) => engine?.partitions.replicaSetOf(group - GROUP.log).leader !== undefined,

@@ -7,6 +7,7 @@ import type { Config } from '#base/config/schema'
 import { hasLogs } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
 import type { ClusterLiveness } from '#contract/client/cluster/cluster-liveness'
+import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { Founders } from '#contract/client/cluster/group-routes'
 import type { CataloguedLog } from '#contract/client/cluster/log-catalogue'
 import type { PlacementAdmin } from '#contract/client/cluster/placement-admin'
@@ -63,6 +64,7 @@ export interface PlacedGroups extends LocalReplicas, Pick<ManualPlacementOptions
   /** Whether `votesMax` is certain enough to remove replicas by. */
   readonly mayShrink: (group: number) => boolean
   readonly holdings: ReplicaModes
+  readonly diskPressure: () => DiskPressure | undefined
 }
 
 interface PlacementLinks {
@@ -91,6 +93,8 @@ export interface Placement {
   readonly isMoving: (group: number) => boolean
   /** Engines whose disks are nearly full. */
   readonly fullNodes: () => readonly number[]
+  /** Undefined until every member's version reports it. */
+  readonly diskPressureOf: (node: number) => DiskPressure | undefined
   /** Removes a broker-only node that has exited. */
   readonly dismiss: (node: number) => Promise<void>
   /** True once this broker-only node has announced that it is leaving. */
@@ -130,7 +134,13 @@ export function composePlacement(
   const [root] = meta() as readonly [RaftGroup, ...RaftGroup[]]
   const leads = (): boolean => root.isLeader
   const incarnations = { incarnations: () => members.incarnations(), isFenced: liveness.isFenced.bind(liveness) }
-  const nodes = new NodeProfiles(ports, tables, incarnations, { ...profileOf(config, alarms), conf: () => root.status().conf, leads })
+  const diskPressure = (): DiskPressure | undefined => (service.supportsFormat9 ? groups.diskPressure() : undefined)
+  const nodes = new NodeProfiles(ports, tables, incarnations, {
+    ...profileOf(config, alarms),
+    diskPressure,
+    conf: () => root.status().conf,
+    leads,
+  })
   const table = composeTable(config, service, links)
   const clusterVersion = async (): Promise<number> => (await members.members()).clusterVersion
   const planner = new PlacementPlanner(ports, table, nodes, { self, leads, clusterVersion })
@@ -165,6 +175,7 @@ export function composePlacement(
     engineShortage: () => nodes.engineShortage(),
     isMoving,
     fullNodes: () => nodes.fullEngines(),
+    diskPressureOf: (node) => (service.supportsFormat9 ? nodes.diskPressureOf(node) : undefined),
     dismiss: (node) => brokers.dismiss(node),
     isLeaving: () => brokers.isLeaving,
   }

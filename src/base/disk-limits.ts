@@ -50,9 +50,12 @@ const NONE: DiskLimits = Object.freeze({
   spareBytes: 0,
 })
 
+/** The distance between the start of purging and backpressure. */
+export const purgeMargin = (sizeBytes: number): number => Math.floor(Math.min(FREE_MIN_MAX, sizeBytes * FREE_MIN_PART))
+
 /** `freeMinBytes` is limits.disk_free_min: Infinity for "auto", 0 to disable everything but the reserve. */
 export function diskLimits(sizeBytes: number, freeMinBytes: number): DiskLimits {
-  const usual = Math.floor(Math.min(FREE_MIN_MAX, sizeBytes * FREE_MIN_PART))
+  const usual = purgeMargin(sizeBytes)
   const spareBytes = Math.floor(Math.min(SPARE_BYTES_MAX, usual / 4))
   if (freeMinBytes === 0) return { ...NONE, spareBytes }
   const publishersWaitBelow = freeMinBytes === Number.POSITIVE_INFINITY ? usual : freeMinBytes

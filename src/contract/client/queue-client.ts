@@ -56,6 +56,8 @@ export interface NewQueueMessage {
   readonly priority: number
   readonly ttlMs: number | undefined
   readonly origin: Origin | undefined
+  /** The message leaves another queue, so the disk budget does not hold it back: that queue may be what uses the budget. */
+  readonly isDeadLetter?: boolean | undefined
 }
 
 /** 'stored': fsynced on a quorum. 'full': refused by a length limit. 'failed': not stored, or the outcome is unknown. */
@@ -167,7 +169,7 @@ export interface QueueClient {
   enqueue(queue: QueueId, message: NewQueueMessage, listener: EnqueueListener, tag: number): void
   /** Bytes enqueued and not yet answered, for backpressure. */
   readonly pendingBytes: number
-  /** A log's leader is out of disk space. Enqueues to that log wait, without a timeout. */
+  /** A log is out of disk space, or over its budget. Enqueues to that log wait, without a timeout. */
   readonly isBlocked: boolean
   /** `onLost`: the leases have ended without `close`, for example because this broker was fenced. The holder is closed. */
   openHolder(onLost: () => void): LeaseHolder

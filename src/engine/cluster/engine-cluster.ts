@@ -9,6 +9,7 @@ import { isBrokerNode } from '#base/node-kind'
 import type { Clock, Timer } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
+import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { Founders, GroupRoutes, ReplicaStart } from '#contract/client/cluster/group-routes'
 import type { LogDirectory, LogReplication, NewLog } from '#contract/client/cluster/log-catalogue'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
@@ -45,6 +46,8 @@ export interface EngineClusterOptions {
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] }
   /** The engines whose disks are nearly full. */
   readonly fullNodes: () => readonly NodeId[]
+  /** As last reported. Undefined until every member's version reports it. */
+  readonly diskPressureOf: (node: NodeId) => DiskPressure | undefined
   /** Chooses the founders of a new log. */
   readonly placeLog: (log: NewLog) => LogReplication
   /** The routes by log id, instead of Raft group id. */
@@ -274,6 +277,25 @@ export class EngineCluster {
     const { node, fullNodes } = this.#options
     const { voters } = this.#groupOf(log).status().conf
     return fullNodes().filter((full) => voters.includes(full) && (full === node || this.forwarding.isResponsive(full)))
+  }
+
+  /** The voters of a local replica's group whose queues may not grow. One that is down is left out. */
+  queueBlockersOf(log: LogId): readonly NodeId[] {
+    const { node, diskPressureOf } = this.#options
+    const { voters } = this.#groupOf(log).status().conf
+    return voters.filter((voter) => diskPressureOf(voter)?.blocksQueues === true && (voter === node || this.forwarding.isResponsive(voter)))
+  }
+
+  /** Asked by a replica that is short of space itself. Older versions drop unread messages on their own, so they count as short. */
+  isQuorumShortOfSpace(log: LogId): boolean {
+    const { node, diskPressureOf } = this.#options
+    const voters = this.#groups.get(log)?.status().conf.voters ?? []
+    return 2 * voters.filter((voter) => voter === node || diskPressureOf(voter)?.isShort !== false).length > voters.length
+  }
+
+  /** Whether every member's version can hold back messages at the queues' disk budget. */
+  get supportsQueueBudget(): boolean {
+    return this.#options.diskPressureOf(this.#options.node) !== undefined
   }
 
   /** Whether the local replica leads, and another one is down or far behind. */

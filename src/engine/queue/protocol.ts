@@ -105,6 +105,8 @@ export const EVENTS = list(
     unreadable: { query: uint, reason: text },
     leased: { query: uint, ranges: list(struct({ from: uint, to: uint, attempt: uint })), hasMore: bool },
     ready: { query: uint },
+    /** The disk is not full, but the client must hold back all messages except dead letters until the next 'disk'. */
+    overBudget: {},
   }),
 )
 

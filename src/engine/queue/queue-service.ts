@@ -93,7 +93,9 @@ export class QueueService implements QueueClient {
     const headers = this.#copy(message.headers)
     const payload = this.#copy(message.payload)
     this.pendingBytes += costOf(message)
-    this.#sessionOf(log).submit(new EnqueueCall({ kind: 'enqueue', uid, priority, ttlMs, origin, headers, payload }, this, listener, tag))
+    const call = new EnqueueCall({ kind: 'enqueue', uid, priority, ttlMs, origin, headers, payload }, this, listener, tag)
+    call.isDeadLetter = message.isDeadLetter === true
+    this.#sessionOf(log).submit(call)
   }
 
   openHolder(onLost: () => void): LeaseHolder {
@@ -154,6 +156,7 @@ export class QueueService implements QueueClient {
 class EnqueueCall implements Call {
   readonly operation: OperationOf<'enqueue'>
   isEnded = false
+  isDeadLetter = false
   readonly #service: QueueService
   readonly #listener: EnqueueListener
   readonly #tag: number

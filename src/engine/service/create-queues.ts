@@ -39,6 +39,7 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
     incarnation: () => peers?.incarnations.own() ?? 0,
     lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
     tryReserve: (log, bytes) => logs.tryReserve(log, bytes),
+    isOverBudget: (log) => logs.isOverBudget(log),
     ...locatorOf(node, cluster, (log) => table.holdsQueues(log)),
     connect: (leader, client) => connectToLeader(must(peers, 'only a cluster has other leaders').client, leader, client),
   })

@@ -11,6 +11,7 @@ import { expiryTime, type Timer } from '#base/port/clock'
 import type { Logger } from '#base/port/logger'
 import type { NodeId } from '#base/port/peer-transport'
 import { isString } from '#base/text/json-shape'
+import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type {
   AppendOutcome,
   EngineClient,
@@ -222,7 +223,7 @@ export class EngineService implements EngineClient, ShareClient, Component {
 
   /** New retention limits apply from the next round. */
   reload({ engine, limits }: Config): void {
-    if (this.#diskSpace !== undefined) this.#diskSpace.freeMinBytes = limits.diskFreeMin
+    this.#diskSpace?.setLimits(limits.diskFreeMin, limits.diskQueueMax)
     this.#maintenance.scrubber.setRate(engine.scrubRate)
     this.#retentionIntervalMs = engine.retention.checkInterval
     this.#retention.setCluster({ maxAgeMs: engine.retention.maxAge, maxBytes: engine.retention.maxBytes })
@@ -252,6 +253,11 @@ export class EngineService implements EngineClient, ShareClient, Component {
       ...this.#dynamicLogs.waiting.map((log) => `log ${log} could not be created yet`),
       ...(this.#cluster?.warnings() ?? []),
     ]
+  }
+
+  /** What the other nodes must know about this node's disk. */
+  get diskPressure(): DiskPressure {
+    return { isShort: this.#diskSpace?.isShort === true, blocksQueues: this.#diskSpace?.queueBudget.reason !== undefined }
   }
 
   /** Reports on every full replica of this node. */
@@ -511,6 +517,8 @@ export class EngineService implements EngineClient, ShareClient, Component {
         return this.#holdSource(sink)
       },
       relieve: async (missingBytes) => (await this.archives?.relieveDiskPressure(missingBytes)) === true || this.queueLogs.mayFreeSpace,
+      queueUsage: () => this.queueLogs.usage,
+      mayDrop: (log) => this.#cluster?.isQuorumShortOfSpace(log) !== false || this.#table.get(log)?.machine.isPartial === true,
       pause: () => this.#gate.pause(),
       resume: () => this.#openGate(),
     })

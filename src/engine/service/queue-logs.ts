@@ -26,14 +26,17 @@ export interface QueueLogsDeps {
   readonly table: LogTable
   readonly logs: () => DynamicLogs
   /** Undefined if disk space is not monitored. */
-  readonly diskSpace: Pick<SpaceReclaimer, 'state' | 'onAppend'> | undefined
+  readonly diskSpace: Pick<SpaceReclaimer, 'state' | 'onAppend' | 'queueBudget'> | undefined
   /** Undefined on a standalone node, as is `cluster`. */
   readonly reserve: AppendReserve | undefined
-  readonly cluster: Pick<EngineCluster, 'supportsQueues' | 'fullVotersOf' | 'hasLaggingPeer'> | undefined
+  readonly cluster:
+    | Pick<EngineCluster, 'supportsQueues' | 'supportsQueueBudget' | 'fullVotersOf' | 'queueBlockersOf' | 'hasLaggingPeer'>
+    | undefined
 }
 
 interface Replica {
   readonly stripe: Stripe
+  readonly files: SegmentStore
   readonly cleaner: QueueLogCleaner
   /** The round in flight. Never rejects. */
   cleaning: Promise<void> | undefined
@@ -42,6 +45,8 @@ interface Replica {
   /** Why the last round failed, if it did. */
   failure: string | undefined
   fullVoters: readonly NodeId[]
+  /** The voters whose queues may not grow. */
+  blockers: readonly NodeId[]
 }
 
 /** Observes this node's replicas of queue logs. */
@@ -103,18 +108,41 @@ export class QueueLogs {
     return true
   }
 
+  /** Whether the log may take only dead letters, because the queues of this node or of another voter may not grow (D-1620). */
+  isOverBudget(log: LogId): boolean {
+    const replica = this.#replicas.get(log)
+    if (replica === undefined || this.#deps.cluster?.supportsQueueBudget === false) return false
+    return replica.blockers.length > 0 || this.#budgetReason !== undefined
+  }
+
+  /** The size of the stored messages, which includes settled ones until they are cleaned, and of the files. */
+  get usage(): { readonly storedBytes: number; readonly fileBytes: number } {
+    const usage = { storedBytes: 0, fileBytes: 0 }
+    for (const { stripe, files } of this.#replicas.values()) {
+      const { storedBytes = 0, backlogBytes = 0 } = stripe.machine.stored?.writer ?? {}
+      usage.storedBytes += storedBytes + backlogBytes
+      usage.fileBytes += files.pressure().bytes
+    }
+    return usage
+  }
+
   /** Whether a log has not been cleaned since disk space became low. */
   get mayFreeSpace(): boolean {
     return [...this.#replicas.values()].some(({ cleanedAt }) => cleanedAt === 'normal')
   }
 
   warnings(): readonly string[] {
-    return [...this.#replicas].flatMap(([log, { stripe, failure, fullVoters }]) => [
+    const ofLogs = [...this.#replicas].flatMap(([log, { stripe, failure, fullVoters, blockers }]) => [
       ...(failure === undefined ? [] : [`queue log ${log}: the space of settled messages cannot be reclaimed: ${failure}`]),
       ...(stripe.leading ? fullVoters : []).map(
         (node) => `queue log ${log}: publishers are blocked, because the disk of node ${node} is nearly full`,
       ),
+      ...(stripe.leading ? blockers : []).map(
+        (node) => `queue log ${log}: publishers are blocked, because node ${node} has no more disk space for queues`,
+      ),
     ])
+    const reason = this.#budgetReason
+    return reason === undefined ? ofLogs : [`publishers to queues are blocked: ${reason}; consume or purge the largest queues`, ...ofLogs]
   }
 
   /** Call before the engine starts. */
@@ -129,8 +157,8 @@ export class QueueLogs {
     const { cluster } = this.#deps
     const hasLaggingPeer = (): boolean => cluster?.hasLaggingPeer(log) === true
     const cleaner = new QueueLogCleaner(machine, { ...this.#ports, files, diskState: this.#diskState, hasLaggingPeer })
-    const fullVoters = cluster?.fullVotersOf(log) ?? []
-    this.#replicas.set(log, { stripe, cleaner, cleaning: undefined, cleanedAt: 'normal', failure: undefined, fullVoters })
+    const voters = this.#votersOf(log)
+    this.#replicas.set(log, { stripe, files, cleaner, cleaning: undefined, cleanedAt: 'normal', failure: undefined, ...voters })
     if (!this.#rounds.isRunning && !this.#isStopping) this.#rounds.start()
     for (const listener of this.#listeners) listener.opened(stripe)
     // A partial replica drops its records as in any other log.
@@ -155,11 +183,24 @@ export class QueueLogs {
     await Promise.all([...this.#replicas.values()].map(({ cleaning }) => cleaning))
   }
 
-  readonly #diskState = (): DiskState => this.#deps.diskSpace?.state ?? 'normal'
+  get #budgetReason(): string | undefined {
+    return this.#deps.diskSpace?.queueBudget.reason
+  }
+
+  /** At the budget, settled messages are reclaimed as eagerly as on a low disk. */
+  readonly #diskState = (): DiskState => {
+    const state = this.#deps.diskSpace?.state ?? 'normal'
+    return state === 'normal' && this.#budgetReason !== undefined ? 'low' : state
+  }
+
+  #votersOf(log: LogId): Pick<Replica, 'fullVoters' | 'blockers'> {
+    const { cluster } = this.#deps
+    return { fullVoters: cluster?.fullVotersOf(log) ?? [], blockers: cluster?.queueBlockersOf(log) ?? [] }
+  }
 
   #startRounds(): void {
     for (const [log, replica] of this.#replicas) {
-      replica.fullVoters = this.#deps.cluster?.fullVotersOf(log) ?? []
+      Object.assign(replica, this.#votersOf(log))
       replica.cleaning ??= this.#clean(replica)
     }
   }

@@ -9,13 +9,14 @@ import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { DiskPressure } from '#contract/client/cluster/disk-pressure'
 import type { ConfState } from '#raft'
 import type { NodeIncarnations } from './broker-nodes.ts'
 import { COPIES_MIN, type Host } from './placement/balancer.ts'
 
 const ROUND_MS = 1_000
 
-export interface NodeProfile {
+export interface NodeProfile extends Partial<DiskPressure> {
   readonly roles: readonly string[]
   /** The disk is nearly full, so the node should not lead any group. */
   readonly isFull?: boolean
@@ -47,6 +48,8 @@ export interface NodeProfilesDeps {
   readonly self: NodeId
   readonly roles: readonly string[]
   readonly isFull: () => boolean
+  /** Undefined if there is nothing to report. */
+  readonly diskPressure?: () => DiskPressure | undefined
   readonly keepsAll: boolean
   readonly machine: string
   readonly metaReplicas: number
@@ -128,6 +131,11 @@ export class NodeProfiles implements Component {
     const isFull = (name: string): boolean =>
       this.#profiles.entries.get(name)?.isFull === true && this.#drained.entries.get(name)?.by !== 'away'
     return [...voters, ...learners].filter((node) => isFull(String(node)) && this.#has(node, 'engine'))
+  }
+
+  diskPressureOf(node: NodeId): DiskPressure {
+    const { isShort = false, blocksQueues = false } = this.#profiles.entries.get(String(node)) ?? {}
+    return { isShort, blocksQueues }
   }
 
   memberRoles(): MemberRoles {
@@ -215,12 +223,15 @@ export class NodeProfiles implements Component {
   async #reportProfile(): Promise<void> {
     const { self, roles, isFull, keepsAll, machine, metaReplicas } = this.#view
     if (isBrokerNode(self)) return
+    const { isShort, blocksQueues } = this.#view.diskPressure?.() ?? {}
     const own = {
       roles,
       ...(isFull() && { isFull: true }),
       ...(keepsAll && { keepsAll }),
       machine,
       ...(metaReplicas > 0 && { metaReplicas }),
+      ...(isShort === true && { isShort }),
+      ...(blocksQueues === true && { blocksQueues }),
     }
     const reported = this.#profiles.entries.get(String(self))
     if (reported === undefined || JSON.stringify(reported) !== JSON.stringify(own)) await this.#profiles.put(String(self), own)
@@ -252,7 +263,9 @@ export class NodeProfiles implements Component {
 const ALL_ROLES: readonly string[] = ['meta', 'broker', 'engine']
 
 function readProfile(value: unknown): NodeProfile | undefined {
-  const { roles, isFull, keepsAll, machine, metaReplicas } = (value ?? {}) as Partial<Record<keyof NodeProfile, unknown>>
+  const { roles, isFull, keepsAll, machine, metaReplicas, isShort, blocksQueues } = (value ?? {}) as Partial<
+    Record<keyof NodeProfile, unknown>
+  >
   if (!Array.isArray(roles) || !roles.every((role) => typeof role === 'string')) return undefined
   return {
     roles,
@@ -260,6 +273,8 @@ function readProfile(value: unknown): NodeProfile | undefined {
     ...(keepsAll === true && { keepsAll }),
     ...(typeof machine === 'string' && { machine }),
     ...(typeof metaReplicas === 'number' && { metaReplicas }),
+    ...(isShort === true && { isShort }),
+    ...(blocksQueues === true && { blocksQueues }),
   }
 }
 

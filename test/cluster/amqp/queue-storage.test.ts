@@ -290,3 +290,35 @@ test('three nodes, two of them with small disks', OPTIONS, async (context) => {
     await assertContents(node, 'busy', [])
   })
 })
+
+test(
+  'the queue budget of one engine blocks the publishers of a broker, and dead letters still drain the queues',
+  OPTIONS,
+  async (context) => {
+    const layout = { founders: ['meta'], joiners: ['engine', 'engine', 'engine'] }
+    const { cluster, brokers } = await startAmqpSplit(context, { settings: SETTINGS }, layout)
+    const [broker, other] = brokers
+    const worker = await channelAt(other, 'work')
+    await worker.assertQueue('waiting', { deadLetterExchange: '', deadLetterRoutingKey: 'work' })
+    await cluster.process(4).stop()
+    await (await cluster.spawnJoiner(4, 1, ['roles=engine', 'limits.disk_queue_max=2MiB'])).untilReady()
+    await leadQueueLog(cluster, 2)
+
+    const connection = await connectAmqp(broker)
+    const events: string[] = []
+    connection.on('blocked', (reason) => events.push(reason)).on('unblocked', () => events.push('unblocked'))
+    const channel = await openChannel(connection)
+    await publish(channel, 'waiting', range(0, 100))
+    let sent = 100
+    const publishing = (async () => {
+      while (events.length === 0) await publish(channel, 'waiting', [sent++])
+    })()
+    await until(() => events.length > 0)
+    assert.deepEqual(events, ['low on disk'])
+    await cluster.process(4).untilWritten('queues have reached limits.disk_queue_max (2MiB)')
+
+    await worker.consume('waiting', (message) => message && worker.reject(message, false))
+    await Promise.all([assertNext(other, 'work', range(0, sent)), publishing])
+    await until(() => events.includes('unblocked'))
+  },
+)

@@ -125,6 +125,14 @@ export const LIMITS = section(
       reload: true,
       text: 'Free space under data_path below which publishers are paused. Before that, the node deletes fully consumed messages, then the oldest; 0 turns both off. "auto": 1/8 of the disk or what a RocksDB compaction needs, at most 256MiB.',
     }),
+    diskQueueMax: size({
+      default: 'auto',
+      min: '0',
+      max: '1024TiB',
+      auto: true,
+      reload: true,
+      text: 'Size of the AMQP queue messages on this node above which publishers to queues are blocked; 0 turns the limit off. "auto": half of the disk.',
+    }),
     memoryHigh: size({
       default: 'auto',
       min: '0',

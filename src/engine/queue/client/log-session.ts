@@ -284,6 +284,9 @@ export class LogSession {
       case 'disk':
         this.#outbox.setBlocked(event.isFull)
         break
+      case 'overBudget':
+        this.#outbox.setBlocked(true, true)
+        break
       case 'expired':
         this.#onExpired()
         break

@@ -10,6 +10,7 @@ export interface Call {
   readonly operation: Operation
   /** The caller has its outcome. */
   isEnded: boolean
+  readonly isDeadLetter?: boolean
   onEnd?(outcome: Result | PlatformError): void
 }
 
@@ -38,8 +39,9 @@ export class Outbox {
   /** The next request. */
   #admitted: Call[] = []
   readonly #waiting = new Ring<Call>()
-  /** Enqueues that wait for disk space. Undefined unless the leader's disk is full. */
+  /** Enqueues that wait for disk space. Undefined unless the leader's disk is full, or its queues are over budget. */
   #blocked: Call[] | undefined
+  #passesDeadLetters = false
   /** The size of the sent and admitted operations. */
   #windowBytes = 0
 
@@ -53,16 +55,18 @@ export class Outbox {
 
   add(call: Call): void {
     const { operation } = call
-    if (this.#blocked !== undefined && operation.kind === 'enqueue') this.#blocked.push(call)
+    if (this.#blocked !== undefined && operation.kind === 'enqueue' && !(this.#passesDeadLetters && call.isDeadLetter === true))
+      this.#blocked.push(call)
     else if (isUrgent(operation) || (this.#waiting.size === 0 && this.#windowBytes < WINDOW_BYTES)) this.#admit(call)
     else this.#waiting.push(call)
   }
 
   /** Blocking applies to earlier enqueues from the next `resend`. */
-  setBlocked(isBlocked: boolean): void {
+  setBlocked(isBlocked: boolean, passesDeadLetters = false): void {
     const blocked = this.#blocked ?? []
-    this.#blocked = isBlocked ? blocked : undefined
-    if (!isBlocked) for (const call of blocked) this.add(call)
+    this.#blocked = isBlocked ? [] : undefined
+    this.#passesDeadLetters = passesDeadLetters
+    for (const call of blocked) this.add(call)
   }
 
   takeRequest(): Operation[] {

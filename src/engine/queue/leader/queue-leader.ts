@@ -37,6 +37,8 @@ export interface LeaderDeps {
   lastFenced(node: NodeId): number
   /** Whether the disk has space for more messages. If so, they are counted as stored. */
   tryReserve(log: LogId, bytes: number): boolean
+  /** Whether the log's queues may not grow. */
+  isOverBudget(log: LogId): boolean
 }
 
 export class QueueLeader {
@@ -58,6 +60,8 @@ export class QueueLeader {
   #refusedBytes = 0
   /** Space that is already reserved for the retry of that request. */
   #reservedBytes = 0
+  /** As the clients were told. */
+  #isOverBudget = false
 
   /** `onEnded`: an entry was not committed, or a log of topics has no session left, so this leader must be stopped. */
   constructor(log: QueueLog, deps: LeaderDeps, owners: ReadonlyMap<string, QueueOwner>, onEnded: () => void) {
@@ -96,7 +100,7 @@ export class QueueLeader {
   accept(client: ClientEndpoint, node: NodeId, attach: RequestOf<'attach'>): LeaderEndpoint {
     this.#clients.add(client)
     this.#submit(() => {
-      this.#send(client, [{ kind: 'disk', isFull: this.#refusedBytes > 0 }])
+      this.#send(client, [this.#diskEvent()])
       // A fenced process may open a new session, which lasts until the next fence.
       this.#dispatcher.attach(client, node, { ...attach, incarnation: Math.max(attach.incarnation, this.#deps.lastFenced(node) + 1) })
     })
@@ -156,6 +160,7 @@ export class QueueLeader {
     const { clock } = this.#deps.ports
     this.#dispatcher.begin(stepTimeOf(clock))
     this.#entryBytes = 0
+    this.#checkBudget()
     while (this.#inbox.size > 0 && this.#entryBytes < ENTRY_BYTES) this.#inbox.shift()?.()
     if (clock.monotonic() >= this.#tickAtMs) this.#tick()
     const output = this.#dispatcher.finish()
@@ -177,7 +182,18 @@ export class QueueLeader {
     if (this.#refusedBytes === 0 || !deps.tryReserve(this.#log.id, this.#refusedBytes)) return
     this.#reservedBytes = this.#refusedBytes
     this.#refusedBytes = 0
-    for (const client of this.#clients) client.send([{ kind: 'disk', isFull: false }])
+    for (const client of this.#clients) client.send([this.#diskEvent()])
+  }
+
+  #checkBudget(): void {
+    if (this.#isOverBudget === this.#deps.isOverBudget(this.#log.id)) return
+    this.#isOverBudget = !this.#isOverBudget
+    if (this.#refusedBytes === 0) for (const client of this.#clients) client.send([this.#diskEvent()])
+  }
+
+  #diskEvent(): QueueEvent {
+    const isFull = this.#refusedBytes > 0
+    return this.#isOverBudget && !isFull ? { kind: 'overBudget' } : { kind: 'disk', isFull }
   }
 
   #perform({ responses, closed, tasks, peeks, scans, hints, discarded, notices }: StepOutput): void {

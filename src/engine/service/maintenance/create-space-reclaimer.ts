@@ -13,7 +13,7 @@ import type { LogTable } from '../log-table.ts'
 import type { Maintenance } from './maintenance.ts'
 import { type DiskSpaceDeps, type DiskSpaceOptions, SpaceReclaimer } from './space-reclaimer.ts'
 
-export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve'> {
+export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' | 'relieve' | 'queueUsage' | 'mayDrop'> {
   readonly table: LogTable
   readonly maintenance: Maintenance
   /** The files that the stripes of type segment share. */
@@ -23,18 +23,16 @@ export interface DiskSpaceWiring extends Pick<DiskSpaceDeps, 'pause' | 'resume' 
 }
 
 export function createSpaceReclaimer({ kv, clock, logger }: EnginePorts, options: DiskSpaceOptions, deps: DiskSpaceWiring): SpaceReclaimer {
-  const { table, maintenance, segments, holds, metricsOf, relieve, pause, resume } = deps
+  const { table, maintenance, segments, metricsOf, ...passed } = deps
   const reclaimer = new SpaceReclaimer(options, {
+    ...passed,
     clock,
     logger,
     runExclusive: (work) => maintenance.runExclusive(work),
     ends: () => new Map(table.all.filter(({ isHeld }) => !isHeld).map(({ machine }) => [machine.log, machine.end])),
-    holds,
     tableBytes: () => kv.tableBytes?.() ?? 0,
     compact: async (log) => kv.compact?.(keysOfLog(log)),
-    relieve,
-    pause,
-    resume,
+    storedBytesOf: (log) => table.get(log)?.machine.stored?.writer.storedBytes ?? 0,
   })
   const machines = table.all.map(({ machine }) => machine)
   const ofType = (type: StorageType): readonly StripeMachine[] => machines.filter(({ storage }) => storage === type)

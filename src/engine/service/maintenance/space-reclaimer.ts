@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Frees disk space when it runs low, by purging first the messages that every subscriber has read and then the oldest. Appends pause
 // only if purging cannot keep up.
-import { compactionHeadroom, diskLimits, SPACE_AMPLIFICATION } from '#base/disk-limits'
+//
+// Unread messages give way only to logs that could be purged in turn, never to queues or other data that purging cannot reclaim
+// (D-1621). In a cluster, most of a log's voters must be short of space (D-1622).
+import { compactionHeadroom, diskLimits, purgeMargin, SPACE_AMPLIFICATION } from '#base/disk-limits'
 import { isPlatformError, messageOf } from '#base/error'
 import type { Clock, Timer } from '#base/port/clock'
 import type { Disk } from '#base/port/disk'
@@ -12,6 +15,7 @@ import type { RetentionHoldTable } from '../../interest/retention-hold-table.ts'
 import type { LogPurger } from '../../log/maintenance/log-purger.ts'
 import type { DiskState } from '../../log/maintenance/queue-log-cleaner.ts'
 import type { SegmentStore } from '../../log/maintenance/segment-retention.ts'
+import { QueueBudget } from './queue-budget.ts'
 import { RetentionHoldCache } from './retention-hold-cache.ts'
 
 const CHECK_MS = 1_000
@@ -39,8 +43,12 @@ type Effort = (typeof EFFORT)[keyof typeof EFFORT]
 /** Limits on relocated bytes: per log, and as a fraction of the disk for all logs. */
 const MOVED_BYTES_MAX = 64 * MIB
 const MOVED_PER_DISK = 1 / 4
-/** One check drops unread messages up to this multiple of the shortfall. */
+/** One check drops unread messages up to this multiple of the shortfall that droppable logs have caused. */
 const DROP_FACTOR_MAX = 2
+/** With their index and topic rows, small records take up to this multiple of their size. */
+const GROWTH_FACTOR_MAX = 8
+/** A shortage is over once this multiple of the purge margin is to spare, which is more than dropping a file frees. */
+const AMPLE_MARGINS = 2
 /** How long the loss warning stays active. Continued losses are logged only once. */
 const LOSS_WARNING_MS = 600_000
 const ALL = Number.POSITIVE_INFINITY
@@ -49,6 +57,8 @@ export interface DiskSpaceOptions {
   readonly disk: Pick<Disk, 'space'>
   /** limits.disk_free_min. */
   readonly freeMinBytes: number
+  /** limits.disk_queue_max. */
+  readonly queueBytesMax: number
   /** Frees unneeded write-ahead log files. */
   readonly reclaimLog: () => Promise<void>
 }
@@ -84,6 +94,12 @@ export interface DiskSpaceDeps {
   readonly holds: RetentionHoldSource
   /** Bytes of the key-value store on the disk. */
   readonly tableBytes: () => number
+  /** The size of the records in a local replica. */
+  readonly storedBytesOf: (log: LogId) => number
+  /** The size of the records, and of the files, of all local queue logs. */
+  readonly queueUsage: () => { readonly storedBytes: number; readonly fileBytes: number }
+  /** Whether the log's other replicas allow this one to drop unread messages. */
+  readonly mayDrop: (log: LogId) => boolean
   /** Compacts a log's key range to reclaim deleted records. */
   readonly compact: (log: LogId) => Promise<void>
   /** Flushes the archive backlog. Resolves with whether that, or cleaning the queue logs, may still free `missingBytes`. */
@@ -93,18 +109,22 @@ export interface DiskSpaceDeps {
 }
 
 export class SpaceReclaimer {
+  readonly queueBudget: QueueBudget
   readonly #options: DiskSpaceOptions
   readonly #deps: DiskSpaceDeps
   readonly #holds: RetentionHoldCache
   readonly #groups = new Set<PurgeGroup & { readonly purgers: Map<LogId, Purger> }>()
   readonly #rocksdbStripes = { purgers: new Map<LogId, Purger>() }
   readonly #partitions = new Map<LogId, Required<PurgeGroup>>()
+  /** Each log's stored bytes when the disk last had enough space, or when it was opened. */
+  readonly #levels = new Map<LogId, number>()
   #freeMinBytes: number
   #bytesUntilCheck = CHECK_BYTES_MIN
   #sizeBytes = 0
   #timer: Timer | undefined
   #checking: Promise<void> | undefined
   #isLow = false
+  #isShort = false
   #isPaused = false
   #stopping = false
   /** When unread messages were last removed. */
@@ -115,6 +135,7 @@ export class SpaceReclaimer {
     this.#deps = deps
     this.#holds = new RetentionHoldCache(deps.clock, deps.ends, deps.holds)
     this.#freeMinBytes = options.freeMinBytes
+    this.queueBudget = new QueueBudget(options.queueBytesMax, deps.logger)
   }
 
   /** Logs that share segment files are merged into one group. */
@@ -123,19 +144,23 @@ export class SpaceReclaimer {
     const group = shared ?? (areStripes && !segments ? this.#rocksdbStripes : { purgers: new Map(), ...(segments && { segments }) })
     for (const [log, purger] of purgers) group.purgers.set(log, purger)
     if (group.purgers.size > 0) this.#groups.add(group)
+    this.#recordLevels(purgers.keys())
   }
 
   addPartition(log: LogId, partition: PurgeablePartition, segments: SegmentStore): void {
     this.#partitions.set(log, { purgers: new Map([[log, partition.purger]]), segments, partition })
+    this.#recordLevels([log])
   }
 
   remove(log: LogId): void {
     this.#partitions.delete(log)
+    this.#levels.delete(log)
     for (const group of this.#groups) if (group.purgers.delete(log) && group.purgers.size === 0) this.#groups.delete(group)
   }
 
-  set freeMinBytes(bytes: number) {
-    this.#freeMinBytes = bytes
+  setLimits(freeMinBytes: number, queueBytesMax: number): void {
+    this.#freeMinBytes = freeMinBytes
+    this.queueBudget.bytesMax = queueBytesMax
   }
 
   /** As of the last check. */
@@ -144,7 +169,13 @@ export class SpaceReclaimer {
     return this.#isLow ? 'low' : 'normal'
   }
 
+  /** Whether purging the messages that were read has failed to free enough, and the disk has not had ample space since. */
+  get isShort(): boolean {
+    return this.#isShort
+  }
+
   start(): void {
+    this.#recordLevels(this.#levels.keys())
     this.check()
   }
 
@@ -184,20 +215,32 @@ export class SpaceReclaimer {
     }
   }
 
-  /** Returns the free space shortfall, 0 or less if there is none. Also pauses or resumes appends. */
+  /** Returns the free space shortfall, 0 or less if there is none. Also pauses or resumes appends and queues. */
   async #shortfall(): Promise<number> {
     const { freeBytes, sizeBytes } = await this.#options.disk.space()
     this.#sizeBytes = sizeBytes
-    const { reclaimBelow, appendsWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
+    const { appendsWaitBelow } = diskLimits(sizeBytes, this.#freeMinBytes)
     this.#updateBackpressure(freeBytes, appendsWaitBelow)
-    if (reclaimBelow === 0) return 0
-    const tableBytes = this.#deps.tableBytes()
-    const headroom = HEADROOM_FACTOR * compactionHeadroom(sizeBytes, this.#freeMinBytes, tableBytes)
-    const reserve = Math.min(tableBytes, COMPACTION_BYTES_MAX, sizeBytes / 4)
-    const missing = Math.max(reclaimBelow + reserve, headroom) - freeBytes
-    const distance = missing > 0 ? freeBytes - appendsWaitBelow : -missing
-    this.#bytesUntilCheck = Math.max(CHECK_BYTES_MIN, distance / 2 / SPACE_AMPLIFICATION)
+    const missing = this.#freeBytesWanted(this.#deps.tableBytes()) - freeBytes
+    if (missing <= 0) this.#recordLevels(this.#levels.keys())
+    if (-missing > AMPLE_MARGINS * purgeMargin(sizeBytes)) this.#isShort = false
+    const isContended = this.#isShort && (missing > 0 || this.#isLosing)
+    const queueRoom = this.queueBudget.update(this.#deps.queueUsage().storedBytes, sizeBytes, isContended)
+    const distance = (missing > 0 ? freeBytes - appendsWaitBelow : -missing) / 2 / SPACE_AMPLIFICATION
+    this.#bytesUntilCheck = Math.max(CHECK_BYTES_MIN, queueRoom < 0 ? distance : Math.min(distance, queueRoom))
     return missing
+  }
+
+  /** The free space below which purging starts. */
+  #freeBytesWanted(tableBytes: number): number {
+    const { reclaimBelow } = diskLimits(this.#sizeBytes, this.#freeMinBytes)
+    if (reclaimBelow === 0) return 0
+    const headroom = HEADROOM_FACTOR * compactionHeadroom(this.#sizeBytes, this.#freeMinBytes, tableBytes)
+    return Math.max(reclaimBelow + Math.min(tableBytes, COMPACTION_BYTES_MAX, this.#sizeBytes / 4), headroom)
+  }
+
+  #recordLevels(logs: Iterable<LogId>): void {
+    for (const log of logs) this.#levels.set(log, this.#deps.storedBytesOf(log))
   }
 
   #updateBackpressure(freeBytes: number, appendsWaitBelow: number): void {
@@ -219,8 +262,12 @@ export class SpaceReclaimer {
     for (const effort of isNew ? [EFFORT.light, EFFORT.hard] : [EFFORT.light])
       for (const group of groups) {
         await this.#purge(group, holds, effort)
-        if (this.#stopping || (await this.#shortfall()) <= 0) return
+        if (this.#stopping) return
+        if ((await this.#shortfall()) > 0) continue
+        this.#isShort &&= this.#isLosing
+        return
       }
+    this.#isShort ||= isNew
     // If archiving will free the space, apply backpressure instead of dropping messages.
     const isBehind = await this.#deps.relieve(await this.#shortfall())
     if (isNew && !isBehind) await this.#dropOldest(holds)
@@ -229,11 +276,12 @@ export class SpaceReclaimer {
   /** Drops the oldest messages, but only if that can free enough: a disk filled by other programs is no reason to lose data. */
   async #dropOldest(holds: RetentionHoldTable): Promise<void> {
     const missing = await this.#shortfall()
-    if (missing <= 0 || missing > this.#heldBytes()) return
+    const { droppableBytes, causedBytes } = this.#attribute(missing)
+    if (missing <= 0 || missing > droppableBytes) return
     // The budget exceeds the shortfall because messages keep arriving, and is finite because other programs may take the space.
-    for (let left = missing * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
+    for (let left = causedBytes * DROP_FACTOR_MAX; left > 0 && !this.#stopping && (await this.#shortfall()) > 0; ) {
       const [oldest] = await byAge(this.#droppableGroups())
-      const bytes = oldest === undefined ? 0 : await this.#purge(oldest, holds, EFFORT.last)
+      const bytes = oldest === undefined ? 0 : await this.#purge(oldest, holds, EFFORT.last, left)
       if (bytes === 0) return
       left -= bytes
     }
@@ -241,18 +289,47 @@ export class SpaceReclaimer {
 
   /** Groups whose unread messages may be dropped. */
   #droppableGroups(): readonly PurgeGroup[] {
-    return [...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
+    const groups = [...this.#groups, ...[...this.#partitions.values()].filter(({ partition }) => partition.mayLose)]
+    return groups.filter(({ purgers }) => [...purgers.keys()].every(this.#deps.mayDrop))
   }
 
-  #heldBytes(): number {
-    let bytes = this.#deps.tableBytes()
-    for (const { segments } of this.#droppableGroups()) bytes += segments?.pressure().bytes ?? 0
-    return bytes
+  /**
+   * Finds the most that dropping could free, and the part of the shortfall for which the droppable logs answer. That is what would be
+   * missing without the node's other data, or else their growth since the disk last had enough space, if it explains the shortfall.
+   */
+  #attribute(missing: number): { readonly droppableBytes: number; readonly causedBytes: number } {
+    const droppable = new Set(this.#droppableGroups())
+    const own = { fileBytes: 0, inlineBytes: 0, grownBytes: 0 }
+    let otherFileBytes = this.#deps.queueUsage().fileBytes
+    for (const group of [...this.#groups, ...this.#partitions.values()]) {
+      const fileBytes = group.segments?.pressure().bytes ?? 0
+      if (!droppable.has(group)) {
+        otherFileBytes += fileBytes
+        continue
+      }
+      let storedBytes = 0
+      for (const log of group.purgers.keys()) {
+        storedBytes += this.#deps.storedBytesOf(log)
+        own.grownBytes -= this.#levels.get(log) ?? 0
+      }
+      own.grownBytes += storedBytes
+      own.fileBytes += fileBytes
+      own.inlineBytes += Math.max(0, storedBytes - fileBytes)
+    }
+    const tableBytes = this.#deps.tableBytes()
+    const ownTableBytes = Math.min(tableBytes, own.inlineBytes)
+    const otherTableCost = tableBytes - ownTableBytes + this.#freeBytesWanted(tableBytes) - this.#freeBytesWanted(ownTableBytes)
+    // The first half of the margin is left to queues, whose publishers are blocked within it.
+    const isGrowthTheCause = missing > purgeMargin(this.#sizeBytes) / 2 && own.grownBytes * GROWTH_FACTOR_MAX > missing
+    return {
+      droppableBytes: tableBytes + own.fileBytes,
+      causedBytes: Math.max(missing - otherFileBytes - otherTableCost, isGrowthTheCause ? Math.min(missing, own.grownBytes) : 0),
+    }
   }
 
   /** Purges until there is enough space or no progress; the last level takes a single step. Resolves with the bytes freed. */
-  #purge(group: PurgeGroup, holds: RetentionHoldTable, effort: Effort): Promise<number> {
-    if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort)
+  #purge(group: PurgeGroup, holds: RetentionHoldTable, effort: Effort, bytesMax = ALL): Promise<number> {
+    if (group.segments === undefined || group.partition?.isOldestInline === true) return this.#purgeTables(group, holds, effort, bytesMax)
     return this.#purgeFiles(group, group.segments, holds, effort)
   }
 
@@ -276,10 +353,10 @@ export class SpaceReclaimer {
     return freed
   }
 
-  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHoldTable, effort: Effort): Promise<number> {
+  async #purgeTables({ purgers }: PurgeGroup, holds: RetentionHoldTable, effort: Effort, bytesMax: number): Promise<number> {
     const missing = await this.#shortfall()
     if (missing <= 0) return 0
-    const bytes = Math.max(missing, this.#deps.tableBytes() * COMPACTED_FRACTION)
+    const bytes = Math.max(Math.min(missing, bytesMax), this.#deps.tableBytes() * COMPACTED_FRACTION)
     let freed = 0
     for (const [log, purger] of purgers) {
       const removed = await purger.run(holds, { through: ALL, bytes, movedBytesMax: this.#movedBytesMax(), ...effort })

@@ -80,6 +80,7 @@ export class Router {
       priority: peekPriority(message.properties) ?? 0,
       ttlMs: peekExpirationMs(message.properties),
       origin,
+      isDeadLetter: message.isDeadLetter,
     }
     const delivery = new Delivery(this.#topology, this.#extensions, targets, listener, tag)
     if (targets.some(deadLettersRefused)) delivery.message = decodeMessage(record.headers, Buffer.from(message.body))

@@ -108,7 +108,12 @@ test('a pack that is lost is named to its reader, until it is given up', async (
 
 test('a disk that runs short loses no unread message: it hurries the archive, and then gives up the copies', async () => {
   const space = { freeBytes: 1 << 20, sizeBytes: 1 << 20 }
-  const diskSpace = { disk: { space: async () => space }, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} }
+  const diskSpace = {
+    disk: { space: async () => space },
+    freeMinBytes: Number.POSITIVE_INFINITY,
+    queueBytesMax: 0,
+    reclaimLog: async () => {},
+  }
   const one = await ArchivingNode.start([{ filter: 'plant/#', archive: 'cold' }], { diskSpace })
   one.engine.setHoldSource(async (sink) => sink.behind('#', SEGMENT, 0))
   await one.write(SEGMENT, TOPICS, 3)

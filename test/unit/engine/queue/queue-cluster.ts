@@ -104,6 +104,7 @@ export class QueueCluster {
   reads = 0
   discarded = 0
   isDiskFull = false
+  isOverBudget = false
   isCorrupt = false
   isForwardingDown = false
   readonly isolated = new Set<number>()
@@ -159,6 +160,7 @@ export class QueueCluster {
         },
       },
       tryReserve: () => !this.isDiskFull,
+      isOverBudget: () => this.isOverBudget,
       leaderOf: (log) => (log === LOG ? this.leader : undefined),
       locate: async (log) => log === LOG,
       connect: (leader, client) => connectToLeader({ duplex }, leader, client),

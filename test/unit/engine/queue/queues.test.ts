@@ -131,6 +131,25 @@ test('a full disk holds back publishers in order, while consumers of the same no
   assert.deepEqual([textsBy(worker), cluster.node(3).isBlocked], [['bc'], false])
 })
 
+test('over the disk budget only dead letters are stored, and held messages keep their order across an election', async () => {
+  const cluster = new QueueCluster()
+  const queue = await cluster.create()
+  await cluster.publish(queue, 'a')
+  cluster.isOverBudget = true
+  await cluster.clock.pass(2_000)
+  const held = cluster.enqueue(queue, ['c', 'd'])
+  assert.deepEqual(await cluster.publish(queue, messageOf('b', { isDeadLetter: true })), ['stored'])
+  cluster.elect(2)
+  const worker = await cluster.consume(queue, 9)
+  await cluster.clock.pass(30_000)
+  assert.deepEqual([textsBy(worker), cluster.node(3).isBlocked], [['ab'], true])
+
+  cluster.isOverBudget = false
+  assert.deepEqual(await cluster.run(held), ['stored', 'stored'])
+  await cluster.clock.pass(1_000)
+  assert.deepEqual([textsBy(worker), cluster.node(3).isBlocked], [['abcd'], false])
+})
+
 test('an origin is deduplicated after an election, and no message overtakes a refused one', async () => {
   const cluster = new QueueCluster({ originsMax: 2 })
   const queue = await cluster.create({ bytesMax: 4, overflow: 'reject' })

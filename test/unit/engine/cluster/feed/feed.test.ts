@@ -73,6 +73,8 @@ function connectTo(service: () => RpcService, feed: Pipe): RpcClient {
   }
 }
 
+const ROOMY_DISKS = { fullNodes: () => [], diskPressureOf: () => undefined }
+
 async function setUp(tailBytes = 1 << 20) {
   const clock = new ManualClock()
   const feed = new Pipe()
@@ -88,7 +90,7 @@ async function setUp(tailBytes = 1 << 20) {
     client: connectTo(() => must(services.get(HOST), 'the host has started'), feed),
     others: () => (node === HOST ? [] : [HOST]),
     members,
-    fullNodes: () => [],
+    ...ROOMY_DISKS,
     placeLog: () => assert.fail('the tests add logs to the catalogue themselves'),
     routes: {
       isPlaced: true,

@@ -63,6 +63,7 @@ const startNode = (
       others: () => [],
       members: () => ({ voters: [1, 2, 3], learners: [4] }),
       fullNodes: () => [],
+      diskPressureOf: () => undefined,
       placeLog: ({ replicas, leader = 2 }) => {
         const nodes = [...new Set([leader, 1, 2, 3, 4])]
         return { replicas, voters: nodes.slice(0, replicas), learners: nodes.slice(replicas) }

@@ -15,6 +15,7 @@ class SmallDisk {
   readonly room = {
     disk: { space: async () => ({ freeBytes: this.freeBytes, sizeBytes: SIZE }) },
     freeMinBytes: Number.POSITIVE_INFINITY,
+    queueBytesMax: 0,
     reclaimLog: async () => {},
   }
 }

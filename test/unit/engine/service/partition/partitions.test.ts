@@ -140,7 +140,9 @@ test('for want of room the oldest partition with limits loses messages; one that
   const sizeBytes = 1 << 20
   let freeBytes = sizeBytes
   const disk = { space: async () => ({ freeBytes, sizeBytes }) }
-  const node = await EngineNode.start({ diskSpace: { disk, freeMinBytes: Number.POSITIVE_INFINITY, reclaimLog: async () => {} } })
+  const node = await EngineNode.start({
+    diskSpace: { disk, freeMinBytes: Number.POSITIVE_INFINITY, queueBytesMax: 0, reclaimLog: async () => {} },
+  })
   const limited = { maxAgeMs: 100 * ROUND_MS, maxBytes: 0 }
   const keepings = new Map<string, PartitionRetentionPolicy>([
     ['all', { maxAgeMs: 0, maxBytes: 0 }],
@@ -153,7 +155,10 @@ test('for want of room the oldest partition with limits loses messages; one that
   const logs: LogId[] = []
   for (const topic of ['unknown', ...keepings.keys()]) logs.push(await create(node, topic))
   for (const log of logs) await fill(node, log, 120)
-  freeBytes = sizeBytes / 5
+  freeBytes = sizeBytes / 6
+  await pass(node, 1_000)
+  assert.deepEqual(node.engine.warnings(), [], 'the partitions with limits have not caused the shortage')
+  await fill(node, logs.at(-1) as LogId, 20)
   await pass(node, 1_000)
   const [unknown, all, compacted, older, newer] = logs.map((log) => node.engine.extent(log).first) as [
     number,

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// A cluster drops unread messages for lack of space only if most replicas lack it.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MetaCluster } from '../meta-cluster.ts'
+import { assertDelivery, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
+import { SmallDisk } from './fault-disk.ts'
+
+const DROPPED = 'unread messages were removed'
+/** More than a small disk holds. */
+const MESSAGES = 1_200
+
+test('one small disk drops nothing, and two drop the oldest messages', { timeout: 300_000 }, async (context) => {
+  const [second, third] = [SmallDisk.mount(context, 512), SmallDisk.mount(context, 96)]
+  if (second === undefined || third === undefined) return context.skip('mounting a file system needs root')
+  const cluster = await MetaCluster.start(context, {
+    settings: ['roles=meta,broker,engine', 'engine.stripes=1', 'engine.segment_bytes=4MiB'],
+    settingsOf: (id) => (id === 1 ? [] : [`data_path=${(id === 2 ? second : third).directory}`]),
+  })
+  const { port } = cluster.process(1)
+  for (const reader of ['first', 'second']) await subscribeAndLeave(port, reader, 1)
+  const publisher = new Publisher('p', { qos: 1, window: 4, payloadBytes: 100_000 })
+  await publisher.connect(port)
+  await publisher.untilAcknowledged(MESSAGES)
+  publisher.destroy()
+  await publisher.finish(port)
+  await cluster.process(3).untilWritten('the disk is nearly full')
+  assertDelivery([publisher], await readAll(port, 'first', lastReached([publisher])), { qos: 1 })
+  assert.ok(!cluster.process(3).stderr.includes(DROPPED))
+
+  second.resize(160)
+  for (const node of [2, 3]) await cluster.process(node).untilWritten(DROPPED)
+  assertDelivery([publisher], await readAll(port, 'second', lastReached([publisher])), { qos: 1 })
+})
