@@ -39,6 +39,11 @@ export class RefusalLog {
    */
   refused({ clientId, address }: RefusedClient, what: string, fields: LogFields = {}, subject = clientId ?? address): void {
     this.listener?.refused({ clientId, address }, what, fields)
+    this.log({ clientId, address }, what, fields, subject)
+  }
+
+  /** Like `refused`, without the listener, for a limit that acts but refuses no request. */
+  log({ clientId, address }: RefusedClient, what: string, fields: LogFields = {}, subject = clientId ?? address): void {
     const nowMs = this.#clock.monotonic()
     if (nowMs - this.#periodStartMs >= PERIOD_MS) this.#startPeriod(nowMs)
     const key = `${what}\n${subject}`

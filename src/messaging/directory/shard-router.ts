@@ -44,6 +44,10 @@ export interface OfflineLimit {
   readonly maxMessages: number
 }
 
+export interface TopicSelector {
+  matches(topic: string): boolean
+}
+
 /** Size of each of the two cache generations. A shard is promoted on use, so one with a message in flight is never evicted. */
 const SHARDS_MAX = 100_000
 
@@ -65,6 +69,7 @@ export class ShardRouter {
   /** Filters by their owner. */
   readonly #forcedByOwner = new Map<string, readonly string[]>()
   #forcedFilters = new FilterList<{ readonly filter: string }>([])
+  readonly #forcedSelections: TopicSelector[] = []
   #authorFilters = new FilterList<{ readonly filter: string }>([])
   /** The filters as one string, to detect changes. */
   #authorFiltersKey = ''
@@ -100,6 +105,12 @@ export class ShardRouter {
     if (filters.join('\0') === (this.#forcedByOwner.get(owner) ?? []).join('\0')) return
     this.#forcedByOwner.set(owner, filters)
     this.#forcedFilters = new FilterList([...this.#forcedByOwner.values()].flat().map((filter) => ({ filter })))
+    this.#version++
+  }
+
+  /** Like `forceDurable`, for a set of filters that is too large to replace on every change. Call `invalidate` when it changes. */
+  forceDurableWhere(selector: TopicSelector): void {
+    this.#forcedSelections.push(selector)
     this.#version++
   }
 
@@ -150,7 +161,10 @@ export class ShardRouter {
 
   policyOf(topic: string): TopicRules {
     const own = this.#topics.first(topic)
-    const isForced = isInternalTopic(topic) || this.#forcedFilters.first(topic) !== undefined
+    const isForced =
+      isInternalTopic(topic) ||
+      this.#forcedFilters.first(topic) !== undefined ||
+      this.#forcedSelections.some((selector) => selector.matches(topic))
     const rules = own === undefined && !isForced ? this.#defaultRules : this.#rulesOf(own, isForced, own && this.#guardFor(topic, own))
     return this.#authorFilters.first(topic) === undefined ? rules : { ...rules, storesAuthor: true }
   }

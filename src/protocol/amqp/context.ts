@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Dependencies shared by a node's AMQP components.
+import type { LogFields } from '#base/port/logger'
 import type { BrokerServices } from '#broker'
 
 /** The value of `protocol` in metrics and the admin API, and the owner of AMQP's queues. */
@@ -7,3 +8,7 @@ export const PROTOCOL_NAME = 'amqp'
 
 /** The broker's services, with the logger scoped to AMQP. */
 export type AmqpContext = BrokerServices
+
+/** Logs a problem that concerns no single connection, at most once a minute per text and subject. `what` is a constant message. */
+export const warn = ({ shared }: Pick<AmqpContext, 'shared'>, what: string, fields: LogFields = {}, subject = ''): void =>
+  shared.refusals.log({ clientId: PROTOCOL_NAME, address: '' }, what, fields, subject)

@@ -9,10 +9,11 @@ import { slicesOf } from '#base/collection/slices'
 import { ignoreFailure } from '#base/error'
 import type { ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
 import type { LogDescription, LogId } from '#contract/client/engine-client'
-import type { AmqpContext } from '../context.ts'
+import { type AmqpContext, warn } from '../context.ts'
 import type { Topology } from '../topology/topology.ts'
 import type { CursorStore } from './cursor-store.ts'
-import { type ForwardedTopics, TopicSelection } from './forwarded-topics.ts'
+import type { ForwardedTopics } from './forwarded-topics.ts'
+import { TopicSelection } from './topic-selection.ts'
 
 /** After this long, the binding changes although a forwarder is behind or has no leader. */
 const WAIT_MS_MAX = 5_000
@@ -57,7 +58,9 @@ export class BindingBarrier {
     while (pending.size > 0) {
       await this.#skipUnforwarded(pending)
       await waitAtMost(clock, Math.max(RETRY_MS, deadlineMs - clock.monotonic()), this.#drain(pending))
-      if (pending.size === 0 || clock.monotonic() >= deadlineMs) return
+      if (pending.size === 0) return
+      if (clock.monotonic() >= deadlineMs)
+        return warn(this.#context, 'a binding changes although forwarding from amq.topic is behind', { logs: pending.size })
       await sleep(clock, RETRY_MS)
     }
   }

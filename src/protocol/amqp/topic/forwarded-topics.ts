@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // Which topics are forwarded to queues, and where each of their records goes. Follows the bindings of amq.topic and the delayed exchanges.
-import { FilterList } from '#base/collection/filter-list'
-import type { LogDescription } from '#contract/client/engine-client'
 import type { PageReader } from '#contract/client/page-reader'
 import { DELAYED_FILTER, DELAYED_PUBLISHER, delayedTopicOf } from '../delayed/delayed-exchanges.ts'
 import { type AmqpMessage, decodeMessage } from '../message.ts'
@@ -11,29 +9,15 @@ import { DELAYED_EXCHANGE_TYPE, type Exchange, type TopologyListener, type Topol
 import type { Topology } from '../topology/topology.ts'
 import { AMQP_PUBLISHER, toAmqpMessage, withShortKey } from './conversion.ts'
 import { forwardedFilter, isTopicExchange, TOPIC_EXCHANGE, TOPIC_VHOST } from './names.ts'
+import { COVER_MAX, TopicSelection } from './topic-selection.ts'
 
 export interface RoutedMessage {
   readonly message: AmqpMessage
   readonly targets: readonly Target[]
 }
 
-/** An immutable set of filters. */
-export class TopicSelection {
-  readonly filters: readonly string[]
-  readonly #list: FilterList<{ readonly filter: string }>
-
-  constructor(filters: Iterable<string>) {
-    this.filters = [...new Set(filters)]
-    this.#list = new FilterList(this.filters.map((filter) => ({ filter })))
-  }
-
-  /** Whether the log is durable and may hold a matching topic. */
-  concerns({ storage, topic }: LogDescription): boolean {
-    return storage !== 'memory' && (topic === undefined ? this.filters.length > 0 : this.#list.first(topic) !== undefined)
-  }
-}
-
 export class ForwardedTopics implements TopologyListener {
+  readonly all = new TopicSelection()
   readonly #topology: Topology
   readonly #router: Router
   readonly #onChange: () => void
@@ -42,34 +26,41 @@ export class ForwardedTopics implements TopologyListener {
   /** The filters whose messages pass another exchange, and so may reach any queue. */
   readonly #indirect = new Map<TopologyObject, string>()
   readonly #delayedByTopic = new Map<string, Exchange>()
-  #all: TopicSelection | undefined
 
+  /** `onChange` is called when `all` gains or loses a filter. */
   constructor(topology: Topology, router: Router, onChange: () => void) {
     this.#topology = topology
     this.#router = router
     this.#onChange = onChange
   }
 
-  get all(): TopicSelection {
-    this.#all ??= new TopicSelection([...this.#direct.values(), ...this.#indirect.values()])
-    return this.#all
-  }
-
-  /** The filters whose messages may reach the queue with this uid. */
-  filtersOf(uid: number): readonly string[] {
+  /** The filters whose messages may reach the queue with this uid, with repeats. */
+  *filtersOf(uid: number): Iterable<string> {
     const { catalog } = this.#topology
     const queue = catalog.queueById(uid)
-    const bindings = queue === undefined ? [] : [...catalog.bindingsTo(queue)]
-    return [...new Set([...bindings.flatMap((binding) => this.#direct.get(binding) ?? []), ...this.#indirect.values()])]
+    for (const binding of queue === undefined ? [] : catalog.bindingsTo(queue)) {
+      const filter = this.#direct.get(binding)
+      if (filter !== undefined) yield filter
+    }
+    yield* this.#indirect.values()
   }
 
-  /** The filters whose messages may pass a binding from `source`. */
+  /** At most COVER_MAX filters that cover those of the queue with this uid. */
+  coverOf(uid: number): readonly string[] {
+    const filters: string[] = []
+    for (const filter of this.filtersOf(uid)) if (filters.push(filter) > COVER_MAX) return this.all.cover
+    return [...new Set(filters)]
+  }
+
+  /** Filters that cover the messages that may pass a binding from `source`. */
   filtersThrough(source: Exchange, bindingKey: string): readonly string[] {
     if (isTopicExchange(source)) return [bindingKey].flatMap((key) => forwardedFilter(key) ?? [])
     const filters: string[] = []
     const upstream = new Set([source])
+    let steps = 0
     for (const exchange of upstream) {
       for (const binding of this.#topology.catalog.bindingsTo(exchange)) {
+        if (++steps > COVER_MAX) return this.all.cover
         const filter = this.#indirect.get(binding)
         if (filter === undefined) upstream.add(binding.source)
         else filters.push(filter)
@@ -90,6 +81,8 @@ export class ForwardedTopics implements TopologyListener {
       const message = decodeMessage(headers, payload)
       return { message, targets: this.#router.routeTo(exchange, message) }
     }
+    // The read has used a wider cover.
+    if (this.all.size > COVER_MAX && !this.all.matches(topic)) return undefined
     const message = toAmqpMessage({ topic, qos, expiryMs, headers, payload }, nowMs)
     return {
       message: withShortKey(message),
@@ -100,24 +93,24 @@ export class ForwardedTopics implements TopologyListener {
   onAdded(object: TopologyObject): void {
     if (object.kind === 'exchange' && object.type === DELAYED_EXCHANGE_TYPE) {
       this.#delayedByTopic.set(delayedTopicOf(object), object)
-      this.#indirect.set(object, DELAYED_FILTER)
-      this.#changed()
+      this.#add(this.#indirect, object, DELAYED_FILTER)
     } else if (object.kind === 'binding' && isTopicExchange(object.source)) {
       const filter = forwardedFilter(object.routingKey)
-      const filters = object.destination.kind === 'queue' ? this.#direct : this.#indirect
-      if (filter !== undefined) filters.set(object, filter)
-      this.#changed()
+      if (filter !== undefined) this.#add(object.destination.kind === 'queue' ? this.#direct : this.#indirect, object, filter)
     }
   }
 
   onRemoved(object: TopologyObject): void {
-    if (!this.#direct.delete(object) && !this.#indirect.delete(object)) return
+    const filters = this.#direct.has(object) ? this.#direct : this.#indirect
+    const filter = filters.get(object)
+    if (filter === undefined) return
+    filters.delete(object)
     if (object.kind === 'exchange') this.#delayedByTopic.delete(delayedTopicOf(object))
-    this.#changed()
+    if (this.all.delete(filter)) this.#onChange()
   }
 
-  #changed(): void {
-    this.#all = undefined
-    this.#onChange()
+  #add(filters: Map<TopologyObject, string>, object: TopologyObject, filter: string): void {
+    filters.set(object, filter)
+    if (this.all.add(filter)) this.#onChange()
   }
 }

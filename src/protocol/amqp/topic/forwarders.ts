@@ -34,7 +34,7 @@ export class Forwarders implements Component {
   readonly #cursors: CursorStore
   readonly #deps: LogForwarderDeps
   readonly #running = new Map<LogId, LogForwarder>()
-  readonly #changes = new CoalescedCall(async () => this.#applyTopics())
+  readonly #changes = new CoalescedCall(async () => this.#reconcile())
   /** When each warning may be logged again. */
   readonly #quietUntilMs = new Map<string, number>()
   #timer: Timer | undefined
@@ -43,7 +43,7 @@ export class Forwarders implements Component {
 
   constructor(context: AmqpContext, topology: Topology, router: Router) {
     const { clock, metrics } = context.ports
-    const topics = new ForwardedTopics(topology, router, () => void this.#changes.join())
+    const topics = new ForwardedTopics(topology, router, () => this.#onTopicsChanged())
     const cursors = new CursorStore(context)
     const lost = metrics.counter('robustmq_amqp_forwarder_lost_total', 'Messages of bound topics that could not be forwarded to queues.')
     this.#context = context
@@ -80,6 +80,7 @@ export class Forwarders implements Component {
   /** Must run after the topology is loaded, and before MQTT clients are served, whose QoS 0 messages may have to be stored. */
   async start(): Promise<void> {
     this.#isActive = true
+    this.#context.shared.router.forceDurableWhere(this.#topics.all)
     this.#topology.catalog.watch(this.#topics)
     await this.#changes.join()
   }
@@ -112,9 +113,9 @@ export class Forwarders implements Component {
     logger.log('warn', text, { log, reason })
   }
 
-  #applyTopics(): void {
-    this.#context.shared.router.forceDurable(this.name, this.#topics.all.filters)
-    this.#reconcile()
+  #onTopicsChanged(): void {
+    this.#context.shared.router.invalidate()
+    void this.#changes.join()
   }
 
   #reconcile(): void {
@@ -130,7 +131,7 @@ export class Forwarders implements Component {
       if (engine.describe(log) === undefined) void this.#cursors.remove(log).catch(ignoreFailure)
     }
     for (const log of wanted) this.#add(log)
-    if (all.filters.length > 0) this.#timer ??= this.#deps.clock.after(TICK_MS, this.#tick)
+    if (all.size > 0) this.#timer ??= this.#deps.clock.after(TICK_MS, this.#tick)
   }
 
   #add(log: LogId): void {

@@ -32,7 +32,7 @@ export interface LogForwarderDeps {
   readonly store: Pick<ShardStore, 'extent' | 'read'>
   readonly topology: Pick<Topology, 'upToDate'>
   readonly router: Pick<Router, 'deliver'>
-  readonly topics: Pick<ForwardedTopics, 'all' | 'filtersOf' | 'route'>
+  readonly topics: Pick<ForwardedTopics, 'all' | 'coverOf' | 'route'>
   readonly cursors: Pick<CursorStore, 'load' | 'save' | 'originOf'>
   /** Both are shared by the forwarders of a node. */
   readonly share: LoopShare
@@ -159,7 +159,7 @@ export class LogForwarder {
     const { store, topics, reads, share } = this.#deps
     return reads.run(async () => {
       const window = new Window()
-      const filters = uid === undefined ? topics.all.filters : topics.filtersOf(uid)
+      const filters = uid === undefined ? topics.all.cover : topics.coverOf(uid)
       window.end = to
       if (filters.length === 0) return window
       const result = await store.read({ log: this.#log, from, filters, bytesMax: PAGE_BYTES, recordsMax, reader: 'amq.topic' })

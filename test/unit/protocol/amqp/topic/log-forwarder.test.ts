@@ -10,8 +10,8 @@ import type { Random } from '#base/port/random'
 import type { EnqueueOutcome } from '#contract/client/queue-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
 import type { Cursor } from '../../../../../src/protocol/amqp/topic/cursor-store.ts'
-import { TopicSelection } from '../../../../../src/protocol/amqp/topic/forwarded-topics.ts'
 import { LogForwarder, type LogForwarderDeps } from '../../../../../src/protocol/amqp/topic/log-forwarder.ts'
+import { TopicSelection } from '../../../../../src/protocol/amqp/topic/topic-selection.ts'
 import type { Queue } from '../../../../../src/protocol/amqp/topology/model.ts'
 import { SimRandom } from '../../../../sim/world/random.ts'
 import { HandClock } from '../../../hand-clock.ts'
@@ -52,7 +52,7 @@ class World {
     },
     topics: {
       all: new TopicSelection(['a']),
-      filtersOf: () => ['a'],
+      coverOf: () => ['a'],
       route: () => ({ message: { exchange: '', routingKey: 'a', properties: EMPTY, body: EMPTY }, targets: TARGETS }),
     },
     cursors: {
