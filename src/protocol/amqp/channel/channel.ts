@@ -6,6 +6,7 @@ import { getUint32 } from '#base/binary/bytes'
 import { Ring } from '#base/collection/ring'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { ContentAssembler, type Publication, withOwnBuffers } from '../codec/content-assembler.ts'
+import { heapBytesOf } from '../codec/field-table.ts'
 import { FRAME_BODY, FRAME_METHOD } from '../codec/frame.ts'
 import { closeArguments, decodeMethod, getLongLong, METHOD_ID_BYTES, METHODS, type Method, TAG_AND_FLAGS_BYTES } from '../codec/methods.ts'
 import type { Consumer } from './consumer.ts'
@@ -27,6 +28,8 @@ const CLOSE_ID = METHODS['channel.close'].id
 const CLOSE_OK_ID = METHODS['channel.close-ok'].id
 /** How long an error waits for the confirms of earlier messages and for requeueing. */
 const ERROR_DELAY_MS_MAX = 2_000
+/** A request up to this size, with its decoded arguments, is covered by the memory of its channel. */
+const SMALL_REQUEST_BYTES = 4096
 
 export class AmqpChannel {
   readonly number: number
@@ -168,19 +171,28 @@ export class AmqpChannel {
         else if (id === CLOSE_OK_ID) this.#remove()
       } else if (id === ACK_ID && end - start === METHOD_ID_BYTES + TAG_AND_FLAGS_BYTES) {
         this.#settle(getLongLong(bytes, start + METHOD_ID_BYTES), ((bytes[end - 1] as number) & 1) === 1, 'ack')
-      } else this.#execute(decodeMethod(Buffer.from(bytes.subarray(start, end))), id)
+      } else this.#execute(decodeMethod(Buffer.from(bytes.subarray(start, end))), id, end - start)
     } catch (error) {
       this.#waitFor(this.#fail(error, id))
     }
   }
 
-  #execute(method: Method, id: number): void {
+  /** Decoded arguments can take 40 times their frame, so a large request counts towards the backlog until it is complete. */
+  #execute(method: Method, id: number, frameBytes: number): void {
+    const { input, deps } = this.#host
+    const bytes = frameBytes + ('arguments' in method ? heapBytesOf(method.arguments) : 0)
+    const charged = bytes > SMALL_REQUEST_BYTES ? bytes : 0
+    if (charged > 0 && !deps.shared.heapRoom.take(charged))
+      throw new AmqpError('RESOURCE_ERROR', 'the node has no memory for the arguments of this request')
     const outcome = this.#dispatch(method)
     const reply = (answer: Awaited<Outcome>): void => {
       if (answer && !('nowait' in method && method.nowait)) this.#send(answer)
     }
-    if (outcome instanceof Promise) this.#waitFor(outcome.then(reply, (error: unknown) => this.#fail(error, id)))
-    else reply(outcome)
+    if (outcome instanceof Promise) {
+      input.backlogBytes += charged
+      const work = outcome.then(reply, (error: unknown) => this.#fail(error, id))
+      this.#waitFor(work, charged)
+    } else reply(outcome)
   }
 
   #dispatch(method: Method): Outcome {
@@ -258,12 +270,13 @@ export class AmqpChannel {
     return { name: 'tx.commit-ok' }
   }
 
-  /** Holds back later requests until `work` is done. */
-  #waitFor(work: Promise<void>): void {
+  /** Holds back later requests until `work` is done, and then takes `chargedBytes` off the backlog. */
+  #waitFor(work: Promise<void>, chargedBytes = 0): void {
     this.#isBusy = true
     work
       .then(() => {
         this.#isBusy = false
+        this.#host.input.backlogBytes -= chargedBytes
         this.resume()
         this.#host.input.update()
       })

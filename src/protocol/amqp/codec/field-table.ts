@@ -89,6 +89,21 @@ export const areTablesEquivalent = (a: FieldTable, b: FieldTable): boolean =>
 
 const familyOf = ({ type }: FieldValue): string => (type.includes('int') ? 'integer' : type === 'float' ? 'double' : type)
 
+/** An upper bound on the heap that a decoded value takes. An empty table, which is 5 bytes on the wire, is the largest. */
+const VALUE_HEAP_BYTES = 320
+
+/** An upper bound on the memory of a decoded table, besides the bytes that it was decoded from. */
+export function heapBytesOf(table: FieldTable): number {
+  let bytes = 0
+  for (const [key, field] of table) bytes += 2 * key.length + heapBytesOfValue(field)
+  return bytes
+}
+
+function heapBytesOfValue(field: FieldValue): number {
+  if (field.type === 'array') return field.value.reduce((sum, item) => sum + heapBytesOfValue(item), VALUE_HEAP_BYTES)
+  return VALUE_HEAP_BYTES + (field.type === 'table' ? heapBytesOf(field.value) : 0)
+}
+
 /** Checks the entries in `bytes[start, end)`, in linear time and without allocating. */
 export const validateTable = (bytes: Buffer, start: number, end: number): void => validateItems(bytes, start, end, true, 1)
 
@@ -182,22 +197,29 @@ function readValue(reader: ByteReader): FieldValue {
 /** Encodes a table's entries, without the length prefix. */
 export function encodeTable(table: FieldTable): Buffer {
   const writer = new ByteWriter()
+  writeEntries(writer, table)
+  return writer.take()
+}
+
+function writeEntries(writer: ByteWriter, table: FieldTable): void {
   for (const [key, field] of table) {
     writeShortString(writer, key)
     writeValue(writer, field)
   }
-  return writer.take()
 }
 
+/** Nested values are written in place, so their bytes are not copied once per level. */
 function writeValue(writer: ByteWriter, field: FieldValue): void {
   const { tag, bytes } = FORMATS[field.type]
-  const encoded = encodeValue(field)
-  writer.uint8(tag.charCodeAt(0))
-  if (bytes === VARIABLE) writer.uint32(encoded.length)
-  writer.bytes(encoded)
+  const lengthAt = writer.uint8(tag.charCodeAt(0)).length
+  if (bytes === VARIABLE) writer.uint32(0)
+  if (field.type === 'table') writeEntries(writer, field.value)
+  else if (field.type === 'array') for (const item of field.value) writeValue(writer, item)
+  else if (field.type !== 'void') writer.bytes(encodeScalar(field))
+  if (bytes === VARIABLE) writer.take().writeUInt32BE(writer.length - lengthAt - 4, lengthAt)
 }
 
-function encodeValue(field: FieldValue): Buffer {
+function encodeScalar(field: Exclude<FieldValue, { readonly type: 'table' | 'array' | 'void' }>): Buffer {
   const fixed = (write: (into: Buffer) => unknown): Buffer => {
     const into = Buffer.allocUnsafe(FORMATS[field.type].bytes)
     write(into)
@@ -226,14 +248,5 @@ function encodeValue(field: FieldValue): Buffer {
     case 'string':
     case 'bytes':
       return field.value
-    case 'array': {
-      const writer = new ByteWriter()
-      for (const item of field.value) writeValue(writer, item)
-      return writer.take()
-    }
-    case 'table':
-      return encodeTable(field.value)
-    case 'void':
-      return Buffer.alloc(0)
   }
 }
