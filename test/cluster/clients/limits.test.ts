@@ -31,6 +31,7 @@ test('a client that publishes faster than mqtt.max_message_rate is slowed down: 
   const tookMs = performance.now() - startMs
   assert.ok(tookMs >= 2900, `${tookMs} ms`)
   assert.ok((await reached(server, 'message_rate')) >= 1)
+  await server.untilWritten('a client is throttled')
 })
 
 test('a client that sends more than mqtt.max_byte_rate is slowed down', async (context) => {

@@ -3,6 +3,7 @@
 
 import type { Config } from '#base/config/schema'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
@@ -46,13 +47,15 @@ const QUOTA = { topic: 0.25, cluster: 0.9 } as const
 export class TopicChanges {
   readonly #random: Random
   readonly #logger: Logger
+  readonly #limitLog: RateLimitedLog
   readonly #config: () => Config
   readonly #table: TopicTable
   readonly #host: ChangesHost
 
-  constructor({ random, logger }: Pick<Ports, 'random' | 'logger'>, config: () => Config, table: TopicTable, host: ChangesHost) {
+  constructor({ random, logger, clock }: Pick<Ports, 'random' | 'logger' | 'clock'>, config: () => Config, table: TopicTable, host: ChangesHost) {
     this.#random = random.stream('kafka topic ids')
     this.#logger = logger
+    this.#limitLog = new RateLimitedLog({ clock, logger }, 'warn', 'partitions were not created', 60_000)
     this.#config = config
     this.#table = table
     this.#host = host
@@ -170,9 +173,11 @@ export class TopicChanges {
     const { partitionsMax } = this.#config().kafka
     let count = 0
     for (const { partitionCount } of entries.values()) count += partitionCount
-    if (count + added <= partitionsMax) return hasQuota ? checkQuota(ofTopic, count + added, partitionsMax) : undefined
+    const overQuota = hasQuota ? checkQuota(ofTopic, count + added, partitionsMax) : undefined
     const message = `The cluster has ${count} partitions, and ${added} more would be above kafka.partitions_max (${partitionsMax}).`
-    return new Refusal(KAFKA_ERROR.policyViolation, message)
+    const refusal = count + added > partitionsMax ? new Refusal(KAFKA_ERROR.policyViolation, message) : overQuota
+    if (refusal !== undefined) this.#limitLog.log({ reason: refusal.message })
+    return refusal
   }
 }
 

@@ -2,16 +2,21 @@
 // Decides after each chunk whether to pause a connection: for backpressure, rate limits, or disk and memory alarms. One reason applies
 // at a time; the others are checked after the next chunk.
 
+import { hostOf } from '#base/address'
 import type { Timer } from '#base/port/clock'
 import type { Channel } from '#base/port/network'
 import { type ListenerTraffic, type Pausable, RateLimit } from '#broker'
 import type { MqttContext } from '../context.ts'
 
+interface LimitedConnection extends Pausable {
+  readonly clientId: string | undefined
+}
+
 export class InboundLimits {
   readonly #context: MqttContext
   readonly #channel: Channel
   readonly #traffic: ListenerTraffic
-  readonly #connection: Pausable
+  readonly #connection: LimitedConnection
   /** Created when a limit is first configured. */
   #messageRate: RateLimit | undefined
   #byteRate: RateLimit | undefined
@@ -23,7 +28,7 @@ export class InboundLimits {
   #isSuspended = false
   #ended = false
 
-  constructor(context: MqttContext, channel: Channel, traffic: ListenerTraffic, connection: Pausable) {
+  constructor(context: MqttContext, channel: Channel, traffic: ListenerTraffic, connection: LimitedConnection) {
     this.#context = context
     this.#channel = channel
     this.#traffic = traffic
@@ -56,6 +61,8 @@ export class InboundLimits {
     if (this.#held) return
     const { backpressure, diskAlarm, memoryAlarm, metrics } = this.#context
     if (waitMs > 0) {
+      const client = { clientId: this.#connection.clientId, address: hostOf(this.#channel.remote) }
+      this.#context.refusals.log(client, 'a client is throttled by max_message_rate or max_byte_rate')
       this.#hold()
       this.#timer = this.#context.clock.after(waitMs, () => this.#connection.resumeReading())
     } else if (messages > 0 && diskAlarm.raised) {

@@ -38,6 +38,7 @@ const REASONS: ReadonlyMap<KafkaError, string> = new Map([
     KAFKA_ERROR.groupMaxSizeReached,
     'a consumer group is full: see kafka.group_members_max, kafka.group_bytes_max and kafka.groups_memory_max',
   ],
+  [KAFKA_ERROR.offsetMetadataTooLarge, 'an offset was not committed: its metadata is too large'],
   [KAFKA_ERROR.invalidCommitOffsetSize, 'an offset was not committed: the consumer groups of this node take kafka.groups_memory_max'],
   [
     KAFKA_ERROR.invalidSessionTimeout,

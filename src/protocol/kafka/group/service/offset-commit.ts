@@ -79,7 +79,10 @@ export async function storeOffsets(
   const put = (topic: KafkaTopic | undefined, { index, offset, leaderEpoch, metadata }: Commit): KafkaError => {
     if (!hasPartition(topic, index)) return KAFKA_ERROR.unknownTopicOrPartition
     const committed = { offset, leaderEpoch, metadata: metadata ?? '', committedAtMs }
-    if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) return KAFKA_ERROR.offsetMetadataTooLarge
+    if (Buffer.byteLength(committed.metadata) > OFFSET_METADATA_BYTES_MAX) {
+      logRejection(caller, group.id, KAFKA_ERROR.offsetMetadataTooLarge)
+      return KAFKA_ERROR.offsetMetadataTooLarge
+    }
     const growth = destination.table().growthBy(topic.id, index, committed)
     if (growth > 0 && growth > freeBytes) {
       logRejection(caller, group.id, KAFKA_ERROR.invalidCommitOffsetSize)

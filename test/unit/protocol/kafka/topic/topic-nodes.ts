@@ -24,7 +24,7 @@ export async function topicNodes(config = configOf()) {
     const table = new TopicTable(new KvTables(service.kv, clock, SILENT))
     await table.watch(() => {})
     const host = { isView: (name: string) => name === 'a-view', removed: () => {} }
-    return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT }, () => config, table, host) }
+    return { table, changes: new TopicChanges({ random: new CryptoRandom(), logger: SILENT, clock }, () => config, table, host) }
   }
   return { kv: service.kv, one: await node(), other: await node() }
 }
