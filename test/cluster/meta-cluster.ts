@@ -183,11 +183,16 @@ export class MetaCluster {
   }
 
   /** Starts a node that has no data and serves clients. It is given its id by the cluster. */
-  async spawnBroker(name: string, { settings = [], config }: Pick<MetaClusterOptions, 'settings' | 'config'> = {}): Promise<ServerProcess> {
+  async spawnBroker(
+    name: string,
+    { settings = [], config }: Pick<MetaClusterOptions, 'settings' | 'config'> = {},
+    environment = {},
+  ): Promise<ServerProcess> {
     const directory = `${this.#directory}/${name}`
     mkdirSync(directory, { recursive: true })
     return await ServerProcess.spawn({
       directory,
+      environment,
       ...(config !== undefined && { config }),
       settings: [
         ...settings,

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import type { Channel, Message } from 'amqplib'
-import { EMPTY_TABLE, type FieldTable } from '../../../src/protocol/amqp/codec/field-table.ts'
+import { EMPTY_TABLE, type FieldTable, stringField } from '../../../src/protocol/amqp/codec/field-table.ts'
 import { FRAME_BODY, FRAME_HEARTBEAT, FRAME_METHOD, PROTOCOL_HEADER } from '../../../src/protocol/amqp/codec/frame.ts'
 import { encodeProperties } from '../../../src/protocol/amqp/codec/properties.ts'
 import { eventually, until } from '../eventually.ts'
@@ -190,6 +190,16 @@ test('AMQP connections', async (context) => {
     await client.expect('tx.commit-ok')
     assert.equal((await client.expect('channel.close')).replyText, 'PRECONDITION_FAILED - unknown delivery tag 1')
     assert.equal(await depthOf('tx'), 9001)
+  })
+
+  await context.test('BCC keys count towards the size of a transaction, although they leave the headers', async () => {
+    const client = await openClient()
+    const keys = Array.from({ length: 400 }, () => stringField('k'.repeat(255)))
+    const properties = encodeProperties({ headers: new Map([['BCC', { type: 'array', value: keys }]]) })
+    const message = Buffer.concat([publishFrame('nowhere'), headerFrame(0, properties)])
+    client.send(methodFrame(1, { name: 'tx.select' }), Buffer.alloc(600 * message.length, message), methodFrame(1, { name: 'tx.commit' }))
+    await client.expect('tx.select-ok')
+    assert.match((await client.expect('channel.close')).replyText, /transaction is larger than 64MiB/)
   })
 
   await context.test('confirms of stored, refused and returned messages are exact', async () => {

@@ -5,12 +5,15 @@ import { once } from 'node:events'
 import { after, before, test } from 'node:test'
 import type { ConfirmChannel, Message } from 'amqplib'
 import type { IPublishPacket, MqttClient } from 'mqtt'
+import { EMPTY_TABLE, integerField } from '../../../src/protocol/amqp/codec/field-table.ts'
+import { encodeProperties } from '../../../src/protocol/amqp/codec/properties.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { runKcat } from '../kafka/kcat.ts'
 import { untilMetric } from '../process-figures.ts'
 import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
 import { type AmqpNode, connectAmqp, openChannel, startAmqpNode } from './amqp-nodes.ts'
+import { FrameClient, headerFrame, methodFrame, publishFrame } from './frame-client.ts'
 import { bodiesOf, connectMqtt, consume, declareBound, numbers, offsetsOf, publish, REPLY_TO, STREAM } from './interop-clients.ts'
 
 const CONFIG = `
@@ -43,6 +46,22 @@ async function refusalOf(act: (channel: ConfirmChannel) => unknown): Promise<str
   return String(error)
 }
 
+/** The reply codes and texts that a plain channel and a transactional one get for an empty message. */
+function refusalsWithoutConfirms(exchange: string, key: string, headers = EMPTY_TABLE): Promise<string[]> {
+  return Promise.all(
+    [false, true].map(async (isTransactional) => {
+      const client = await FrameClient.open(life, node.amqpPort)
+      if (isTransactional) {
+        client.send(methodFrame(1, { name: 'tx.select' }))
+        await client.expect('tx.select-ok')
+      }
+      client.send(publishFrame(key, exchange), headerFrame(0, encodeProperties({ headers })))
+      const { replyCode, replyText } = await client.expect('channel.close')
+      return `${replyCode} ${replyText}`
+    }),
+  )
+}
+
 before(async () => {
   const port = await freePort()
   const settings = [`admin.password=${PASSWORD}`, `kafka.port=${port}`, 'engine.retention.check_interval=1s', 'mqtt.delayed_max=1h']
@@ -68,6 +87,19 @@ test('a queue gets the messages of every QoS from bind-ok until unbind', async (
   }
   assert.equal((await channel.checkQueue('window')).messageCount, 18)
   assert.deepEqual(bodiesOf(await (await consume(channel, 'window')).atLeast(18)), numbers(0, 18))
+})
+
+test('with more bindings than a read names, a queue gets exactly the messages that it is bound to', async () => {
+  const channel = await open()
+  await channel.assertQueue('fleet')
+  const keys = numbers(0, 300).map((device) => `device${device}.state`)
+  const channels = await Promise.all(numbers(0, 30).map(() => open()))
+  await Promise.all(keys.map((key, at) => channels[at % channels.length]?.bindQueue('fleet', 'amq.topic', key)))
+  await channel.unbindQueue('fleet', 'amq.topic', 'device7.state')
+  const topics = ['device0/state', 'device7/state', 'device0/other', 'device300/state', 'device299/state']
+  for (const topic of topics) await mqtt.publishAsync(topic, topic, { qos: 0 })
+  assert.deepEqual(bodiesOf(await (await consume(channel, 'fleet')).atLeast(2)).sort(), ['device0/state', 'device299/state'])
+  assert.equal((await channel.deleteQueue('fleet')).messageCount, 0)
 })
 
 test('MQTT properties and Kafka keys arrive once, through overlapping bindings and other exchanges', async () => {
@@ -165,6 +197,7 @@ test('topic ACL rules and schemas apply, and internal topics are closed to MQTT 
   const channel = await open()
   await declareBound(channel, 'typed', 'typed.#')
   await assert.rejects(publish(channel, 'amq.topic', 'typed.a', '"warm"'), /nacked/)
+  for (const error of await refusalsWithoutConfirms('amq.topic', 'typed.a')) assert.match(error, /406.*invalid message/)
   await publish(channel, 'amq.topic', 'typed.a', '21')
   assert.deepEqual(bodiesOf(await (await consume(channel, 'typed')).atLeast(1)), ['21'])
 })
@@ -263,6 +296,13 @@ test('a delayed exchange routes messages when they are due', async () => {
   )
   await assert.rejects(publish(channel, 'later', 'key', '', { headers: { 'x-delay': 3_600_001 } }), /nacked/)
   await node.process.untilWritten('mqtt.delayed_max')
+  for (const error of await refusalsWithoutConfirms('later', 'key', new Map([['x-delay', integerField(3_600_001)]])))
+    assert.match(error, /406.*mqtt.delayed_max/)
+
+  await channel.bindExchange('later', 'amq.topic', 'key')
+  for (const delay of ['3600001', '1'])
+    await mqtt.publishAsync('key', delay, { qos: 1, properties: { userProperties: { 'x-delay': delay } } })
+  assert.equal(bodiesOf(await inbox.atLeast(4))[3], '1', 'a refused message holds back no other')
 })
 
 test('direct reply-to needs one consumer without acknowledgements, and its address ends with the channel', async () => {

@@ -5,11 +5,12 @@ import { formatSize } from '#base/config/text/size'
 import type { EnqueueListener, EnqueueOutcome } from '#contract/client/queue-client'
 import { AmqpError, REPLY_CODES } from '../codec/amqp-error.ts'
 import { type Publication, withOwnBuffers } from '../codec/content-assembler.ts'
+import { METHODS } from '../codec/methods.ts'
 import { peekExpirationMs, peekUserId } from '../codec/properties.ts'
 import type { AmqpMessage } from '../message.ts'
 import { withReplyAddress } from '../reply/direct-replies.ts'
 import type { Target } from '../routing/destination.ts'
-import { withExtraKeys } from '../routing/extra-keys.ts'
+import { routingKeysOf, withExtraKeys } from '../routing/extra-keys.ts'
 import { Confirms } from './confirms.ts'
 import { type ChannelHost, REQUEST_OVERHEAD_BYTES } from './host.ts'
 
@@ -23,6 +24,8 @@ interface Uncommitted {
 
 export const TRANSACTION_BYTES_MAX = 64 * 1024 * 1024
 const TARGET_BYTES = 8
+/** What a key of CC or BCC takes besides its characters. */
+const KEY_BYTES = 32
 
 export class Publisher implements EnqueueListener {
   readonly #host: ChannelHost
@@ -31,6 +34,7 @@ export class Publisher implements EnqueueListener {
   #confirms: Confirms | undefined
   #uncommitted: Uncommitted[] = []
   #uncommittedBytes = 0
+  #isCommitting = false
   #hasCommitFailed = false
   #inFlight = 0
   #waiters: (() => void)[] = []
@@ -67,6 +71,7 @@ export class Publisher implements EnqueueListener {
     peekExpirationMs(properties)
     const message = withReplyAddress(withExtraKeys(this.#mode === 'tx' ? withOwnBuffers(publication) : publication), replyAddress)
     const targets = deps.topicSpace.targetsOf(authorizer, vhost, message, deps.router.route(vhost, message), isMandatory)
+    for (const target of targets) if (target.kind === 'destination' && target.refusal !== undefined) this.#refuse(target.refusal)
     if (this.#mode === 'tx') this.#addToTransaction({ message, targets, isMandatory })
     else this.#store(message, targets, isMandatory)
   }
@@ -76,12 +81,7 @@ export class Publisher implements EnqueueListener {
     const sequence = Math.floor(tag / 2)
     // A mandatory message whose queues were deleted meanwhile can no longer be returned.
     const isStored = outcome === 'stored' || (outcome === 'deleted' && tag % 2 === 0)
-    if (!isStored) {
-      this.#hasCommitFailed = true
-      this.#host.deps.metrics.rejected.add(1)
-      if (outcome === 'failed')
-        this.#host.logRefusal('an AMQP message may not have been stored: its destination refused it or is unavailable')
-    }
+    if (!isStored) this.#onNotStored(outcome, sequence > 0)
     if (sequence > 0) this.#confirms?.answer(sequence, isStored)
     this.#host.input.inFlight--
     if (--this.#inFlight === 0) this.wake()
@@ -91,6 +91,7 @@ export class Publisher implements EnqueueListener {
   async commit(): Promise<void> {
     this.#requireTransaction()
     await this.idle()
+    this.#isCommitting = true
     this.#hasCommitFailed = false
     for (const { message, targets, isMandatory } of this.#uncommitted) {
       while (!this.#isClosed && !this.#host.input.admitPublish()) await this.#woken()
@@ -99,6 +100,7 @@ export class Publisher implements EnqueueListener {
     }
     this.#clearTransaction()
     await this.idle()
+    this.#isCommitting = false
     if (this.#hasCommitFailed) throw new AmqpError('PRECONDITION_FAILED', 'partial tx completion')
   }
 
@@ -124,6 +126,27 @@ export class Publisher implements EnqueueListener {
     this.#confirms = undefined
     this.#clearTransaction()
     this.wake()
+  }
+
+  /** With confirms, the destination's answer becomes a nack. Otherwise only closing the channel can tell the publisher (D-1623). */
+  #refuse(reason: string): void {
+    const error = new AmqpError('PRECONDITION_FAILED', reason)
+    if (this.#mode !== 'confirm') {
+      this.#host.deps.metrics.rejected.add(1)
+      throw error
+    }
+    this.#host.logRefusal('an AMQP message was nacked', error)
+  }
+
+  #onNotStored(outcome: EnqueueOutcome, hasConfirm: boolean): void {
+    const host = this.#host
+    this.#hasCommitFailed = true
+    host.deps.metrics.rejected.add(1)
+    if (outcome === 'full') host.logRefusal('an AMQP message was refused by a limit of its destination, such as x-max-length')
+    if (outcome !== 'failed') return
+    const text = 'message may not have been stored: its destination refused it or is unavailable'
+    if (hasConfirm || this.#isCommitting || this.#isClosed) host.logRefusal(`an AMQP ${text}`)
+    else host.fail(new AmqpError('CONNECTION_FORCED', `a ${text}`), METHODS['basic.publish'].id)
   }
 
   #woken(): Promise<void> {
@@ -159,7 +182,8 @@ export class Publisher implements EnqueueListener {
 
   #addToTransaction(entry: Uncommitted): void {
     const { message, targets } = entry
-    const bytes = REQUEST_OVERHEAD_BYTES + message.properties.length + message.body.length + TARGET_BYTES * targets.length
+    let bytes = REQUEST_OVERHEAD_BYTES + message.properties.length + message.body.length + TARGET_BYTES * targets.length
+    if (message.extraKeys !== undefined) for (const key of routingKeysOf(message)) bytes += KEY_BYTES + key.length
     if (this.#uncommittedBytes + bytes > TRANSACTION_BYTES_MAX)
       throw new AmqpError('PRECONDITION_FAILED', `transaction is larger than ${formatSize(TRANSACTION_BYTES_MAX)}; commit more often`)
     this.#uncommitted.push(entry)

@@ -195,6 +195,7 @@ export class AmqpConnection
   }
 
   onBlocked(reason: string | undefined): void {
+    if (reason !== undefined) this.logRefusal(`an AMQP publisher is blocked: ${reason}`)
     if (!this.client.acceptsBlocked) return
     this.output.send(0, reason === undefined ? { name: 'connection.unblocked' } : { name: 'connection.blocked', reason })
   }
@@ -276,9 +277,14 @@ export class AmqpConnection
     return undefined
   }
 
-  async #onStartOk({ clientProperties, mechanism, response }: Method<'connection.start-ok'>): Promise<void> {
+  /** Not async, so that the decoded properties, which can take 40 times their frame, are not kept during the login. */
+  #onStartOk({ clientProperties, mechanism, response }: Method<'connection.start-ok'>): Promise<void> {
     this.#state = 'securing'
     this.client = readClientProperties(clientProperties)
+    return this.#authenticate(mechanism, response)
+  }
+
+  async #authenticate(mechanism: string, response: Buffer): Promise<void> {
     await this.#login.authenticate(mechanism, response, this.clientId ?? '')
     if (this.#state !== 'securing') return
     this.#state = 'tuning'

@@ -15,6 +15,7 @@ export interface InputListener {
   /** `reason` is undefined when the alarm has cleared. */
   onBlocked(reason: string | undefined): void
   resumeChannels(): void
+  logRefusal(what: string): void
   fail(error: AmqpError, methodId: number): void
 }
 
@@ -24,6 +25,10 @@ const BACKLOG_BYTES_MAX = 1024 * 1024
 const IN_FLIGHT_MAX = 8192
 const BACKPRESSURE_CHECK_MS = 2
 const ALARM_CHECK_MS = 100
+/** Messages in flight are checked for an alarm at this interval. */
+const IN_FLIGHT_CHECK_MS = 250
+/** Shorter backpressure is ordinary flow control, and is not logged. */
+const LOGGED_WAIT_MS = 1_000
 /** AMQP clients have no session, by which the node's backpressure identifies a publisher. */
 const NO_SESSION = -1
 
@@ -36,6 +41,10 @@ export class Input implements ChannelInput, PoolUser {
   readonly #listener: InputListener
   /** Runs while publishes are held back. */
   #timer: Timer | undefined
+  /** Runs while messages are in flight, because their publisher may send nothing more until they are confirmed. */
+  #inFlightTimer: Timer | undefined
+  /** When the current backpressure began. */
+  #busySinceMs: number | undefined
   #reservedBytes = 0
   /** When the reservation began, shrank considerably, or last waited for this node. */
   #progressMs = 0
@@ -64,6 +73,7 @@ export class Input implements ChannelInput, PoolUser {
   }
 
   onPublished(bodyBytes: number): void {
+    this.#inFlightTimer ??= this.#deps.ports.clock.after(IN_FLIGHT_CHECK_MS, this.#checkInFlight)
     if (bodyBytes < UNRESERVED_BYTES_MAX / 2) return
     this.#progressMs = this.#deps.ports.clock.monotonic()
     this.#reserve(this.#reservedBytes - bodyBytes > UNRESERVED_BYTES_MAX ? this.#reservedBytes - bodyBytes : 0)
@@ -85,6 +95,9 @@ export class Input implements ChannelInput, PoolUser {
     if (this.#waitsForNode) this.#progressMs = ports.clock.monotonic()
     this.#waitsForNode = this.#timer !== undefined || this.backlogBytes > UNRESERVED_BYTES_MAX
     const hasMemory = this.#reserve(bytes > UNRESERVED_BYTES_MAX ? bytes : 0)
+    if (!hasMemory) this.#listener.logRefusal('an AMQP connection waits for memory for a large message or transaction')
+    if (this.#listener.output.isFull)
+      this.#listener.logRefusal('an AMQP connection is not read, because its client does not read the replies')
     const isThrottled = this.#timer !== undefined && !this.#isBlocked
     this.#setPaused(!hasMemory || isThrottled || this.backlogBytes > BACKLOG_BYTES_MAX || this.#listener.output.isFull)
   }
@@ -101,6 +114,7 @@ export class Input implements ChannelInput, PoolUser {
   close(): void {
     this.#isClosed = true
     this.#timer?.cancel()
+    this.#inFlightTimer?.cancel()
     this.#reserve(0)
     this.#deps.inputPool.unregister(this)
     this.#setPaused(false)
@@ -120,9 +134,26 @@ export class Input implements ChannelInput, PoolUser {
       this.inFlight >= IN_FLIGHT_MAX ||
       engine.queues.pendingBytes + this.#deps.streams.pendingBytes > BACKPRESSURE_BYTES ||
       shared.backpressure.holds(NO_SESSION)
+    if (isBusy && !isBlocked) this.#onBusy()
+    else this.#busySinceMs = undefined
     if (!isBlocked && !isBusy) return true
     this.#timer = ports.clock.after(isBlocked ? ALARM_CHECK_MS : BACKPRESSURE_CHECK_MS, this.#recheck)
     return false
+  }
+
+  #onBusy(): void {
+    const nowMs = this.#deps.ports.clock.monotonic()
+    this.#busySinceMs ??= nowMs
+    if (nowMs - this.#busySinceMs < LOGGED_WAIT_MS) return
+    this.#busySinceMs = nowMs
+    this.#listener.logRefusal('an AMQP publisher waits, because earlier messages are still being stored or delivered')
+  }
+
+  readonly #checkInFlight = (): void => {
+    this.#inFlightTimer = undefined
+    if (this.inFlight === 0) return
+    this.#inFlightTimer = this.#deps.ports.clock.after(IN_FLIGHT_CHECK_MS, this.#checkInFlight)
+    if (!this.admitPublish()) this.update()
   }
 
   readonly #recheck = (): void => {

@@ -4,9 +4,9 @@
 import { INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
 import { integerField, stringOf } from '../codec/field-table.ts'
 import { peekHeader, withHeader } from '../codec/properties.ts'
-import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
+import { type AmqpContext, PROTOCOL_NAME, warn } from '../context.ts'
 import { type AmqpMessage, encodeRecordHeaders } from '../message.ts'
-import { type Destination, publishOwnerOf } from '../routing/destination.ts'
+import { type Destination, discarding, publishOwnerOf } from '../routing/destination.ts'
 import { DELAYED_EXCHANGE_TYPE, type Exchange } from '../topology/model.ts'
 
 const TOPIC_PREFIX = `${INTERNAL_TOPIC_PREFIX}amqp-delayed/`
@@ -21,20 +21,25 @@ export const delayedTopicOf = ({ vhost, name, uid }: Exchange): string =>
   TOPIC_PREFIX + [vhost, name, uid].map(encodeURIComponent).join('/')
 
 /** Undefined if the exchange routes the message at once. */
-export function delayedDestination({ shared }: AmqpContext, exchange: Exchange, routed: AmqpMessage): Destination | undefined {
+export function delayedDestination(context: AmqpContext, exchange: Exchange, routed: AmqpMessage): Destination | undefined {
   if (exchange.type !== DELAYED_EXCHANGE_TYPE) return undefined
   const delayMs = delayOf(routed)
   if (delayMs <= 0) return undefined
+  const { shared } = context
+  const delaySeconds = delayMs / 1000
+  const limit = shared.delayed.limitReached(delaySeconds)
+  if (limit !== undefined) {
+    const refusal = `a delayed message is refused by ${limit}`
+    warn(context, refusal, { exchange: exchange.name })
+    // Dead letters and forwarded messages are retried after 'failed', which helps only if other messages are in the way.
+    return { ...discarding(limit === 'mqtt.delayed_max' ? 'full' : 'failed'), refusal }
+  }
   return {
     kind: 'destination',
     deliver(message, _record, listener, tag) {
-      const delaySeconds = delayMs / 1000
-      const client = { clientId: PROTOCOL_NAME, address: '' }
-      const limit = shared.delayed.limitReached(delaySeconds)
-      if (limit !== undefined) shared.refusals.refused(client, `a delayed message is refused by ${limit}`, { exchange: exchange.name })
       // As in RabbitMQ, the negative value keeps further exchanges from delaying the message again.
       const properties = withHeader(message.properties, DELAY_HEADER, integerField(-delayMs))
-      const head = { topic: delayedTopicOf(exchange), qos: 1, retain: false, publisher: DELAYED_PUBLISHER, clientId: client.clientId }
+      const head = { topic: delayedTopicOf(exchange), qos: 1, retain: false, publisher: DELAYED_PUBLISHER, clientId: PROTOCOL_NAME }
       const content = { headers: encodeRecordHeaders({ ...message, properties }), payload: Buffer.from(message.body) }
       const publish = { ...head, ...content, delaySeconds, messageExpirySeconds: undefined, packetId: undefined, epoch: 0 }
       shared.delayed.accept(publish, publishOwnerOf(listener), tag)

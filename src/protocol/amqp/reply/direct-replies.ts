@@ -9,7 +9,7 @@ import type { ConsumerListener, QueueConsumer } from '#contract/client/queue-cli
 import { AmqpError } from '../codec/amqp-error.ts'
 import { EMPTY_TABLE } from '../codec/field-table.ts'
 import { decodeProperties, encodeProperties, peekReplyTo } from '../codec/properties.ts'
-import type { AmqpContext } from '../context.ts'
+import { type AmqpContext, warn } from '../context.ts'
 import type { AmqpMessage } from '../message.ts'
 import type { Destination } from '../routing/destination.ts'
 import type { Router } from '../routing/router.ts'
@@ -69,10 +69,16 @@ export class DirectReplies {
   constructor(context: AmqpContext, router: Router) {
     const { cluster, ports } = context
     this.#context = context
-    this.#dropped = ports.metrics.counter(
+    const dropped = ports.metrics.counter(
       'robustmq_amqp_replies_dropped_total',
       'Direct replies whose requester was gone, unreachable or too slow.',
     )
+    this.#dropped = {
+      add: (count) => {
+        dropped.add(count)
+        warn(context, 'a direct reply was dropped: its requester is gone, unreachable or too slow')
+      },
+    }
     const receiver = { has: (key: string) => this.#requesters.has(key), receive: (reply: Reply) => this.#receive(reply) }
     this.#rpc = cluster && new ReplyRpc(cluster, receiver, this.#dropped)
     router.extend({ address: (vhost, routingKey) => this.#destinationOf(vhost, routingKey) })

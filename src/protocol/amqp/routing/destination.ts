@@ -8,6 +8,8 @@ import type { Exchange, Queue } from '../topology/model.ts'
 
 export interface Destination {
   readonly kind: 'destination'
+  /** Set if the destination will refuse the message that was routed to it, with the reason for its publisher. */
+  readonly refusal?: string
   /**
    * `record` is the stored form of `message`. The buffers of both are valid only during the call. The listener is called once, and
    * never inside the call. Must not throw.
@@ -26,6 +28,12 @@ export interface RouterExtensions {
   /** Dead-letters a message that a full reject-publish-dlx queue has refused. `sender` is the listener of that delivery. */
   refused?(queue: Queue, message: AmqpMessage, sender: EnqueueListener): Promise<EnqueueOutcome>
 }
+
+/** Stores nothing, and answers with `outcome`. */
+export const discarding = (outcome: EnqueueOutcome): Destination => ({
+  kind: 'destination',
+  deliver: (_message, _record, listener, tag) => queueMicrotask(() => listener.onEnqueued(tag, outcome)),
+})
 
 /** For destinations that store a message through the messaging layer. */
 export const publishOwnerOf = (listener: EnqueueListener): PublishOwner => ({

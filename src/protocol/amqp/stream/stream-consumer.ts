@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a stream from an offset. It holds no leases: settling a delivery only returns credit, which the channel adds.
+import { Backoff } from '#base/async/backoff'
 import type { LoopShare } from '#base/async/loop-share'
 import { Sleeper } from '#base/async/sleep'
-import { ignoreFailure } from '#base/error'
+import { isPlatformError } from '#base/error'
 import type { LogId, Position } from '#contract/client/engine-client'
-import { PageReader } from '#contract/client/page-reader'
+import { lossBefore, PageReader } from '#contract/client/page-reader'
 import type { ConsumerListener, QueueConsumer, QueueMessage } from '#contract/client/queue-client'
 import { integerField } from '../codec/field-table.ts'
 import { withHeader } from '../codec/properties.ts'
@@ -15,7 +16,7 @@ import { OFFSET_FIELD } from './stream-arguments.ts'
 const PAGE_BYTES = 128 * 1024
 /** The records examined between two checks of the time budget and of backpressure. */
 const STEP_RECORDS = 128
-const RETRY_MS = 250
+const RETRY = { initialMs: 250, maxMs: 2_000 }
 
 export interface StreamSubscription {
   readonly log: LogId
@@ -25,6 +26,10 @@ export interface StreamSubscription {
   readonly sinceMs: number
   readonly accepts: (properties: Buffer) => boolean
   readonly listener: ConsumerListener
+  /** A read has failed and will be repeated. */
+  onReadFailure(offset: Position, reason: string): void
+  /** Retention removed messages before the consumer got them. */
+  onLost(offset: Position, count: number): void
   onClosed(): void
 }
 
@@ -33,6 +38,7 @@ export class StreamConsumer implements QueueConsumer {
   readonly #share: LoopShare
   readonly #subscription: StreamSubscription
   readonly #sleeper: Sleeper
+  readonly #backoff = new Backoff(RETRY)
   /** The undelivered part of the last read, which was requested at `from`. */
   #page: { readonly reader: PageReader; readonly from: Position } | undefined
   #next: Position
@@ -104,11 +110,20 @@ export class StreamConsumer implements QueueConsumer {
     const { log, topic } = this.#subscription
     const from = this.#next
     const request = { log, from, filters: [topic], bytesMax: PAGE_BYTES, reader: 'an AMQP stream consumer' }
-    const result = await this.#context.engine.read(request).catch(ignoreFailure)
-    if (this.#isClosed) return
-    if (result === undefined) return await this.#sleeper.sleep(RETRY_MS)
-    this.#page = { reader: new PageReader(result.batches), from }
-    this.#next = result.next
+    try {
+      const result = await this.#context.engine.read(request)
+      if (this.#isClosed) return
+      const lost = (result.removed ?? 0) + (lossBefore(result, from)?.records ?? 0)
+      if (lost > 0) this.#subscription.onLost(from, lost)
+      this.#backoff.reset()
+      this.#page = { reader: new PageReader(result.batches), from }
+      this.#next = result.next
+    } catch (error) {
+      if (!isPlatformError(error)) throw error
+      if (this.#isClosed) return
+      this.#subscription.onReadFailure(from, error.message)
+      await this.#sleeper.sleep(this.#backoff.next())
+    }
   }
 
   #deliver(reader: PageReader, from: Position): void {

@@ -5,12 +5,14 @@ import { LoopShare } from '#base/async/loop-share'
 import { PeriodicTask } from '#base/async/periodic-task'
 import type { Component } from '#base/component'
 import { ignoreFailure } from '#base/error'
+import type { LogFields } from '#base/port/logger'
+import type { Counter } from '#base/port/metrics'
 import { INTERNAL_TOPIC_PREFIX } from '#base/topic-filter'
 import type { LogId, PartitionName, Position } from '#contract/client/engine-client'
 import type { ConsumerListener, QueueConsumer, QueueId } from '#contract/client/queue-client'
 import { AmqpError } from '../codec/amqp-error.ts'
 import type { FieldTable } from '../codec/field-table.ts'
-import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
+import { type AmqpContext, PROTOCOL_NAME, warn } from '../context.ts'
 import type { Router } from '../routing/router.ts'
 import { effectiveArguments } from '../topology/arguments.ts'
 import type { Queue, QueueDeclaration, TopologyObject } from '../topology/model.ts'
@@ -37,6 +39,7 @@ export class Streams implements Component, StreamStorage {
   readonly #topology: Topology
   readonly #share: LoopShare
   readonly #sweeps: PeriodicTask
+  readonly #lost: Counter
   readonly #writers = new WeakMap<Queue, StreamWriter>()
   readonly #consumers = new MultiMap<LogId, StreamConsumer>()
   readonly #total = { pendingBytes: 0 }
@@ -45,7 +48,11 @@ export class Streams implements Component, StreamStorage {
   #isWatching = false
 
   constructor(context: AmqpContext, topology: Topology, router: Router) {
-    const { clock } = context.ports
+    const { clock, metrics } = context.ports
+    this.#lost = metrics.counter(
+      'robustmq_amqp_stream_lost_total',
+      'Messages that retention removed from a stream before a consumer got them.',
+    )
     this.#context = context
     this.#topology = topology
     this.#share = new LoopShare(clock)
@@ -101,6 +108,8 @@ export class Streams implements Component, StreamStorage {
     if (!this.#topology.catalog.has(queue)) throw notFound('queue', queue.vhost, queue.name)
     if (!this.#isWatching) engine.partitions.watch((grown) => this.#onGrown(grown))
     this.#isWatching = true
+    const report = (what: string, fields: LogFields): void =>
+      warn(this.#context, what, { vhost: queue.vhost, queue: queue.name, ...fields }, String(log))
     const consumer: StreamConsumer = new StreamConsumer(this.#context, this.#share, {
       log,
       topic: topicOf(queue),
@@ -109,6 +118,11 @@ export class Streams implements Component, StreamStorage {
       sinceMs: start.kind === 'time' ? Math.min(start.timeMs, Math.floor(ports.clock.realtime())) : 0,
       accepts,
       listener,
+      onReadFailure: (offset, reason) => report('cannot read a stream for its consumer, retrying', { offset, reason }),
+      onLost: (offset, count) => {
+        this.#lost.add(count)
+        report('a stream consumer missed messages that retention removed', { offset, count })
+      },
       onClosed: () => this.#consumers.delete(log, consumer),
     })
     this.#consumers.add(log, consumer)

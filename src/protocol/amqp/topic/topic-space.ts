@@ -4,25 +4,19 @@
 
 import { isValidTopic } from '#base/topic-filter'
 import { type Access, IMPLIED_QOS } from '#broker'
-import type { EnqueueOutcome } from '#contract/client/queue-client'
 import { ATTRIBUTE } from '#contract/record/record-batch'
 import { deadLetterOf, type OutgoingMessage, type PayloadGuard } from '#messaging'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { peekDeliveryMode } from '../codec/properties.ts'
 import type { AmqpContext } from '../context.ts'
 import type { AmqpMessage } from '../message.ts'
-import { type Destination, publishOwnerOf, type Target } from '../routing/destination.ts'
+import { type Destination, discarding, publishOwnerOf, type Target } from '../routing/destination.ts'
 import { routingKeysOf } from '../routing/extra-keys.ts'
 import type { BindingDeclaration } from '../topology/model.ts'
 import { qosOf, toTopicMessage } from './conversion.ts'
 import { coveringFilter, swapSeparators, TOPIC_EXCHANGE, TOPIC_VHOST } from './names.ts'
 
-const discarding = (outcome: EnqueueOutcome): Destination => ({
-  kind: 'destination',
-  deliver: (_message, _record, listener, tag) => queueMicrotask(() => listener.onEnqueued(tag, outcome)),
-})
 const ACKNOWLEDGED = discarding('stored')
-const REFUSED = discarding('failed')
 
 /** The part of a connection's authorizer that topic permissions need. */
 export interface TopicClient {
@@ -68,7 +62,7 @@ export class TopicSpace {
   #destinationOfInvalid(guard: PayloadGuard, problem: string, { principal }: Access): Destination {
     if (guard.onInvalid === 'disconnect') throw new AmqpError('PRECONDITION_FAILED', `invalid message: ${problem}`)
     if (guard.onInvalid === 'dead-letter') return this.#appending((message) => deadLetterOf(guard, message, problem, principal).message)
-    return guard.onInvalid === 'drop' ? ACKNOWLEDGED : REFUSED
+    return guard.onInvalid === 'drop' ? ACKNOWLEDGED : { ...discarding('full'), refusal: `invalid message: ${problem}` }
   }
 
   /** Does not use `publishMessage`, which would validate the payload again. */

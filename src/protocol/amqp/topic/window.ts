@@ -64,6 +64,6 @@ export class Window {
   }
 }
 
-/** With reject-publish-dlx, 'full' means that the message was dead-lettered. */
+/** 'full' is final from other targets than queues. With reject-publish-dlx, it means that the message was dead-lettered. */
 const mustRetry = (target: Target, outcome: EnqueueOutcome): boolean =>
-  outcome === 'failed' || (outcome === 'full' && !(target.kind === 'queue' && target.deadLetter?.includesRefused === true))
+  outcome === 'failed' || (outcome === 'full' && target.kind === 'queue' && target.deadLetter?.includesRefused !== true)
