@@ -249,7 +249,7 @@ test('a full disk blocks publishers until consumers have freed it', OPTIONS, asy
   const disk = SmallDisk.mount(context, 96)
   if (disk === undefined) return context.skip('mounting a file system needs root')
   const node = await startAmqpNode(context, { directory: disk.directory, settings: SETTINGS })
-  await fillAndDrain(node, () => /publishers are paused/.test(node.process.stderr))
+  await fillAndDrain(node, () => /publishers to queues are blocked/.test(node.process.stderr))
   await untilReclaimed([disk.directory])
 
   await context.test('also when another program has taken all space', async () => {
@@ -273,7 +273,7 @@ test('three nodes, two of them with small disks', OPTIONS, async (context) => {
     await channelAt(node, 'backlog')
     await cluster.mustCtl('transfer', '1')
     const health = async (): Promise<string> => await (await fetch(`http://127.0.0.1:${cluster.process(1).httpPort}/health/ready`)).text()
-    await fillAndDrain(node, async () => /publishers are blocked, because the disk of node [23]/.test(await health()))
+    await fillAndDrain(node, async () => /publishers are blocked, because node [23] has no more disk space/.test(await health()))
     await untilReclaimed([cluster.directoryOf(1), ...disks])
   })
 

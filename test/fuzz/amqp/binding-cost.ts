@@ -81,7 +81,8 @@ export async function growthFactors(count: number): Promise<Record<string, numbe
   const factors: Record<string, number> = {}
   for (const [source, destination] of routes as [string, string][]) {
     const [few, many] = [await costsAt(count, source, destination), await costsAt(10 * count, source, destination)]
-    for (const [operation, steps] of Object.entries(few)) factors[`${source} to ${destination}: ${operation}`] = (many[operation] ?? 0) / steps
+    for (const [operation, steps] of Object.entries(few))
+      factors[`${source} to ${destination}: ${operation}`] = (many[operation] ?? 0) / steps
   }
   return factors
 }

@@ -3,10 +3,10 @@
 
 import type { Config } from '#base/config/schema'
 import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
-import { RateLimitedLog } from '#base/rate-limited-log'
 import type { Logger } from '#base/port/logger'
 import type { Ports } from '#base/port/ports'
 import type { Random } from '#base/port/random'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { RequestQuota } from '../service.ts'
 import { excerpt, Refusal, unknownTopic, unknownTopicId } from './refusal.ts'
@@ -52,7 +52,12 @@ export class TopicChanges {
   readonly #table: TopicTable
   readonly #host: ChangesHost
 
-  constructor({ random, logger, clock }: Pick<Ports, 'random' | 'logger' | 'clock'>, config: () => Config, table: TopicTable, host: ChangesHost) {
+  constructor(
+    { random, logger, clock }: Pick<Ports, 'random' | 'logger' | 'clock'>,
+    config: () => Config,
+    table: TopicTable,
+    host: ChangesHost,
+  ) {
     this.#random = random.stream('kafka topic ids')
     this.#logger = logger
     this.#limitLog = new RateLimitedLog({ clock, logger }, 'warn', 'partitions were not created', 60_000)

@@ -225,7 +225,8 @@ async function register(
   const shared = parseShared(filter)
   if (shared !== undefined) {
     const grant = await session.shared.claim(shared)
-    if (grant === undefined) context.refusals.refused(session.access.principal, 'a shared subscription is refused by mqtt.shared_groups_max')
+    if (grant === undefined)
+      context.refusals.refused(session.access.principal, 'a shared subscription is refused by mqtt.shared_groups_max')
     const qos = Math.min(request.qos, context.config.maxQos)
     return grant && { request, subscription: { filter, qos, noLocal, retainAsPublished, identifier, since: [] }, shared: grant }
   }
