@@ -83,8 +83,11 @@ export interface QueueMessage extends Receipt {
   readonly payload: Buffer
 }
 
-/** 'release' and 'fail' requeue a message at its original place; only 'fail' counts towards `failuresMax`. 'reject' discards it. */
-export type Settlement = 'accept' | 'release' | 'fail' | 'reject'
+/**
+ * 'release' and 'fail' requeue a message at its original place; only 'fail' counts towards `failuresMax`. 'reject' discards it.
+ * 'postpone' requeues it behind the ready messages of its priority, or acts as 'release' until all members support data format 9.
+ */
+export type Settlement = 'accept' | 'release' | 'fail' | 'reject' | 'postpone'
 
 export interface ConsumerOptions {
   /** Consumers of a lower priority get messages only while the others have no credit. Equal ones take turns. */

@@ -29,6 +29,8 @@ const PULL: Codec<Pull> = struct({
   tags: optional(list(text)),
   isDetached: optional(bool),
 })
+/** 'postpone' needs data format 9. */
+const SETTLEMENT = oneOf(['accept', 'release', 'fail', 'reject', 'postpone'])
 const RECEIPT = struct({ owner: text, position: uint, attempt: uint })
 const RANGE_SETTLEMENT = struct({ from: uint, to: uint, action: oneOf(['accept', 'release', 'reject', 'renew', 'skip', 'revoke']) })
 
@@ -43,7 +45,7 @@ const OPERATION = union({
     headers: bytes,
     payload: bytes,
   },
-  settle: { uid: uint, holder: uint, position: uint, attempt: uint, settlement: oneOf(['accept', 'release', 'fail', 'reject']) },
+  settle: { uid: uint, holder: uint, position: uint, attempt: uint, settlement: SETTLEMENT },
   /** Adds credit, which lasts as long as the connection. */
   flow: { consumer: uint, credit: uint, isPaused: bool },
   barrier: {},

@@ -99,7 +99,7 @@ export class QueueService implements QueueClient {
   }
 
   openHolder(onLost: () => void): LeaseHolder {
-    return new ClientHolder(++this.#lastHolder, this.#sessionOf, onLost)
+    return new ClientHolder(++this.#lastHolder, this.#sessionOf, this.#deps, onLost)
   }
 
   stats(queue: QueueId): Promise<QueueStats | 'deleted'> {

@@ -36,6 +36,7 @@ export function createQueues(ports: EnginePorts, { node, table, logs, cluster, p
       'robustmq_kafka_share_discarded_total',
       'Records that share groups dropped at their delivery limit, in the logs that this node leads.',
     ),
+    supportsFormat9: () => peers?.supportsFormat9() ?? true,
     incarnation: () => peers?.incarnations.own() ?? 0,
     lastFenced: (other) => peers?.incarnations.lastFenced(other) ?? 0,
     tryReserve: (log, bytes) => logs.tryReserve(log, bytes),

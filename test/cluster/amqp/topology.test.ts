@@ -202,6 +202,22 @@ test('AMQP topology on split roles', async (context) => {
     await eventually(() => refuses((other) => other.bindQueue('idle', 'x', ''), 'NOT_FOUND'))
   })
 
+  await context.test('a requeued poison message moves to the back of a quorum queue, and is kept', async () => {
+    for (const [limit, deliveries] of [
+      [{}, 21],
+      [{ 'x-delivery-limit': -1 }, 1],
+    ] as const) {
+      const { queue } = await channel.assertQueue(`poisoned-${deliveries}`, { arguments: { 'x-queue-type': 'quorum', ...limit } })
+      for (const body of ['bad', 'good']) await publish('', queue, body)
+      for (let left = deliveries; left > 0; left--) {
+        const message = (await channel.get(queue)) || assert.fail('the queue is empty')
+        assert.equal(String(message.content), 'bad')
+        channel.reject(message, true)
+      }
+      assert.deepEqual(await drain(queue), ['good', 'bad'])
+    }
+  })
+
   await context.test('at-least-once dead letters wait for a missing and then full target, across a crash of the engine', async () => {
     const strategy = { 'x-queue-type': 'quorum', 'x-dead-letter-strategy': 'at-least-once', 'x-overflow': 'reject-publish' }
     await channel.assertQueue('safe', { ...into('late'), messageTtl: 0, arguments: strategy })

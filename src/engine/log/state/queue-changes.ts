@@ -42,8 +42,9 @@ export const SETTINGS: Codec<QueueSettings> = struct({
 const BACKLOG = struct({ priority: uint, next: uint, end: uint, count: uint, bytes: uint, hasExpiry: bool })
 export type BacklogRow = ValueOf<typeof BACKLOG>
 
-/** The last four are dead letters, by reason. */
-const STATUS = oneOf(['requeued', 'leased', 'rejected', 'expired', 'overflow', 'failures'])
+const DEATH_REASONS = ['rejected', 'expired', 'overflow', 'failures'] as const
+/** A dead letter's status is its reason. 'postponed' is requeued at the back, and needs data format 9. */
+const STATUS = oneOf(['requeued', 'leased', ...DEATH_REASONS, 'postponed'])
 
 /** A message that has left the backlog and is not settled. */
 export interface MessageRow {
@@ -59,8 +60,10 @@ export interface MessageRow {
   /** The owner of a lease. */
   readonly session: number
   readonly holder: number
-  /** For a lease, the table version that granted it. For a dead letter, its forwarding sequence. */
+  /** The table version that leased or postponed the message. For a dead letter, its forwarding sequence. */
   readonly serial: number
+  /** A postponed message follows the positions before this one. Not stored for any other status. */
+  readonly behind: number
 }
 
 /** Written out, because every delivery passes through it on every replica. */
@@ -69,19 +72,25 @@ const MESSAGE: Codec<MessageRow> = {
     writer.varint(row.position).varint(row.priority).varint(row.size).varint(row.expiresMs)
     STATUS.write(writer, row.status)
     writer.varint(row.attempt).varint(row.failures).varint(row.session).varint(row.holder).varint(row.serial)
+    if (row.status === 'postponed') writer.varint(row.behind)
   },
-  read: (reader) => ({
-    position: reader.varint(),
-    priority: reader.varint(),
-    size: reader.varint(),
-    expiresMs: reader.varint(),
-    status: STATUS.read(reader),
-    attempt: reader.varint(),
-    failures: reader.varint(),
-    session: reader.varint(),
-    holder: reader.varint(),
-    serial: reader.varint(),
-  }),
+  read(reader) {
+    const row = {
+      position: reader.varint(),
+      priority: reader.varint(),
+      size: reader.varint(),
+      expiresMs: reader.varint(),
+      status: STATUS.read(reader),
+      attempt: reader.varint(),
+      failures: reader.varint(),
+      session: reader.varint(),
+      holder: reader.varint(),
+      serial: reader.varint(),
+      behind: 0,
+    }
+    if (row.status === 'postponed') row.behind = reader.varint()
+    return row
+  },
 }
 
 const REFUSAL = oneOf([undefined, 'deleted', 'full', 'inUse', 'notEmpty', 'notLeased'])

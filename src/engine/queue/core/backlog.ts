@@ -30,6 +30,11 @@ export class Backlog implements BacklogRow {
     return this.#ahead.at(0)
   }
 
+  /** Whether a message of the backlog may lie before a place in the delivery order. */
+  precedes(place: number): boolean {
+    return this.count > 0 && this.next < place
+  }
+
   push(record: QueueRecord, cache: RecordCache): void {
     if (this.#ahead.size === this.count) this.#readAhead(record, cache)
     this.end = record.position + 1

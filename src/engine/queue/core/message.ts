@@ -25,6 +25,7 @@ export class Message implements MessageRow {
   session = 0
   holder = 0
   serial = 0
+  behind = 0
   /** The open entry will save the message's row. */
   isDirty = false
   /** Undefined when the record has to be read from the log. */
@@ -46,9 +47,15 @@ export class Message implements MessageRow {
   }
 }
 
-type Ordered = Pick<MessageRow, 'priority' | 'position'>
+export type Ordered = Pick<MessageRow, 'priority' | 'position' | 'status' | 'behind' | 'serial'>
 
-export const byDeliveryOrder = (a: Ordered, b: Ordered): number => b.priority - a.priority || a.position - b.position
+export const isReady = ({ status }: Pick<MessageRow, 'status'>): boolean => status === 'requeued' || status === 'postponed'
+
+/** A postponed message lies between two positions, and shares that place only with other postponed ones. */
+export const placeOf = ({ status, position, behind }: Ordered): number => (status === 'postponed' ? behind - 0.5 : position)
+
+export const byDeliveryOrder = (a: Ordered, b: Ordered): number =>
+  b.priority - a.priority || placeOf(a) - placeOf(b) || a.serial - b.serial || a.position - b.position
 
 export const deliveryOf = (
   { position, storedMs, headers, payload }: QueueRecord,

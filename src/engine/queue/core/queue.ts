@@ -14,7 +14,7 @@ import { costOf, type OperationOf } from '../protocol.ts'
 import { Backlog } from './backlog.ts'
 import type { EntryBuilder, QueueRecord } from './entry-builder.ts'
 import { type QueueLimit, type QueueLimits, unsettledCapOf } from './limits.ts'
-import { byDeliveryOrder, deliveryOf, Message, type RecordCache } from './message.ts'
+import { byDeliveryOrder, deliveryOf, isReady, Message, placeOf, type RecordCache } from './message.ts'
 
 /** What the queues of a log share. */
 export interface LogState {
@@ -140,7 +140,7 @@ export class Queue {
 
   /** Whether the cap on unsettled messages allows leasing the head. */
   get canLease(): boolean {
-    return (this.#unsettled?.size ?? 0) < this.#unsettledMax() || this.#headBacklog() === undefined
+    return this.#isBelowCap() || this.#headBacklog() === undefined
   }
 
   /** The limit that sets the cap on unsettled messages. */
@@ -195,6 +195,8 @@ export class Queue {
 
   leaseHead(session: number, holder: number): void {
     const message = this.#shift()
+    if (message.status === 'postponed' && (this.#backlogOf(message.priority)?.precedes(placeOf(message)) ?? false))
+      this.#log.onLimit(this.cappedBy, this)
     message.attempt++
     message.session = session
     message.holder = holder
@@ -218,6 +220,7 @@ export class Queue {
       this.accepted++
       this.#remove(message)
     } else if (settlement === 'reject') this.#discard(message, 'rejected')
+    else if (settlement === 'postpone') this.#postpone(message)
     else if (message.failures > (this.settings.failuresMax ?? UNLIMITED)) this.#discard(message, 'failures')
     else this.#setStatus(message, 'requeued')
   }
@@ -317,10 +320,19 @@ export class Queue {
     return unsettledCapOf(this.#log.limits, this.#log.unsettled)
   }
 
-  /** The backlog that holds the head. Requeued messages are older, so they precede the backlog of their priority. */
+  #isBelowCap(): boolean {
+    return (this.#unsettled?.size ?? 0) < this.#unsettledMax()
+  }
+
+  /** The backlog that holds the head. At the cap, postponed messages come first, because only they can be delivered. */
   #headBacklog(): Backlog | undefined {
-    for (const backlog of this.#backlogs)
-      if (backlog.count > 0) return backlog.priority > (this.#requeued?.peek()?.priority ?? -1) ? backlog : undefined
+    const requeued = this.#requeued?.peek()
+    for (const backlog of this.#backlogs) {
+      if (backlog.count === 0) continue
+      if (requeued === undefined || backlog.priority > requeued.priority) return backlog
+      const isBehind = requeued.status === 'postponed' && backlog.priority === requeued.priority && backlog.precedes(placeOf(requeued))
+      return isBehind && this.#isBelowCap() ? backlog : undefined
+    }
     return undefined
   }
 
@@ -362,6 +374,13 @@ export class Queue {
     return message
   }
 
+  #postpone(message: Message): void {
+    const { end, version } = this.#log.entry
+    message.behind = end
+    message.serial = version
+    this.#setStatus(message, 'postponed')
+  }
+
   #discard(message: Message, reason: DeadLetter['reason']): void {
     if (reason === 'overflow' || reason === 'failures') this.#log.onLimit(reason === 'overflow' ? 'dropHead' : reason, this)
     if (this.settings.hasDeadLetters === true) {
@@ -386,7 +405,7 @@ export class Queue {
 
   #index(message: Message): void {
     if (message.status === 'leased') this.leased++
-    else if (message.status === 'requeued') {
+    else if (isReady(message)) {
       this.#requeued ??= new Heap(isBefore)
       this.#requeued.push(message)
       this.#requeuedBytes += message.size

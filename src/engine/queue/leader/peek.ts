@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads a queue's next ready messages from the committed state, without involving the dispatcher.
+import type { Position } from '#contract/client/engine-client'
 import type { QueueMessage } from '#contract/client/queue-client'
-import { queueTopic } from '../../log/state/queue-changes.ts'
+import { type BacklogRow, type MessageRow, queueTopic } from '../../log/state/queue-changes.ts'
 import { unsettledOf } from '../../log/state/queue-table.ts'
 import type { QueueRecord } from '../core/entry-builder.ts'
-import { byDeliveryOrder, deliveryOf } from '../core/message.ts'
+import { byDeliveryOrder, deliveryOf, isReady, type Ordered } from '../core/message.ts'
 import { costOf, type OperationOf, type QueueEvent, WINDOW_BYTES } from '../protocol.ts'
 import type { QueueLog } from './queue-log.ts'
 
@@ -12,26 +13,53 @@ const READ_BYTES = 64 * 1024
 /** Keeps the answer within one frame. */
 const ANSWER_BYTES_MAX = 2 * WINDOW_BYTES
 
-export async function peek(log: QueueLog, { uid, query, count, bytesMax }: OperationOf<'peek'>): Promise<QueueEvent> {
+/** The records of one priority in [position, end). */
+type Span = Ordered & Pick<MessageRow, 'attempt' | 'failures'> & { readonly end: Position }
+
+const spanOfRow = (row: MessageRow): Span => ({ ...row, end: row.position + 1 })
+
+function spanOfRange(priority: number, position: Position, end: Position): Span {
+  return { priority, position, end, status: 'requeued', behind: 0, serial: 0, attempt: 0, failures: 0 }
+}
+
+export async function peek(log: QueueLog, operation: OperationOf<'peek'>): Promise<QueueEvent> {
+  const { uid, query } = operation
   const queue = log.table.queues.get(uid)
   if (queue === undefined) return { kind: 'deleted', query }
-  const requeued = [...unsettledOf(queue)].filter(({ status }) => status === 'requeued').map((row) => ({ ...row, end: row.position + 1 }))
-  const backlogs = queue.progress?.backlogs.map(({ priority, next, end }) => ({ priority, position: next, end, attempt: 0, failures: 0 }))
-  const messages: QueueMessage[] = []
+  const rows = [...unsettledOf(queue)].filter(isReady)
+  const spans = [...rows.map(spanOfRow), ...(queue.progress?.backlogs ?? []).flatMap((backlog) => splitAtPostponed(backlog, rows))]
+  const found = await readSpans(log, operation, spans.sort(byDeliveryOrder))
+  const messages = found.map(([record, { attempt, failures }]): QueueMessage => deliveryOf(record, { attempt: attempt + 1, failures }))
+  return { kind: 'peeked', query, messages }
+}
+
+function splitAtPostponed({ priority, next, end }: BacklogRow, rows: readonly MessageRow[]): Span[] {
+  const places = rows.filter((row) => row.status === 'postponed' && row.priority === priority).map(({ behind }) => behind)
+  const starts = [next, ...new Set(places.filter((place) => place > next && place < end))].sort((a, b) => a - b)
+  return starts.map((start, at) => spanOfRange(priority, start, starts[at + 1] ?? end))
+}
+
+async function readSpans(
+  log: QueueLog,
+  { uid, count, bytesMax }: Pick<OperationOf<'peek'>, 'uid' | 'count' | 'bytesMax'>,
+  spans: readonly Span[],
+): Promise<[QueueRecord, Span][]> {
+  const found: [QueueRecord, Span][] = []
   let bytes = 0
-  let page = { priority: -1, records: [] as readonly QueueRecord[], next: 0 }
-  for (const { priority, position, end, attempt, failures } of [...requeued, ...(backlogs ?? [])].sort(byDeliveryOrder)) {
+  let page = { priority: -1, from: 0, records: [] as readonly QueueRecord[], next: 0 }
+  for (const span of spans) {
+    const { priority, position, end } = span
     for (let from = position; from < Math.min(end, log.end); from = page.next) {
-      if (page.priority !== priority || page.next <= from)
-        page = { priority, ...(await log.read(queueTopic(uid, priority), from, READ_BYTES)) }
+      if (page.priority !== priority || page.next <= from || page.from > from)
+        page = { priority, from, ...(await log.read(queueTopic(uid, priority), from, READ_BYTES)) }
       if (page.next <= from) break
       for (const record of page.records) {
         if (record.position < from || record.position >= end) continue
-        if (messages.length === count || bytes > Math.min(bytesMax, ANSWER_BYTES_MAX)) return { kind: 'peeked', query, messages }
-        messages.push(deliveryOf(record, { attempt: attempt + 1, failures }))
+        if (found.length === count || bytes > Math.min(bytesMax, ANSWER_BYTES_MAX)) return found
+        found.push([record, span])
         bytes += costOf(record)
       }
     }
   }
-  return { kind: 'peeked', query, messages }
+  return found
 }

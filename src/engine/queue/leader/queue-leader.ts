@@ -33,6 +33,7 @@ export interface LeaderDeps {
   readonly limits: QueueLimits
   /** Counts the records that range queues drop at their limit of attempts. */
   readonly discarded: Counter
+  supportsFormat9(): boolean
   /** A node's latest fenced incarnation, or 0. */
   lastFenced(node: NodeId): number
   /** Whether the disk has space for more messages. If so, they are counted as stored. */

@@ -9,6 +9,7 @@ import type { Method } from '../codec/methods.ts'
 import { withHeader } from '../codec/properties.ts'
 import { ADDRESS_START, addressEnd, decodeMessage, propertiesStart } from '../message.ts'
 import { isReplyQueue, REPLY_QUEUE, replyQueueOf } from '../reply/direct-replies.ts'
+import { QUORUM_DELIVERY_LIMIT } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import { TYPE_NAMES } from '../topology/validation.ts'
 import { Consumer, type ConsumerOwner } from './consumer.ts'
@@ -19,7 +20,7 @@ const CONSUMER_HEAP_BYTES = 2048
 
 export class Deliveries implements ConsumerOwner {
   readonly unacked = new Unacked((delivery, disposition) => {
-    this.#holderOf(delivery.queue)?.settle(delivery.queueId, delivery, settlementOf(disposition, delivery.queue))
+    this.#holderOf(delivery.queue)?.settle(delivery.queueId, delivery, settlementOf(disposition, delivery.queue, delivery.attempt))
     delivery.consumer?.onSettled()
   })
   readonly #host: ChannelHost
@@ -252,8 +253,11 @@ export class Deliveries implements ConsumerOwner {
   }
 }
 
-/** A requeue counts towards a delivery limit that the user has set, but not towards the default one (D-1135). */
-function settlementOf(disposition: Disposition, queue: Queue): Settlement {
+/** A requeue counts only towards a delivery limit that the user has set (D-1135). Other quorum queues move the message to the back. */
+function settlementOf(disposition: Disposition, queue: Queue, attempt: number): Settlement {
   if (disposition !== 'requeue') return disposition === 'ack' ? 'accept' : 'reject'
-  return queue.arguments.has('x-delivery-limit') || queue.policy?.has('x-delivery-limit') === true ? 'fail' : 'release'
+  if (queue.type !== 'quorum') return 'release'
+  const limit = integerOf(queue.policy?.get('x-delivery-limit') ?? queue.arguments.get('x-delivery-limit'))
+  if (limit === undefined) return attempt > QUORUM_DELIVERY_LIMIT ? 'postpone' : 'release'
+  return limit < 0 ? 'postpone' : 'fail'
 }

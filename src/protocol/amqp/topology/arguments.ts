@@ -14,7 +14,7 @@ import {
   type RoutingType,
 } from './model.ts'
 
-const QUORUM_DELIVERY_LIMIT = 20
+export const QUORUM_DELIVERY_LIMIT = 20
 
 export const effectiveArguments = ({ arguments: own, policy }: Declaration): FieldTable =>
   policy === undefined ? own : new Map([...own, ...policy])

@@ -106,6 +106,7 @@ export class QueueCluster {
   isDiskFull = false
   isOverBudget = false
   isCorrupt = false
+  supportsFormat9 = true
   isForwardingDown = false
   readonly isolated = new Set<number>()
   readonly fenced = new Map<number, number>()
@@ -152,6 +153,7 @@ export class QueueCluster {
       boot: ++this.#boots,
       limits: this.#limits,
       logs: { isSupported: true, place: async () => LOG },
+      supportsFormat9: () => this.supportsFormat9,
       incarnation: () => 1,
       lastFenced: (other) => this.fenced.get(other) ?? 0,
       discarded: {

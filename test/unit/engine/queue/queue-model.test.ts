@@ -16,6 +16,8 @@ interface Item {
   readonly id: number
   readonly priority: number
   readonly expiresMs: number
+  /** The order within the priority. */
+  place: number
   attempt: number
   failures: number
 }
@@ -28,6 +30,10 @@ class Model {
   readonly totals = { enqueued: 0, delivered: 0, accepted: 0 }
   credit = 0
   nowMs = 0
+  /** A postponed message whose grant is lost regains its original place, and so may overtake the others of its frame. */
+  hasConsumedPostponed = false
+  #lastPostponed = 0
+  #lastId = 0
   readonly #settings: Partial<QueueSettings>
 
   constructor(settings: Partial<QueueSettings>) {
@@ -38,7 +44,8 @@ class Model {
     const { overflow, lengthMax = NO_LIMIT, priorityMax = 0, messageTtlMs = NO_LIMIT } = this.#settings
     if (overflow === 'reject' && this.ready.length >= lengthMax) return 'full'
     const expiresMs = this.nowMs + Math.min(ttlMs, messageTtlMs)
-    this.ready.push({ id, priority: Math.min(priority, priorityMax), expiresMs, attempt: 0, failures: 0 })
+    this.ready.push({ id, priority: Math.min(priority, priorityMax), expiresMs, place: id, attempt: 0, failures: 0 })
+    this.#lastId = id
     this.totals.enqueued++
     // A consumer with credit has emptied the queue, and takes the message whatever its TTL and the length limit.
     if (this.credit > 0) this.#consume()
@@ -57,6 +64,7 @@ class Model {
   settle(id: number, settlement: Settlement): void {
     const item = this.leased.get(id) as Item
     this.leased.delete(id)
+    item.place = settlement === 'postpone' ? this.#lastId + ++this.#lastPostponed / (STEPS + 1) : id
     if (settlement === 'accept') this.totals.accepted++
     else if (settlement === 'reject') this.deadLetters.push(`${id} rejected`)
     else if (settlement === 'fail' && ++item.failures > (this.#settings.failuresMax ?? NO_LIMIT)) this.deadLetters.push(`${id} failures`)
@@ -65,7 +73,7 @@ class Model {
 
   advance(): void {
     const { overflow, lengthMax = NO_LIMIT } = this.#settings
-    this.ready.sort((a, b) => b.priority - a.priority || a.id - b.id)
+    this.ready.sort((a, b) => b.priority - a.priority || a.place - b.place)
     for (let [head] = this.ready; head !== undefined; [head] = this.ready) {
       if (head.expiresMs <= this.nowMs) this.deadLetters.push(`${this.ready.shift()?.id} expired`)
       else if (overflow !== 'reject' && this.ready.length > lengthMax) this.deadLetters.push(`${this.ready.shift()?.id} overflow`)
@@ -76,6 +84,7 @@ class Model {
 
   #consume(): void {
     this.credit--
+    this.hasConsumedPostponed ||= this.ready[0]?.place !== this.ready[0]?.id
     this.consumed.push(...this.lease())
   }
 }
@@ -126,7 +135,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
     const settle = (): void => {
       for (const { holder, message } of ended) holder.settle(queue, message, 'accept')
       for (const lease of leases.splice(random.range(0, leases.length), 1)) {
-        const settlement = random.pick(['accept', 'release', 'fail', 'reject'] as const)
+        const settlement = random.pick(['accept', 'release', 'fail', 'reject', 'postpone', 'postpone'] as const)
         lease.holder.settle(queue, lease.message, settlement)
         model.settle(Number(lease.message.payload), settlement)
         ended.push(lease)
@@ -152,6 +161,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
 
     for (let step = 0; step < STEPS; step++) {
       faults = random.range(0, 2)
+      const hasFaults = faults > 0
       await random.pick(actions)()
       await cluster.clock.pass(300)
       faults = 0
@@ -159,12 +169,14 @@ for (let seed = 1; seed <= SEEDS; seed++)
       model.advance()
       if (random.chance(0.3)) cluster.save()
 
-      assert.deepEqual(pushed.received.map(describe), model.consumed.splice(0), `deliveries of step ${step}`)
+      const inOrder = (deliveries: string[]): string[] => (model.hasConsumedPostponed && hasFaults ? deliveries.sort() : deliveries)
+      assert.deepEqual(inOrder(pushed.received.map(describe)), inOrder(model.consumed.splice(0)), `deliveries of step ${step}`)
+      model.hasConsumedPostponed = false
       leases.push(...pushed.received.splice(0).map((message) => ({ holder: pushed.holder, message })))
       const texts = model.ready.map(({ id }) => `${id}`)
       const counts = { ready: texts.length, readyBytes: texts.join('').length, leased: model.leased.size, deadLetters: 0, consumers: 1 }
       assert.deepEqual(await cluster.stats(queue), { ...counts, ...model.totals }, `counts of step ${step}`)
-      if (step % 10 === 0) assert.deepEqual(await cluster.ready(queue), texts)
+      if (step % 5 === 0) assert.deepEqual(await cluster.ready(queue), texts)
     }
 
     // The target of dead letters drops a retry by its sequence.

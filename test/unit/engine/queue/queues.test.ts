@@ -257,3 +257,43 @@ test('the queues of a log that does not exist count as deleted', async () => {
   const queue = { log: LOG + 1, uid: 1 }
   assert.deepEqual([await cluster.publish(queue, 'a'), await cluster.run(cluster.node(3).stats(queue))], [['deleted'], 'deleted'])
 })
+
+test('postponed messages take turns behind the others, also after an election, but not during an upgrade', async () => {
+  const cluster = new QueueCluster()
+  const queue = await cluster.create()
+  await cluster.publish(queue, ...'ab')
+  const worker = await cluster.consume(queue, 1)
+  const postpone = async (times: number): Promise<string> => {
+    let seen = ''
+    for (let left = times; left > 0; left--) {
+      seen += textsBy(worker)[0]
+      settleAll(queue, worker, 'postpone')
+      worker.consumer.addCredit(1)
+      await cluster.clock.pass(300)
+    }
+    return seen
+  }
+  cluster.supportsFormat9 = false
+  assert.equal(await postpone(2), 'aa')
+  cluster.supportsFormat9 = true
+  assert.equal(await postpone(3), 'aba')
+  await cluster.publish(queue, 'c')
+  cluster.save()
+  cluster.elect(2)
+  assert.equal(await postpone(5), 'bacba')
+})
+
+test('a queue whose cap is filled by postponed messages delivers those, and then its backlog', async () => {
+  const cluster = new QueueCluster({ unsettledMax: 2 })
+  const queue = await cluster.create()
+  await cluster.publish(queue, ...'abc')
+  const worker = await cluster.consume(queue, 9)
+  for (const [settlement, next] of [
+    ['postpone', 'ab'],
+    ['accept', 'c'],
+  ] as const) {
+    settleAll(queue, worker, settlement)
+    await cluster.clock.pass(100)
+    assert.deepEqual(textsBy(worker), [next])
+  }
+})
