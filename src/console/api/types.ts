@@ -97,6 +97,7 @@ export type AmqpExchange = AdminApiSchemas['AmqpExchange']
 export type AmqpBinding = AdminApiSchemas['AmqpBinding']
 export type AmqpConsumer = AdminApiSchemas['AmqpConsumer']
 /** `parseResponse` leaves `properties` as JSON text. */
+export type AmqpDeadLetter = Omit<AdminApiSchemas['AmqpDeadLetter'], 'properties'> & { readonly properties: string }
 export type AmqpMessage = Omit<AdminApiSchemas['AmqpMessage'], 'properties'> & { readonly properties: string }
 
 // Connectors

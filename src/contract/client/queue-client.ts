@@ -23,7 +23,7 @@ export interface QueueSettings {
   readonly priorityMax?: number | undefined
   /** Messages expire at the head of the queue, even without consumers. With 0, a message expires unless a consumer has credit for it. */
   readonly messageTtlMs?: number | undefined
-  /** Limits on the ready messages and their payload bytes. */
+  /** Limits on the ready messages and their payload bytes. With 'reject', held dead letters count too. */
   readonly lengthMax?: number | undefined
   readonly bytesMax?: number | undefined
   /** 'dropHead' by default. */
@@ -128,7 +128,7 @@ export interface QueueStats {
   readonly ready: number
   readonly readyBytes: number
   readonly leased: number
-  /** Discarded messages that have not been forwarded yet. */
+  /** Discarded messages that have not been forwarded yet. A held one counts once per lane. */
   readonly deadLetters: number
   readonly consumers: number
   /** Totals since the queue was created. */
@@ -143,10 +143,44 @@ export interface DeadLetter extends QueueMessage {
   readonly origin: Origin
 }
 
+/**
+ * A dead letter that cannot be forwarded is held in a lane, so that later ones pass it. The owner numbers the lanes, one per target.
+ * Letters keep their order and their origin in every lane but this one, from which they return to `forward` with a new sequence.
+ */
+export const UNROUTABLE = 0
+
+export interface HeldLetter extends DeadLetter {
+  /** Another target or lane has the letter too. */
+  readonly isCopy: boolean
+}
+
+/** A letter that the owner has finished with, except for the lanes that must hold it. */
+export interface Forwarded {
+  readonly letter: DeadLetter
+  readonly lanes: readonly number[]
+  /** A target has stored the letter, now or earlier. */
+  readonly isCopy: boolean
+}
+
+export interface WaitingLetter extends QueueMessage, Pick<DeadLetter, 'reason'> {
+  /** Undefined unless the letter is held. */
+  readonly lane: number | undefined
+}
+
 /** A protocol's handler for its queues, called on the leader of the queue's log. A rejected call is repeated with backoff. */
 export interface QueueOwner {
-  /** One call at a time per queue, in sequence order. The messages are settled when it resolves. */
-  forward(queue: QueueId, messages: readonly DeadLetter[]): Promise<void>
+  /**
+   * One call at a time per queue, in sequence order. Letters that are missing from the result are offered again, and so are all if the
+   * result is not committed. A letter must therefore not be sent while an earlier one could still go to the same target. `lanes` are
+   * not empty, so their targets must get further letters through them.
+   */
+  forward(queue: QueueId, letters: readonly DeadLetter[], lanes: ReadonlySet<number>): Promise<readonly Forwarded[]>
+  /** Offers the first letters of a lane again. The result covers a prefix of them, and may move them to the end of any lane. */
+  retry(queue: QueueId, lane: number, letters: readonly HeldLetter[]): Promise<readonly Forwarded[]>
+  /** Whether `forward` would now take any of these letters out of the lane UNROUTABLE. */
+  canRoute(queue: QueueId, letters: readonly DeadLetter[]): Promise<boolean>
+  /** Changes whenever the answer of `canRoute` may have. */
+  readonly routesVersion: number
   /** See `isAutoDelete` and `idleMsMax`. The owner deletes the queue. */
   onUnused(queue: QueueId): Promise<void>
   /** Names the queue in log lines. */
@@ -184,6 +218,13 @@ export interface QueueClient {
   touch(queue: QueueId): Promise<QueueStats | 'deleted'>
   /** The next ready messages, without leasing them. `bytesMax` is a soft limit. */
   peek(queue: QueueId, count: number, bytesMax: number): Promise<readonly QueueMessage[] | 'deleted'>
+  /** Like `peek`, for dead letters: the held ones by lane, then the others. Rejects until all members support data format 9. */
+  peekDeadLetters(queue: QueueId, count: number, bytesMax: number): Promise<readonly WaitingLetter[] | 'deleted'>
+  /**
+   * Removes the dead letters of one lane. Without a lane, removes all held ones, and the others too while their forwarding fails.
+   * Resolves with their number. Rejects until all members support data format 9.
+   */
+  purgeDeadLetters(queue: QueueId, lane?: number): Promise<number | 'deleted'>
   /** An owner's queues in the logs that this process leads, for metrics and for finding orphans. */
   led(owner: string): Iterable<QueueId & QueueStats>
 }

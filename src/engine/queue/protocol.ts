@@ -4,7 +4,7 @@
 import { bool, bytes, type Codec, int, list, oneOf, optional, struct, text, uint, union, type ValueOf } from '#base/binary/codec'
 import type { QueueMessage } from '#contract/client/queue-client'
 import type { LeasePolicy, Pull } from '#contract/client/range-queue-client'
-import { LIMIT, RESULTS, SETTINGS } from '../log/state/queue-changes.ts'
+import { DEATH_REASON, LIMIT, RESULTS, SETTINGS } from '../log/state/queue-changes.ts'
 
 /** A session's limit on unanswered operations, and on deliveries that it has not confirmed. One message may exceed it. */
 export const WINDOW_BYTES = 2 * 1024 * 1024
@@ -67,6 +67,9 @@ const OPERATION = union({
   rangeRelease: { name: text, owner: text },
   rangeAccept: { name: text, receipt: RECEIPT },
   rangeDefer: { name: text, receipt: RECEIPT, leaseMs: uint },
+  /** Both need data format 9. */
+  peekDeadLetters: { uid: uint, query: uint, count: uint, bytesMax: uint },
+  purgeDeadLetters: { uid: uint, lane: optional(uint) },
 })
 
 export const REQUEST = union({
@@ -76,9 +79,8 @@ export const REQUEST = union({
   operations: { answered: uint, receivedBytes: uint, operations: list(OPERATION) },
 })
 
-const MESSAGES: Codec<readonly QueueMessage[]> = list(
-  struct({ position: uint, attempt: uint, failures: uint, storedMs: uint, headers: bytes, payload: bytes }),
-)
+const MESSAGE = { position: uint, attempt: uint, failures: uint, storedMs: uint, headers: bytes, payload: bytes }
+const MESSAGES: Codec<readonly QueueMessage[]> = list(struct(MESSAGE))
 
 const STATS = struct({
   ready: uint,
@@ -109,6 +111,7 @@ export const EVENTS = list(
     ready: { query: uint },
     /** The disk is not full, but the client must hold back all messages except dead letters until the next 'disk'. */
     overBudget: {},
+    peekedDeadLetters: { query: uint, messages: list(struct({ ...MESSAGE, reason: DEATH_REASON, lane: optional(uint) })) },
   }),
 )
 

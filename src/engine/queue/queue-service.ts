@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A node's queues: the client for all queue logs, and the server for those that the node leads.
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { LogId } from '#contract/client/engine-client'
 import type {
   DeleteConditions,
@@ -13,6 +15,7 @@ import type {
   QueueOwner,
   QueueSettings,
   QueueStats,
+  WaitingLetter,
 } from '#contract/client/queue-client'
 import { ClientHolder, saturate } from './client/lease-holder.ts'
 import { LogSession, type SessionDeps } from './client/log-session.ts'
@@ -114,6 +117,24 @@ export class QueueService implements QueueClient {
     const session = this.#sessionOf(log)
     const answer = await session.query({ kind: 'peek', uid, query: session.nextId(), count: saturate(count), bytesMax: saturate(bytesMax) })
     return answer === 'deleted' ? answer : answer.messages
+  }
+
+  async peekDeadLetters({ log, uid }: QueueId, count: number, bytesMax: number): Promise<readonly WaitingLetter[] | 'deleted'> {
+    this.#requireFormat9()
+    const session = this.#sessionOf(log)
+    const limits = { count: saturate(count), bytesMax: saturate(bytesMax) }
+    const answer = await session.query({ kind: 'peekDeadLetters', uid, query: session.nextId(), ...limits })
+    return answer === 'deleted' ? answer : answer.messages
+  }
+
+  async purgeDeadLetters({ log, uid }: QueueId, lane?: number): Promise<number | 'deleted'> {
+    this.#requireFormat9()
+    return await this.#sessionOf(log).call<number | 'deleted'>({ kind: 'purgeDeadLetters', uid, lane })
+  }
+
+  #requireFormat9(): void {
+    if (this.#deps.supportsFormat9()) return
+    throw new PlatformError(ERROR_CODES.notReady, 'dead letters can be listed and purged once all members of the cluster are upgraded')
   }
 
   async #stats({ log, uid }: QueueId, isUse: boolean): Promise<QueueStats | 'deleted'> {

@@ -64,6 +64,15 @@ test("the manual's commands declare, bind, inspect and purge a queue", async () 
   })
 })
 
+test("the manual's commands list and purge dead letters that have no route", async () => {
+  await run('queues create retries x-queue-type=quorum x-message-ttl=0 x-dead-letter-exchange=gone x-dead-letter-strategy=at-least-once')
+  channel.sendToQueue('retries', Buffer.from('orphan'))
+  await eventually(async () => assert.match(await run('queues dead-letters retries'), /expired +unroutable .*retries +orphan\n$/))
+  assert.equal(await run('queues purge-dead-letters retries --unroutable'), 'purged  1\n')
+  assert.deepEqual(await listAll(api, '/amqp/queues/retries/dead-letters?limit=5'), [])
+  await run('queues delete retries')
+})
+
 test('consumers of all brokers are listed with the id of their connection', async () => {
   for (const broker of split.brokers) {
     const consuming = await openChannel(await connectAmqp(broker))

@@ -9,12 +9,14 @@ import type { SimNetwork } from '../port/network.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { AmqpClient, Disconnected } from './amqp-client.ts'
-import { AMQP_PORT_OFFSET, argumentsOf, type QueueConfiguration } from './queue-configuration.ts'
+import { AMQP_PORT_OFFSET, argumentsOf, LATE_EXCHANGE, type QueueConfiguration } from './queue-configuration.ts'
 import { type Delivery, type Published, QUEUES, type QueueLedger, type QueueName, QueueViolation } from './queue-ledger.ts'
 
 const RECONNECT_MS = 300
 const BURST = { everyMs: 350, messagesMax: 6, perConnection: 10 } as const
 const SESSION_MS = 2_500
+/** Less than the 10 seconds that a new leader spares, to allow for the differences between clocks. */
+const OUTAGE_MS_MAX = 8_000
 const TARGETS: readonly QueueName[] = ['work', 'work', 'work', 'stalled', 'expiring', 'bounded', 'purged']
 const COMMON = { ticket: 0, nowait: false, arguments: EMPTY_TABLE } as const
 const DURABLE = { ...COMMON, name: 'queue.declare', passive: false, durable: true, exclusive: false, autoDelete: false } as const
@@ -60,7 +62,7 @@ export class QueueClients {
 
   /** Resolves when all clients have finished after `stop`. */
   async run(): Promise<void> {
-    const { disks, consumed } = this.#configuration
+    const { disks, consumed, hasWatcher } = this.#configuration
     // Forwarding is exactly once only while the source keeps its messages.
     const usesTopics = disks !== 'small'
     const publish: Work<void> = (client, name) => this.#publish(client, name, usesTopics ? [...TARGETS, 'topic'] : TARGETS)
@@ -68,14 +70,16 @@ export class QueueClients {
       () => this.#connect('publisher', publish),
       () => this.#connect('publisher', publish),
       () => this.#connect('operator', (client, name) => this.#operate(client, name)),
-      ...consumed.map((queue) => () => this.#connect(queue, (client, name) => this.#consume(client, name, queue))),
+      ...(hasWatcher ? [() => this.#connect('watcher', (client, name) => this.#watch(client, name))] : []),
+      ...consumed
+        .filter((queue) => !hasWatcher || queue !== 'expiring')
+        .map((queue) => () => this.#connect(queue, (client, name) => this.#consume(client, name, queue))),
       ...(usesTopics ? [() => this.#publishByMqtt()] : []),
     ]
-    await Promise.all(
-      actors.map(async (act) => {
-        for (; !this.#isStopped; await this.#pause(RECONNECT_MS)) await act()
-      }),
-    )
+    const repeat = async (act: () => Promise<unknown>): Promise<void> => {
+      for (; !this.#isStopped; await this.#pause(RECONNECT_MS)) await act()
+    }
+    await Promise.all([...actors.map(repeat), this.#bindLate()])
   }
 
   stop(): void {
@@ -203,6 +207,37 @@ export class QueueClients {
     for (const delivery of held) delivery.end = { at: this.#ledger.now(), how: 'requeue' }
     await client.closeChannel()
     session.isClean = true
+  }
+
+  async #bindLate(): Promise<void> {
+    if (!this.#configuration.hasLateRoute) return
+    const bind: Work<Method> = (client) =>
+      client.call({ ...COMMON, name: 'queue.bind', queue: 'dead', exchange: LATE_EXCHANGE, routingKey: 'dead' })
+    await this.#pause(this.#configuration.durationMs / 2)
+    while ((await this.#connect('binder', bind)) === undefined) await this.#pause(RECONNECT_MS)
+  }
+
+  /** No message may expire while this consumer is subscribed, unless it is older than the outages that a queue waits out. */
+  async #watch(client: AmqpClient, name: string): Promise<void> {
+    const session = this.#ledger.open(name, 'expiring')
+    client.onMessage = ({ deliveryTag, redelivered }, content) => {
+      this.#ledger.receive(session, content, redelivered).end = { at: this.#ledger.now(), how: 'ack' }
+      client.send({ name: 'basic.ack', deliveryTag, multiple: false })
+    }
+    await client.call({ ...CONSUME, queue: 'expiring' })
+    // The first credit follows consume-ok, and a queue waits only briefly for it. A round trip to the leader shows that it has arrived.
+    const declare = { ...DURABLE, queue: 'expiring', passive: true }
+    await client.call(declare)
+    const marks: { readonly at: number; readonly ms: number }[] = []
+    for (; client.isOpen && !this.#isStopped; await this.#pause(BURST.everyMs))
+      marks.push({ at: this.#ledger.now(), ms: this.#world.nowMs })
+    const to = this.#ledger.now()
+    const { messageCount } = (await client.call(declare)) as Method<'queue.declare-ok'>
+    await client.call({ name: 'basic.cancel', consumerTag: CONSUME.consumerTag, nowait: false })
+    await client.closeChannel()
+    session.isClean = true
+    const from = marks.find(({ ms }) => ms > this.#world.nowMs - OUTAGE_MS_MAX)
+    if (messageCount === 0 && from !== undefined) this.#ledger.verifyConsumed('expiring', from.at, to)
   }
 
   /** Purges a queue, or leaves a message in an exclusive queue, which must go with the connection. */

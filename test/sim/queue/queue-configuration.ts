@@ -9,6 +9,7 @@ import type { QueueName } from './queue-ledger.ts'
 
 /** A node's AMQP port is this far above its MQTT port. */
 export const AMQP_PORT_OFFSET = 30_000
+export const LATE_EXCHANGE = 'amq.direct'
 const KIB = 1024
 const FULL_DISK_MS = 5_000
 const FREE_MIN = { alarm: DISK_FREE_MIN_BYTES, small: 'auto', exhausted: 0 } as const
@@ -31,6 +32,10 @@ export interface QueueConfiguration {
   readonly overflow: string
   /** One entry per consumer. */
   readonly consumed: readonly QueueName[]
+  /** The dead letters of 'expiring' have no route until a binding is made during the run. */
+  readonly hasLateRoute: boolean
+  /** One consumer without a prefetch limit is the only one of 'expiring', and stays as long as it can. */
+  readonly hasWatcher: boolean
 }
 
 export function drawQueueConfiguration(random: SimRandom): QueueConfiguration {
@@ -47,6 +52,8 @@ export function drawQueueConfiguration(random: SimRandom): QueueConfiguration {
     ttlMs: random.pick([0, 100, 2_000]),
     overflow: random.pick(['drop-head', 'reject-publish']),
     consumed: ['work', 'work', random.pick(['work', 'expiring', 'bounded', 'topic', 'dead'] as const)],
+    hasLateRoute: random.chance(0.3),
+    hasWatcher: random.chance(0.3),
   }
 }
 
@@ -74,14 +81,19 @@ function drawCluster(random: SimRandom, disks: QueueConfiguration['disks']): Bro
 
 /** 'stalled' has no consumer until the end, 'topic' is bound to amq.topic, and 'dead' gets all dead letters. */
 export function argumentsOf(queue: QueueName, configuration: QueueConfiguration): FieldTable {
-  const { priorityMax, deliveryLimit, hasSingleActiveConsumer, ttlMs, overflow } = configuration
+  const { priorityMax, deliveryLimit, hasSingleActiveConsumer, ttlMs, overflow, hasLateRoute } = configuration
   const deadLetters = { 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'dead' }
   const priorities = priorityMax > 0 && { 'x-max-priority': priorityMax }
   const limit = deliveryLimit !== undefined && { 'x-queue-type': 'quorum', 'x-delivery-limit': deliveryLimit }
+  const held = hasLateRoute && {
+    'x-queue-type': 'quorum',
+    'x-dead-letter-strategy': 'at-least-once',
+    'x-dead-letter-exchange': LATE_EXCHANGE,
+  }
   const all: Partial<Record<QueueName, Record<string, string | number | boolean>>> = {
     work: { ...deadLetters, ...(limit || priorities), 'x-single-active-consumer': hasSingleActiveConsumer },
     stalled: { ...priorities },
-    expiring: { ...deadLetters, 'x-message-ttl': ttlMs },
+    expiring: { ...deadLetters, ...held, 'x-message-ttl': ttlMs },
     bounded: { ...deadLetters, 'x-max-length': 3, 'x-overflow': overflow },
   }
   return new Map(Object.entries(all[queue] ?? {}).map(([key, value]) => [key, fieldOf(value)]))

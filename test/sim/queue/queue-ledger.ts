@@ -20,6 +20,7 @@ export class QueueViolation extends Error {
     | 'settled'
     | 'lease'
     | 'order'
+    | 'expired'
     | 'count'
     | 'dead letter'
     | 'protocol'
@@ -138,6 +139,15 @@ export class QueueLedger {
       return (confirmedAt < NEVER || deliveries.length > 0) && !deliveries.some(({ end }) => end?.how === 'ack')
     })
     return owed && violation('lost', owed, 'is gone')
+  }
+
+  /** Checks that the queue's consumers got every message that was sent and confirmed in a period. */
+  verifyConsumed(queue: QueueName, from: number, to: number): void {
+    for (const message of this.#messages) {
+      if (message.queue !== queue || message.sentAt < from || message.confirmedAt > to) continue
+      if (!message.deliveries.some(({ session }) => session.queue === queue))
+        throw violation('expired', message, 'did not reach a consumer that was ready')
+    }
   }
 
   /** Checks the deliveries of each message against each other. */

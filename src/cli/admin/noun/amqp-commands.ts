@@ -57,6 +57,15 @@ export const AMQP_COMMANDS: readonly Command[] = [
     operands: [QUEUE],
     options: [VHOST],
   }),
+  command('queues dead-letters', 'GET /amqp/queues/{name}/dead-letters', 'Show the dead letters that a queue has not forwarded yet', {
+    operands: [QUEUE],
+    options: [VHOST, option('limit NUMBER', 'query.limit', 'Maximum number of messages (default 10)', 'number'), PAYLOAD],
+    columns: columns('STORED storedAt time', 'REASON reason', 'CAUSE cause', 'TARGET target', 'ROUTING_KEY routingKey', 'PAYLOAD payload'),
+  }),
+  command('queues purge-dead-letters', 'DELETE /amqp/queues/{name}/dead-letters', 'Delete the dead letters that a queue cannot forward', {
+    operands: [QUEUE],
+    options: [VHOST, option('unroutable', 'query.unroutable', 'Keep those that wait for a full or unavailable target')],
+  }),
   command('queues delete', 'DELETE /amqp/queues/{name}', 'Delete a queue with its messages and bindings', {
     operands: [QUEUE],
     options: [

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The next ready messages of a queue. Peeking changes neither their order nor their delivery counts.
+// The next ready messages of a queue, or its waiting dead letters. Peeking changes neither their order nor their delivery counts.
 import { useState } from 'preact/hooks'
 import { indented } from '../../api/exact-json.ts'
-import type { AmqpMessage, ListResponse } from '../../api/types.ts'
+import type { AmqpDeadLetter, AmqpMessage, ListResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
 import { formatTime } from '../../component/format.ts'
@@ -15,10 +15,27 @@ const COUNT = 20
 /** Long, so that a message is not replaced while someone reads it. */
 const POLL_INTERVAL_MS = 3_600_000
 
-export function QueueMessages({ api, route }: Pick<PageProps, 'api' | 'route'>) {
+const LISTS = {
+  messages: { label: 'Messages', empty: 'No messages are ready.' },
+  'dead-letters': { label: 'Dead letters', empty: 'No dead letters are waiting.' },
+} as const
+
+type Item = AmqpMessage | AmqpDeadLetter
+
+function causeOf({ cause, target = 'its target' }: AmqpDeadLetter): string {
+  const texts = {
+    forwarding: 'Being forwarded',
+    unroutable: 'No route',
+    target: `Waiting for ${target}`,
+    oversized: `Too large for ${target}`,
+  }
+  return texts[cause]
+}
+
+export function QueueMessages({ api, route, list }: Pick<PageProps, 'api' | 'route'> & { readonly list: keyof typeof LISTS }) {
   const encoding = encodeURIComponent(route.query.get('payload') ?? 'auto')
-  const path = `${apiPath('queues', resourceOf(route), '/messages')}&limit=${COUNT}&payload=${encoding}`
-  const { value, failure, refresh } = usePolled(path, POLL_INTERVAL_MS, () => api.get<ListResponse<AmqpMessage>>(path))
+  const path = `${apiPath('queues', resourceOf(route), `/${list}`)}&limit=${COUNT}&payload=${encoding}`
+  const { value, failure, refresh } = usePolled(path, POLL_INTERVAL_MS, () => api.get<ListResponse<Item>>(path))
   const [opened, setOpened] = useState<number>()
   return (
     <>
@@ -30,9 +47,9 @@ export function QueueMessages({ api, route }: Pick<PageProps, 'api' | 'route'>) 
         <span class="muted">Up to {COUNT} messages from the head. They stay in the queue.</span>
       </div>
       <Failure of={failure} />
-      {value?.data.length === 0 && <p class="empty">No messages are ready.</p>}
+      {value?.data.length === 0 && <p class="empty">{LISTS[list].empty}</p>}
       {value && value.data.length > 0 && (
-        <ul class="panel messages" aria-label="Messages">
+        <ul class="panel messages" aria-label={LISTS[list].label}>
           {value.data.map((message, index) => (
             <li key={index}>
               <button
@@ -43,7 +60,7 @@ export function QueueMessages({ api, route }: Pick<PageProps, 'api' | 'route'>) 
               >
                 <span class="muted number">{index + 1}</span>
                 <span class="muted">{formatTime(message.storedAt)}</span>
-                <span class="muted">{message.routingKey}</span>
+                <span class="muted">{'cause' in message ? `${message.routingKey} · ${causeOf(message)}` : message.routingKey}</span>
                 <PayloadLine of={message} />
               </button>
               {index === opened && <Details message={message} />}
@@ -55,12 +72,12 @@ export function QueueMessages({ api, route }: Pick<PageProps, 'api' | 'route'>) 
   )
 }
 
-const Details = ({ message }: { readonly message: AmqpMessage }) => (
+const Details = ({ message }: { readonly message: Item }) => (
   <div class="body">
     <PayloadBlock of={message} />
     <p class="muted small">
       Published to {message.exchange || 'the default exchange'}
-      {message.redelivered && ', delivered before'}
+      {'cause' in message ? `, discarded as ${message.reason}` : message.redelivered && ', delivered before'}
     </p>
     <pre>{indented(message.properties)}</pre>
   </div>

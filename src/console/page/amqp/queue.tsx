@@ -26,6 +26,7 @@ const TABS = [
   ['consumers', 'Consumers'],
   ['bindings', 'Bindings'],
   ['messages', 'Messages'],
+  ['dead-letters', 'Dead letters'],
 ] as const
 
 const CONSUMER_COLUMNS: readonly Column<AmqpConsumer>[] = [
@@ -43,7 +44,7 @@ export function QueuePage({ api, role, route }: PageProps) {
   const polled = usePolled(path, POLL_INTERVAL_MS, async () => (await api.find<AmqpQueue>(path)) ?? null)
   const actions = useActionRunner(polled.refresh)
   const queue = polled.value
-  const tabs = TABS.filter(([tab]) => queue?.type !== 'stream' || tab !== 'messages')
+  const tabs = TABS.filter(([tab]) => queue?.type !== 'stream' || tab === 'consumers' || tab === 'bindings')
   const tab = tabIn(route.query, tabs)
   return (
     <>
@@ -64,7 +65,9 @@ export function QueuePage({ api, role, route }: PageProps) {
           {tab === 'consumers' && <Consumers api={api} route={route} />}
           {tab === 'bindings' && <Bindings api={api} role={role} route={route} side="queue" />}
           {/* The key reloads the messages after a purge. */}
-          {tab === 'messages' && <QueueMessages key={actions.notice} api={api} route={route} />}
+          {(tab === 'messages' || tab === 'dead-letters') && (
+            <QueueMessages key={`${tab} ${actions.notice}`} api={api} route={route} list={tab} />
+          )}
         </>
       )}
     </>
@@ -82,6 +85,14 @@ const Actions = ({ api, queue, actions }: { readonly api: AdminApi; readonly que
         question={`Purge the queue ${queue.name}?`}
         explanation="All ready messages will be deleted. Unacknowledged messages stay."
         onConfirmed={() => void actions.run(() => api.remove(apiPath('queues', queue, '/messages')), 'The queue was purged.')}
+      />
+    )}
+    {(queue.stats?.deadLetters ?? 0) > 0 && (
+      <ConfirmedButton
+        text="Purge dead letters"
+        question={`Purge the dead letters of ${queue.name}?`}
+        explanation="The dead letters that have no route, or wait for a full or unavailable target, will be deleted."
+        onConfirmed={() => void actions.run(() => api.remove(apiPath('queues', queue, '/dead-letters')), 'The dead letters were purged.')}
       />
     )}
     <ConfirmedButton
@@ -110,15 +121,14 @@ function Activity({ queue }: { readonly queue: AmqpQueue }) {
       <dl class="figures">
         <Stat name="Ready" value={formatCount(ready)} />
         <Stat name="Unacked" value={formatCount(unacked)} />
+        {deadLetters > 0 && <Stat name="Dead letters" value={formatCount(deadLetters)} note="Not forwarded yet" />}
         <Stat name="Size" value={formatBytes(readyBytes)} note="Bodies of the ready messages" />
         <Stat name="Published" value={rates && formatRate(rates.published)} unit="/s" />
         <Stat name="Delivered" value={rates && formatRate(rates.delivered)} unit="/s" />
         <Stat name="Acked" value={rates && formatRate(rates.acked)} unit="/s" />
       </dl>
       <section class="panel">
-        <h2>
-          Messages per second {deadLetters > 0 && <span class="muted">· {formatCount(deadLetters)} waiting to be dead-lettered</span>}
-        </h2>
+        <h2>Messages per second</h2>
         <RateChart
           intervalMs={POLL_INTERVAL_MS}
           format={formatRate}

@@ -1,9 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // The stored format of queue state. An entry carries a list of changes, and a row's value is the change that recreates the row.
 // Changes hold absolute values: the leader decides, and replicas only record.
-import { bool, type Codec, int, list, oneOf, optional, struct, text, uint, union, type ValueOf } from '#base/binary/codec'
+import {
+  bool,
+  bytes,
+  type Codec,
+  decode,
+  encode,
+  int,
+  list,
+  oneOf,
+  optional,
+  struct,
+  text,
+  uint,
+  union,
+  type ValueOf,
+} from '#base/binary/codec'
 import type { Position } from '#contract/client/engine-client'
 import type { QueueSettings } from '#contract/client/queue-client'
+import { corruptLog } from '../store/key-layout.ts'
 
 const TOPIC_PREFIX = '$queue/'
 /** The topic of a batch's last record, which holds the entry's changes. */
@@ -11,6 +27,9 @@ export const CHANGES_TOPIC = `${TOPIC_PREFIX}changes`
 
 /** Each priority of a queue is a topic of the log. */
 export const queueTopic = (uid: number, priority: number): string => `${TOPIC_PREFIX}${uid}/${priority}`
+
+/** A lane of held dead letters is stored like the backlog of this priority plus its id. Needs data format 9. */
+export const LANE_PRIORITY = 256
 
 /** NaN for any other topic. */
 export function parseQueueTopic(topic: string): { readonly uid: number; readonly priority: number } {
@@ -43,6 +62,14 @@ const BACKLOG = struct({ priority: uint, next: uint, end: uint, count: uint, byt
 export type BacklogRow = ValueOf<typeof BACKLOG>
 
 const DEATH_REASONS = ['rejected', 'expired', 'overflow', 'failures'] as const
+export const DEATH_REASON = oneOf(DEATH_REASONS)
+
+/** The headers of a record in a lane, around those of the message. */
+const HELD = struct({ reason: DEATH_REASON, sequence: uint, isCopy: bool, headers: bytes })
+export const encodeHeld = (held: ValueOf<typeof HELD>): Buffer => encode(HELD, held, held.headers.length + 16)
+export const decodeHeld = (headers: Buffer): ValueOf<typeof HELD> =>
+  decode(HELD, headers, (reason) => corruptLog(`a held dead letter ${reason}`))
+
 /** A dead letter's status is its reason. 'postponed' is requeued at the back, and needs data format 9. */
 const STATUS = oneOf(['requeued', 'leased', ...DEATH_REASONS, 'postponed'])
 
@@ -132,7 +159,7 @@ export const CHANGE = union({
   deleted: { uid: uint },
   progress: {
     uid: uint,
-    /** By descending priority. */
+    /** By descending priority, and then the lanes. */
     backlogs: list(BACKLOG),
     enqueued: uint,
     delivered: uint,

@@ -52,6 +52,7 @@ interface Answers {
   acquire: EventOf<'acquired'>
   stats: EventOf<'stats'>
   peek: EventOf<'peeked'>
+  peekDeadLetters: EventOf<'peekedDeadLetters'>
   rangeAcquire: EventOf<'leased'>
   rangeWatch: EventOf<'ready'>
 }
@@ -293,6 +294,7 @@ export class LogSession {
       case 'acquired':
       case 'stats':
       case 'peeked':
+      case 'peekedDeadLetters':
       case 'leased':
       case 'ready':
       case 'deleted':

@@ -12,11 +12,11 @@ import type { RecordBatch } from '#contract/record/record-batch'
 import type { Result } from '../../log/state/queue-changes.ts'
 import type { QueueTable } from '../../log/state/queue-table.ts'
 import { type ClientEndpoint, costOf, type Operation, type OperationOf, type QueueEvent, type RequestOf } from '../protocol.ts'
-import { EntryBuilder, type QueueRecord } from './entry-builder.ts'
+import { EntryBuilder } from './entry-builder.ts'
 import type { QueueLimit, QueueLimits } from './limits.ts'
 import { type Message, RecordCache } from './message.ts'
 import { type LogState, Queue, type StepTime, stampOf } from './queue.ts'
-import { QueueDispatcher, type Task } from './queue-dispatcher.ts'
+import { QueueDispatcher, type Task, type TaskOutcome } from './queue-dispatcher.ts'
 import type { RangeOutput } from './range/range-dispatcher.ts'
 import { RangeQueues } from './range/range-queues.ts'
 import type { RecordSource } from './range/record-source.ts'
@@ -36,13 +36,8 @@ export interface StepOutput extends RangeOutput {
   /** Connections to close after the responses. */
   readonly closed: ClientEndpoint[]
   readonly tasks: Task[]
-  readonly peeks: { readonly client: ClientEndpoint; readonly operation: OperationOf<'peek'> }[]
+  readonly peeks: { readonly client: ClientEndpoint; readonly operation: OperationOf<'peek' | 'peekDeadLetters'> }[]
 }
-
-export type TaskOutcome =
-  | { readonly kind: 'done' }
-  | { readonly kind: 'read'; readonly records: readonly QueueRecord[]; readonly next: Position }
-  | { readonly kind: 'failed'; readonly reason: string }
 
 /** Called each time that a limit acts, which can be once per message. */
 export interface LimitListener {
@@ -203,8 +198,7 @@ export class Dispatcher {
     const { source } = task
     if (task.kind === 'read') this.#readsInFlight--
     if (this.#touch(source.queue.uid) !== source) return
-    if (task.kind === 'read' && outcome.kind === 'read') source.queue.load(task.read, outcome.records, outcome.next)
-    source.onTaskEnded(task, outcome.kind === 'failed' ? outcome.reason : undefined)
+    source.onTaskEnded(task, outcome)
   }
 
   finish(): StepOutput {
@@ -265,6 +259,8 @@ export class Dispatcher {
         queue?.purge()
         return result
       }
+      case 'purgeDeadLetters':
+        return this.#current(operation.uid)?.purgeDeadLetters(operation.lane) ?? 'deleted'
       case 'consume': {
         const target = this.#touch(operation.uid)
         if (target === undefined) return 'deleted'
@@ -281,6 +277,7 @@ export class Dispatcher {
       case 'acquire':
       case 'stats':
       case 'peek':
+      case 'peekDeadLetters':
         this.#query(session, attachment, operation)
         return 0
       case 'rangeCreate':
@@ -316,10 +313,11 @@ export class Dispatcher {
     this.#touch(consumer.row.uid)?.offer(consumer)
   }
 
-  #query(session: Session, attachment: Attachment, operation: OperationOf<'acquire' | 'stats' | 'peek'>): void {
+  #query(session: Session, attachment: Attachment, operation: OperationOf<'acquire' | 'stats' | 'peek' | 'peekDeadLetters'>): void {
     const target = this.#current(operation.uid)
     if (target === undefined) attachment.emit({ kind: 'deleted', query: operation.query })
-    else if (operation.kind === 'peek') this.#output.peeks.push({ client: attachment.client, operation })
+    else if (operation.kind === 'peek' || operation.kind === 'peekDeadLetters')
+      this.#output.peeks.push({ client: attachment.client, operation })
     else {
       if (operation.kind === 'acquire' || operation.isUse) target.usedMs = stampOf(this.#log)
       if (operation.kind === 'stats') target.query(operation.query, attachment)

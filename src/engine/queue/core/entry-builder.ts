@@ -63,7 +63,7 @@ export class EntryBuilder {
     this.add(change)
   }
 
-  append(topic: string, { expiresMs, headers, payload }: QueueRecord): void {
+  append(topic: string, { expiresMs, headers, payload }: Pick<QueueRecord, 'expiresMs' | 'headers' | 'payload'>): void {
     this.#append(topic, ATTRIBUTE.headers | (expiresMs === 0 ? 0 : ATTRIBUTE.expiry), expiresMs, headers, payload)
   }
 

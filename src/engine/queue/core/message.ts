@@ -2,8 +2,8 @@
 // A message that the leader has in memory, because it is unsettled or near the head of its queue, and the cache of message content.
 import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
-import type { QueueMessage } from '#contract/client/queue-client'
-import type { MessageRow } from '../../log/state/queue-changes.ts'
+import type { HeldLetter, QueueMessage } from '#contract/client/queue-client'
+import { decodeHeld, type MessageRow } from '../../log/state/queue-changes.ts'
 import type { QueueRecord } from './entry-builder.ts'
 
 interface MessageOwner {
@@ -61,6 +61,12 @@ export const deliveryOf = (
   { position, storedMs, headers, payload }: QueueRecord,
   { attempt, failures }: Pick<MessageRow, 'attempt' | 'failures'>,
 ): QueueMessage => ({ position, attempt, failures, storedMs, headers, payload })
+
+/** Unwraps a record of a lane. */
+export function heldLetterOf(uid: number, record: QueueRecord): HeldLetter {
+  const { reason, sequence, isCopy, headers } = decodeHeld(record.headers)
+  return { ...deliveryOf(record, { attempt: 0, failures: 0 }), headers, reason, isCopy, origin: { id: uid, sequence } }
+}
 
 /**
  * Keeps a record until a fixed number of later bytes have passed through the dispatcher. Bytes that are not kept count too, because

@@ -3,21 +3,31 @@
 import { must } from '#base/assert'
 import { backoffMs } from '#base/async/backoff'
 import type { Position } from '#contract/client/engine-client'
-import type { DeadLetter, QueueMessage, QueueStats } from '#contract/client/queue-client'
+import type { DeadLetter, Forwarded, QueueMessage, QueueStats } from '#contract/client/queue-client'
 import type { ChangeOf } from '../../log/state/queue-changes.ts'
 import { costOf, type OperationOf, type QueueEvent } from '../protocol.ts'
 import { ConsumerSet } from './consumer-set.ts'
+import type { QueueRecord } from './entry-builder.ts'
 import type { Delay } from './grace.ts'
+import type { LaneTask, Scanned } from './lanes.ts'
 import { deliveryOf, type Message } from './message.ts'
 import { type LogState, type Queue, type QueueRead, stampOf } from './queue.ts'
 import { type Attachment, Consumer, type Holder } from './session.ts'
 
-/** Work for the caller of the core, who reports the outcome. A queue has at most one read and one call to its owner in flight. */
+/** Work for the caller, who reports the outcome. In flight are at most one read, one call to the owner, and one task per lane. */
 export type Task = { readonly source: QueueDispatcher } & (
   | { readonly kind: 'read'; readonly read: QueueRead }
-  | { readonly kind: 'forward'; readonly letters: readonly DeadLetter[] }
+  | { readonly kind: 'forward'; readonly letters: readonly DeadLetter[]; readonly lanes: ReadonlySet<number> }
   | { readonly kind: 'unused' }
+  | LaneTask
 )
+
+export type TaskOutcome =
+  | { readonly kind: 'done' }
+  | { readonly kind: 'read'; readonly records: readonly QueueRecord[]; readonly next: Position }
+  | { readonly kind: 'forwarded'; readonly results: readonly Forwarded[] }
+  | { readonly kind: 'scanned'; readonly scanned: Scanned | undefined }
+  | { readonly kind: 'failed'; readonly reason: string }
 
 /** An `acquire`, or without a holder a `stats`, that may have to wait for a read. */
 interface Query {
@@ -125,6 +135,11 @@ export class QueueDispatcher {
     this.queue.delete()
   }
 
+  /** Letters in transit may be on their way to a healthy target, so they are purged only while forwarding fails. */
+  purgeDeadLetters(lane: number | undefined): number {
+    return this.queue.purgeDeadLetters(lane, lane === undefined && (this.#ownerCall?.failures ?? 0) > 0)
+  }
+
   /** Works on the head until it has to wait. A message that just `arrived` goes to a consumer regardless of its TTL and the limits. */
   advance(arrived?: Position): void {
     this.#blockedBy = this.#dispatch(arrived)
@@ -143,20 +158,23 @@ export class QueueDispatcher {
       this.#blockedBy === 'cap' ? nowMs + CAPPED_RETRY_MS : NEVER,
       this.#blockedBy === 'read' ? this.#planRead('head', start) : NEVER,
       this.#planOwnerCall(start),
+      this.#planLanes(start),
     )
   }
 
-  /** `failure` is the reason if the task failed. */
-  onTaskEnded(task: Task, failure: string | undefined): void {
-    if (task.kind === 'read') {
-      this.#read = failure === undefined ? undefined : this.#backOff(this.#read)
-      if (failure === undefined) return
+  onTaskEnded(task: Task, outcome: TaskOutcome): void {
+    if ('lane' in task) this.#onLaneTaskEnded(task, outcome)
+    else if (task.kind === 'read' && outcome.kind === 'read') {
+      this.queue.load(task.read, outcome.records, outcome.next)
+      this.#read = undefined
+    } else if (task.kind === 'read' && outcome.kind === 'failed') {
+      this.#read = this.#backOff(this.#read)
       const { stats } = this
       this.#answerQueries(({ id: query, holder }) =>
-        holder ? { kind: 'unreadable', query, reason: failure } : { kind: 'stats', query, stats },
+        holder ? { kind: 'unreadable', query, reason: outcome.reason } : { kind: 'stats', query, stats },
       )
-    } else if (task.kind === 'forward' && failure === undefined) {
-      this.queue.settleDeadLetters(task.letters.length)
+    } else if (outcome.kind === 'forwarded' && outcome.results.length > 0) {
+      this.queue.settleDeadLetters(outcome.results)
       this.#ownerCall = undefined
     } else this.#ownerCall = this.#backOff(this.#ownerCall)
   }
@@ -262,19 +280,43 @@ export class QueueDispatcher {
 
   /** Dead letters come first, because deleting an unused queue would lose them. */
   #planOwnerCall(start: (task: Task) => void): number {
-    const hasDeadLetters = this.queue.deadLetters > 0
+    const hasDeadLetters = this.queue.inTransit > 0
     const dueMs = Math.max(this.#ownerCall?.retryAtMs ?? 0, hasDeadLetters ? 0 : this.#unusedAtMs())
     if (dueMs > this.#log.nowMs) return dueMs
     const letters = this.queue.nextDeadLetters()
     if (hasDeadLetters && letters.length === 0) return this.#planRead('deadLetter', start)
     this.#ownerCall = started(this.#ownerCall)
-    start(hasDeadLetters ? { kind: 'forward', source: this, letters } : { kind: 'unused', source: this })
+    const lanes = new Set(this.queue.lanes.keys())
+    start(hasDeadLetters ? { kind: 'forward', source: this, letters, lanes } : { kind: 'unused', source: this })
     return NEVER
+  }
+
+  #planLanes(start: (task: Task) => void): number {
+    const { lanes } = this.queue
+    if (lanes.size === 0) return NEVER
+    const startLane = (task: LaneTask): void => start({ ...task, source: this })
+    return Math.min(...Array.from(lanes.values(), (lane) => lane.plan(this.#log.nowMs, this.queue.canReplay, startLane)))
+  }
+
+  #onLaneTaskEnded({ kind, lane }: LaneTask, outcome: TaskOutcome): void {
+    const { queue } = this
+    const { nowMs } = this.#log
+    if (queue.lanes.get(lane.id) !== lane) return
+    if (outcome.kind === 'scanned') lane.onScanned(nowMs, outcome.scanned)
+    else if (outcome.kind === 'forwarded') {
+      queue.settleDeadLetters(outcome.results, lane)
+      lane.onRetried(nowMs, outcome.results.filter(({ lanes }) => !lanes.includes(lane.id)).length)
+    } else if (outcome.kind === 'read') {
+      // A retry ends like this if the log has lost the lane's first records, which are then skipped.
+      queue.replay(lane, outcome.records, outcome.next)
+      if (kind === 'replay') lane.onReplayed(nowMs)
+      else lane.onRetried(nowMs, 0)
+    } else lane.onRetried(nowMs, 0)
   }
 
   #unusedAtMs(): number {
     const { settings, lastConsumer } = this.queue
-    if (this.#consumers !== undefined) return NEVER
+    if (this.#consumers !== undefined || this.queue.deadLetters > 0) return NEVER
     if (settings.isAutoDelete === true && lastConsumer > 0) return 0
     return Math.max(this.usedMs + (settings.idleMsMax ?? NEVER), this.#log.detachedMs + REATTACH_MS)
   }

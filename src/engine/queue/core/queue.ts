@@ -5,16 +5,16 @@
 import { must } from '#base/assert'
 import { acrossHold, type Hold } from '#base/clock-hold'
 import { Heap } from '#base/collection/heap'
-import { Ring } from '#base/collection/ring'
 import type { Position } from '#contract/client/engine-client'
-import type { DeadLetter, QueueSettings, Settlement } from '#contract/client/queue-client'
-import { type Change, type MessageRow, queueTopic } from '../../log/state/queue-changes.ts'
+import type { DeadLetter, Forwarded, QueueSettings, Settlement } from '#contract/client/queue-client'
+import { type Change, decodeHeld, LANE_PRIORITY, type MessageRow, queueTopic } from '../../log/state/queue-changes.ts'
 import { type StoredQueue, unsettledOf } from '../../log/state/queue-table.ts'
 import { costOf, type OperationOf } from '../protocol.ts'
 import { Backlog } from './backlog.ts'
 import type { EntryBuilder, QueueRecord } from './entry-builder.ts'
+import { type Lane, Lanes } from './lanes.ts'
 import { type QueueLimit, type QueueLimits, unsettledCapOf } from './limits.ts'
-import { byDeliveryOrder, deliveryOf, isReady, Message, placeOf, type RecordCache } from './message.ts'
+import { byDeliveryOrder, deliveryOf, heldLetterOf, isReady, Message, placeOf, type RecordCache } from './message.ts'
 
 /** What the queues of a log share. */
 export interface LogState {
@@ -45,6 +45,9 @@ export interface QueueRead {
 const READ_BYTES_MIN = 16 * 1024
 const READ_BYTES_MAX = 1024 * 1024
 const FORWARD_BYTES_MAX = 1024 * 1024
+/** Held letters are replayed only while fewer dead letters than this are in transit. */
+const REPLAY_LETTERS_MAX = 4096
+const NO_LANES: ReadonlyMap<number, Lane> = new Map()
 const UNLIMITED = Number.POSITIVE_INFINITY
 
 const isBefore = (a: Message, b: Message): boolean => byDeliveryOrder(a, b) < 0
@@ -67,8 +70,9 @@ export class Queue {
   #unsettled: Map<Position, Message> | undefined
   #requeued: Heap<Message> | undefined
   #requeuedBytes = 0
-  /** In forwarding order. */
-  #deadLetters: Ring<Message> | undefined
+  /** The dead letters in transit, in forwarding order. */
+  #deadLetters: Set<Message> | undefined
+  #lanes: Lanes | undefined
   /** The last sequence of each origin, least recently used first. */
   #origins: Map<number, number> | undefined
   #dirtyMessages: Message[] | undefined
@@ -89,7 +93,9 @@ export class Queue {
     const { kind: _, backlogs, lastDeadLetter, ...counters } = stored.progress
     Object.assign(this, counters)
     this.#lastDeadLetter = lastDeadLetter
-    this.#backlogs = backlogs.map((row): Backlog => Object.assign(new Backlog(this, row.priority), row))
+    for (const row of backlogs)
+      if (row.priority >= LANE_PRIORITY) this.#openLanes().restore(row)
+      else this.#backlogs.push(Object.assign(new Backlog(this, row.priority), row))
     for (const backlog of this.#backlogs) {
       if (backlog.end <= entry.end) continue
       backlog.end = entry.end
@@ -119,7 +125,20 @@ export class Queue {
   }
 
   get deadLetters(): number {
+    return this.inTransit + (this.#lanes?.count ?? 0)
+  }
+
+  /** The dead letters that are not held in a lane. */
+  get inTransit(): number {
     return this.#deadLetters?.size ?? 0
+  }
+
+  get lanes(): ReadonlyMap<number, Lane> {
+    return this.#lanes?.all ?? NO_LANES
+  }
+
+  get canReplay(): boolean {
+    return this.inTransit < REPLAY_LETTERS_MAX && this.canDiscard
   }
 
   /** The next message to deliver. Undefined if there is none, or if it has not been read. */
@@ -150,7 +169,7 @@ export class Queue {
 
   /** Dead letters from the head get half of the cap, so that a stalled target leaves capacity for deliveries. */
   get canDiscard(): boolean {
-    return this.deadLetters < this.#unsettledMax() / 2
+    return this.inTransit < this.#unsettledMax() / 2
   }
 
   leases(): Message[] {
@@ -171,7 +190,7 @@ export class Queue {
       if (origin.sequence <= last) return true
       if (origin.follows > last) return false
     }
-    if (overflow === 'reject' && this.#exceedsLimit(1, payload.length)) {
+    if (overflow === 'reject' && this.#exceedsLimit(1 + (this.#lanes?.count ?? 0), payload.length + (this.#lanes?.bytes ?? 0))) {
       this.#log.onLimit('reject', this)
       return false
     }
@@ -239,26 +258,62 @@ export class Queue {
     this.#log.entry.remove(this, { kind: 'deleted', uid: this.uid })
   }
 
-  /** The first dead letters, as far as their records are in memory. */
+  /** The first dead letters in transit, as far as their records are in memory. */
   nextDeadLetters(): DeadLetter[] {
     const letters: DeadLetter[] = []
-    for (let bytes = 0; bytes < FORWARD_BYTES_MAX; ) {
-      const message = this.#deadLetters?.at(letters.length)
-      if (message?.record === undefined) break
-      const origin = { id: this.uid, sequence: message.serial }
-      letters.push({ ...deliveryOf(message.record, message), reason: message.status as DeadLetter['reason'], origin })
-      bytes += costOf(message.record)
+    let bytes = 0
+    for (const message of this.#deadLetters ?? []) {
+      const { record, priority, status, serial } = message
+      if (record === undefined || bytes >= FORWARD_BYTES_MAX) break
+      const content = priority >= LANE_PRIORITY ? heldLetterOf(this.uid, record) : deliveryOf(record, message)
+      letters.push({ ...content, reason: status as DeadLetter['reason'], origin: { id: this.uid, sequence: serial } })
+      bytes += costOf(record)
     }
     return letters
   }
 
-  settleDeadLetters(count: number): void {
-    for (let left = count; left > 0; left--) this.#remove(must(this.#deadLetters?.shift(), 'a forwarded dead letter is unsettled'))
+  /** Takes the owner's result for letters in transit, or for the first letters of a lane. Ignores those that were purged meanwhile. */
+  settleDeadLetters(results: readonly Forwarded[], lane?: Lane): void {
+    for (const result of results) {
+      const { position, payload } = result.letter
+      const message = this.#unsettled?.get(position)
+      if (lane === undefined && message === undefined) continue
+      if (result.lanes.length > 0) this.#openLanes().hold(result)
+      if (lane !== undefined) this.#openLanes().shift(lane, position, payload.length)
+      else if (message !== undefined) this.#removeDeadLetter(message)
+      this.#log.entry.markDirty(this)
+    }
+  }
+
+  /** Puts the first letters of a lane in transit again. `records` are all of its records from `lane.next` to `to`. */
+  replay(lane: Lane, records: readonly QueueRecord[], to: Position): void {
+    this.#openLanes().skipTo(lane, records[0]?.position ?? to)
+    for (const record of records) {
+      if (record.position >= lane.replayEnd || !this.canReplay) break
+      const message = new Message(this, record.position, lane.priority, record.payload.length, 0)
+      this.#openLanes().shift(lane, message.position, message.size)
+      this.#log.cache.charge(costOf(record))
+      this.#log.cache.add(message, record)
+      message.serial = ++this.#lastDeadLetter
+      this.#setStatus(message, decodeHeld(record.headers).reason)
+    }
+    this.#log.entry.markDirty(this)
+  }
+
+  /** Empties one lane or all, with their letters that are being replayed. Returns the number removed. */
+  purgeDeadLetters(id: number | undefined, includesTransit: boolean): number {
+    const before = this.deadLetters
+    const isPurged = ({ priority }: Lane | Message): boolean =>
+      id === undefined ? priority >= LANE_PRIORITY : priority === LANE_PRIORITY + id
+    for (const lane of this.lanes.values()) if (isPurged(lane)) this.#openLanes().skipTo(lane, lane.end)
+    for (const message of this.#deadLetters ?? []) if (includesTransit || isPurged(message)) this.#removeDeadLetter(message)
+    this.#log.entry.markDirty(this)
+    return before - this.deadLetters
   }
 
   /** The read that loads the head, or the first dead letter. */
   readFor(target: 'head' | 'deadLetter'): QueueRead {
-    const first = must(target === 'head' ? (this.head ?? this.#headBacklog()) : this.#deadLetters?.at(0), 'there is a message to read')
+    const first = must(target === 'head' ? (this.head ?? this.#headBacklog()) : this.#firstDeadLetter(), 'there is a message to read')
     const { priority } = first
     const bytesMax = this.#readBytes
     this.#readBytes = Math.min(2 * bytesMax, READ_BYTES_MAX)
@@ -283,7 +338,7 @@ export class Queue {
     const wanted = this.#unsettled?.get(from)
     if (wanted?.priority !== priority || wanted.record !== undefined || to <= from) return
     if (wanted === this.head) this.#remove(this.#shift())
-    else if (wanted === this.#deadLetters?.at(0)) this.settleDeadLetters(1)
+    else if (wanted === this.#firstDeadLetter()) this.#removeDeadLetter(wanted)
   }
 
   onEvicted({ priority, position }: Message): void {
@@ -294,8 +349,8 @@ export class Queue {
   save(changes: Change[]): void {
     const { uid, enqueued, delivered, accepted, lastConsumer, activeConsumer } = this
     const backlogs = this.#backlogs.filter(({ count }) => count > 0)
-    const lastDeadLetter = this.#lastDeadLetter
-    changes.push({ kind: 'progress', uid, backlogs, enqueued, delivered, accepted, lastDeadLetter, lastConsumer, activeConsumer })
+    const counters = { enqueued, delivered, accepted, lastDeadLetter: this.#lastDeadLetter, lastConsumer, activeConsumer }
+    changes.push({ kind: 'progress', uid, backlogs: this.#lanes ? [...backlogs, ...this.lanes.values()] : backlogs, ...counters })
     for (const change of this.#dirtyOrigins?.values() ?? []) changes.push(change)
     const rows: MessageRow[] = []
     const settled: Position[] = []
@@ -307,6 +362,7 @@ export class Queue {
     if (this.#dirtyMessages !== undefined) changes.push({ kind: 'messages', uid, rows, settled })
     this.#backlogs = backlogs
     this.#dirtyMessages = this.#dirtyOrigins = undefined
+    if (this.lanes.size === 0) this.#lanes = undefined
     if (this.#unsettled?.size === 0) this.#unsettled = this.#requeued = this.#deadLetters = undefined
   }
 
@@ -346,6 +402,21 @@ export class Queue {
     this.#backlogs.push(backlog)
     this.#backlogs.sort((a, b) => b.priority - a.priority)
     return backlog
+  }
+
+  #openLanes(): Lanes {
+    this.#lanes ??= new Lanes(this.uid, this.#log.entry)
+    return this.#lanes
+  }
+
+  #firstDeadLetter(): Message | undefined {
+    const [first] = this.#deadLetters ?? []
+    return first
+  }
+
+  #removeDeadLetter(message: Message): void {
+    this.#deadLetters?.delete(message)
+    this.#remove(message)
   }
 
   #recordOrigin(id: number, sequence: number): void {
@@ -410,8 +481,8 @@ export class Queue {
       this.#requeued.push(message)
       this.#requeuedBytes += message.size
     } else {
-      this.#deadLetters ??= new Ring()
-      this.#deadLetters.push(message)
+      this.#deadLetters ??= new Set()
+      this.#deadLetters.add(message)
     }
   }
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads a queue's next ready messages from the committed state, without involving the dispatcher.
+// Reads a queue's next ready messages, or its dead letters, from the committed state, without involving the dispatcher.
 import type { Position } from '#contract/client/engine-client'
-import type { QueueMessage } from '#contract/client/queue-client'
-import { type BacklogRow, type MessageRow, queueTopic } from '../../log/state/queue-changes.ts'
+import type { DeadLetter, QueueMessage, WaitingLetter } from '#contract/client/queue-client'
+import { type BacklogRow, LANE_PRIORITY, type MessageRow, queueTopic } from '../../log/state/queue-changes.ts'
 import { unsettledOf } from '../../log/state/queue-table.ts'
 import type { QueueRecord } from '../core/entry-builder.ts'
-import { byDeliveryOrder, deliveryOf, isReady, type Ordered } from '../core/message.ts'
+import { byDeliveryOrder, deliveryOf, heldLetterOf, isReady, type Ordered } from '../core/message.ts'
 import { costOf, type OperationOf, type QueueEvent, WINDOW_BYTES } from '../protocol.ts'
 import type { QueueLog } from './queue-log.ts'
 
@@ -27,10 +27,28 @@ export async function peek(log: QueueLog, operation: OperationOf<'peek'>): Promi
   const queue = log.table.queues.get(uid)
   if (queue === undefined) return { kind: 'deleted', query }
   const rows = [...unsettledOf(queue)].filter(isReady)
-  const spans = [...rows.map(spanOfRow), ...(queue.progress?.backlogs ?? []).flatMap((backlog) => splitAtPostponed(backlog, rows))]
+  const backlogs = queue.progress?.backlogs.filter(({ priority }) => priority < LANE_PRIORITY) ?? []
+  const spans = [...rows.map(spanOfRow), ...backlogs.flatMap((backlog) => splitAtPostponed(backlog, rows))]
   const found = await readSpans(log, operation, spans.sort(byDeliveryOrder))
   const messages = found.map(([record, { attempt, failures }]): QueueMessage => deliveryOf(record, { attempt: attempt + 1, failures }))
   return { kind: 'peeked', query, messages }
+}
+
+export async function peekDeadLetters(log: QueueLog, operation: OperationOf<'peekDeadLetters'>): Promise<QueueEvent> {
+  const { uid, query } = operation
+  const queue = log.table.queues.get(uid)
+  if (queue === undefined) return { kind: 'deleted', query }
+  const lanes = queue.progress?.backlogs.filter(({ priority }) => priority >= LANE_PRIORITY) ?? []
+  const held = lanes.map(({ priority, next, end }) => spanOfRange(priority, next, end)).sort((a, b) => a.priority - b.priority)
+  const inTransit = [...unsettledOf(queue)].filter((row) => !isReady(row) && row.status !== 'leased').sort((a, b) => a.serial - b.serial)
+  const found = await readSpans(log, operation, [...held, ...inTransit.map(spanOfRow)])
+  const messages = found.map(
+    ([record, span]): WaitingLetter =>
+      span.priority >= LANE_PRIORITY
+        ? { ...heldLetterOf(uid, record), lane: span.priority - LANE_PRIORITY }
+        : { ...deliveryOf(record, span), reason: span.status as DeadLetter['reason'], lane: undefined },
+  )
+  return { kind: 'peekedDeadLetters', query, messages }
 }
 
 function splitAtPostponed({ priority, next, end }: BacklogRow, rows: readonly MessageRow[]): Span[] {

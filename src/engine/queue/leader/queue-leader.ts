@@ -11,14 +11,15 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogId } from '#contract/client/engine-client'
 import type { QueueId, QueueOwner, QueueStats } from '#contract/client/queue-client'
-import { Dispatcher, type LimitListener, type StepOutput, type TaskOutcome, TICK_MS } from '../core/dispatcher.ts'
+import { Dispatcher, type LimitListener, type StepOutput, TICK_MS } from '../core/dispatcher.ts'
 import type { QueueLimit, QueueLimits } from '../core/limits.ts'
 import type { Queue, StepTime } from '../core/queue.ts'
-import type { Task } from '../core/queue-dispatcher.ts'
+import type { Task, TaskOutcome } from '../core/queue-dispatcher.ts'
 import type { Scan } from '../core/range/range-dispatcher.ts'
 import { type ClientEndpoint, enqueuedBytesOf, type LeaderEndpoint, type QueueEvent, type RequestOf } from '../protocol.ts'
+import { Forwarding, heldBytesOf } from './forwarding.ts'
 import { LimitLog } from './limit-log.ts'
-import { peek } from './peek.ts'
+import { peek, peekDeadLetters } from './peek.ts'
 import type { QueueLog } from './queue-log.ts'
 
 /** A step takes no further request once its messages have this size. */
@@ -49,6 +50,7 @@ export class QueueLeader {
   readonly #onEnded: () => void
   readonly #dispatcher: Dispatcher
   readonly #limitLog: LimitLog
+  readonly #forwarding: Forwarding
   readonly #clients = new Set<ClientEndpoint>()
   readonly #inbox = new Ring<() => void>()
   #state: 'idle' | 'busy' | 'stopped' = 'idle'
@@ -71,6 +73,11 @@ export class QueueLeader {
     this.#owners = owners
     this.#onEnded = onEnded
     this.#limitLog = new LimitLog(deps.ports)
+    this.#forwarding = new Forwarding(log, {
+      supportsFormat9: () => deps.supportsFormat9(),
+      tryReserve: (bytes) => deps.tryReserve(log.id, bytes),
+      isStopped: () => this.#state === 'stopped',
+    })
     const listener: LimitListener = {
       onLimit: (limit, queue) => this.#onLimit(limit, queue),
       onSessionTimeout: (node) => this.#limitLog.log('session', node, { log: log.id, node }),
@@ -205,12 +212,17 @@ export class QueueLeader {
     for (const { client, events } of responses) this.#send(client, events)
     for (const { client, event } of hints) this.#send(client, [event])
     for (const client of closed) this.#close(client)
-    for (const task of tasks) this.#run(task).then((outcome) => this.#submit(() => this.#dispatcher.onTaskEnded(task, outcome)), crash)
+    for (const task of tasks) this.#run(task).then((outcome) => this.#submit(() => this.#onTaskEnded(task, outcome)), crash)
     for (const request of peeks) this.#peek(request).catch(crash)
     for (const scan of scans) this.#scan(scan).catch(crash)
     if (this.#inbox.size > 0) this.#schedule()
     else if (this.#log.source !== undefined && !this.#dispatcher.hasSessions) this.#onEnded()
     else this.#armTimer()
+  }
+
+  #onTaskEnded(task: Task, outcome: TaskOutcome): void {
+    if (outcome.kind === 'forwarded') this.#entryBytes += heldBytesOf(outcome.results)
+    this.#dispatcher.onTaskEnded(task, outcome)
   }
 
   #armTimer(): void {
@@ -233,7 +245,8 @@ export class QueueLeader {
       if (task.kind === 'read') return { kind: 'read', ...(await this.#log.read(task.read.topic, task.read.from, task.read.bytesMax)) }
       const owner = this.#owners.get(settings.owner)
       if (owner === undefined) return { kind: 'failed', reason: `${settings.owner} has not started` }
-      await (task.kind === 'forward' ? owner.forward(queue, task.letters) : owner.onUnused(queue))
+      if (task.kind !== 'unused') return await this.#forwarding.run(owner, queue, task)
+      await owner.onUnused(queue)
       return { kind: 'done' }
     } catch (error) {
       if (task.kind === 'read' && !isPlatformError(error)) throw error
@@ -258,7 +271,7 @@ export class QueueLeader {
 
   async #peek({ client, operation }: StepOutput['peeks'][number]): Promise<void> {
     try {
-      this.#send(client, [await peek(this.#log, operation)])
+      this.#send(client, [await (operation.kind === 'peek' ? peek(this.#log, operation) : peekDeadLetters(this.#log, operation))])
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#send(client, [{ kind: 'unreadable', query: operation.query, reason: error.message }])
@@ -278,6 +291,9 @@ export class QueueLeader {
 const FAILURES: Readonly<Record<Task['kind'], string>> = {
   read: 'the messages of a queue could not be read',
   forward: 'the dead letters of a queue could not be forwarded',
+  retry: 'the held dead letters of a queue could not be forwarded',
+  scan: 'the unroutable dead letters of a queue could not be checked',
+  replay: 'the unroutable dead letters of a queue could not be read',
   unused: 'an unused queue could not be deleted',
 }
 

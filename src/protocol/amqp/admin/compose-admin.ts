@@ -12,11 +12,21 @@ import { consumerRoute } from './consumers-admin.ts'
 import { exportRoute } from './definitions/export-admin.ts'
 import { importRoute } from './definitions/import-admin.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
-import { messageRoutes } from './messages-admin.ts'
+import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
 import { QueueMetrics } from './queue-metrics.ts'
 import { queueRoutes } from './queues-admin.ts'
 
-const ROUTES = [vhostRoute, queueRoutes, messageRoutes, exchangeRoutes, bindingRoutes, consumerRoute, exportRoute, importRoute]
+const ROUTES = [
+  vhostRoute,
+  queueRoutes,
+  messageRoutes,
+  deadLetterRoutes,
+  exchangeRoutes,
+  bindingRoutes,
+  consumerRoute,
+  exportRoute,
+  importRoute,
+]
 const VHOST = z.object({ name: z.string(), queues: COUNT }).meta({ id: 'AmqpVhost' })
 
 export function composeAdmin(context: AmqpContext, topology: Topology): Pick<Protocol, 'components' | 'routes'> {

@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes that peek at and purge the ready messages of a queue.
+// Admin routes that peek at and purge the ready messages and the waiting dead letters of a queue.
 import { z } from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { PAYLOAD, PAYLOAD_FORM, payloadIn } from '#broker'
-import type { QueueMessage } from '#contract/client/queue-client'
-import { type ApiRoute, route, TIME } from '#contract/http/route'
+import { type QueueMessage, UNROUTABLE } from '#contract/client/queue-client'
+import { type ApiRoute, FLAG_PARAM, route, TIME } from '#contract/http/route'
 import { tableToJson } from '../codec/field-json.ts'
 import { decodeProperties } from '../codec/properties.ts'
 import { decodeMessage } from '../message.ts'
+import { causeOf, uidOfLane, WAIT_CAUSES } from '../routing/dead-letter-lanes.ts'
+import { REASON_NAMES } from '../routing/death-history.ts'
+import type { Queue } from '../topology/model.ts'
 import { type AdminDeps, CHANGE, COUNT, NAME_PARAMS, READ, TABLE, VHOST_QUERY } from './common-admin.ts'
 
 const PEEK_COUNT_MAX = 100
@@ -25,6 +28,16 @@ const MESSAGE = z
     ...PAYLOAD,
   })
   .meta({ id: 'AmqpMessage' })
+
+const DEAD_LETTER = MESSAGE.omit({ redelivered: true })
+  .extend({
+    reason: z.string().describe('Why the queue discarded the message, as in `x-death`.'),
+    cause: z
+      .enum(WAIT_CAUSES)
+      .describe('Why it waits: it is being forwarded, has no route, its target is full or unavailable, or it is too large for its target.'),
+    target: z.string().optional().describe('The queue that it waits for.'),
+  })
+  .meta({ id: 'AmqpDeadLetter' })
 
 const PEEK_QUERY = VHOST_QUERY.extend({
   limit: z.coerce.number().int().min(1).max(PEEK_COUNT_MAX).default(10).describe('Fewer are returned once they exceed 1 MiB.'),
@@ -60,6 +73,56 @@ export function messageRoutes({ topology, engine }: AdminDeps): readonly ApiRout
         reply: z.object({ purged: COUNT }),
       },
       async ({ params, query }) => ({ purged: await topology.purgeQueue(query.vhost, params.name, undefined) }),
+    ),
+  ]
+}
+
+export function deadLetterRoutes({ topology, engine }: AdminDeps): readonly ApiRoute[] {
+  const common = { path: '/amqp/queues/{name}/dead-letters', params: NAME_PARAMS, failures: CHANGE.failures }
+  const sourceOf = (vhost: string, name: string): Queue => {
+    const queue = topology.queueFor(vhost, name, undefined)
+    if (queue.type === 'stream') throw new PlatformError(ERROR_CODES.conflict, `'${name}' is a stream, which has no dead letters`)
+    return queue
+  }
+  return [
+    route(
+      {
+        ...READ,
+        ...common,
+        summary: 'Show the dead letters that a queue has not forwarded yet',
+        query: PEEK_QUERY,
+        reply: z.object({ data: z.array(DEAD_LETTER) }),
+      },
+      async ({ params: { name }, query: { vhost, limit, payload } }) => {
+        const letters = await topology.withQueue(sourceOf(vhost, name), (id) => engine.queues.peekDeadLetters(id, limit, PEEK_BYTES_MAX))
+        const data = letters.map((letter) => {
+          const { redelivered: _, ...envelope } = envelopeJson(letter)
+          const target = topology.catalog.queueById(uidOfLane(letter.lane ?? UNROUTABLE))?.name
+          return {
+            ...envelope,
+            reason: REASON_NAMES[letter.reason],
+            cause: causeOf(letter.lane),
+            target,
+            ...payloadIn(payload, letter.payload),
+          }
+        })
+        return { data }
+      },
+    ),
+    route(
+      {
+        ...CHANGE,
+        ...common,
+        method: 'delete',
+        summary: 'Purge the dead letters that a queue cannot forward',
+        query: VHOST_QUERY.extend({ unroutable: FLAG_PARAM.optional().describe('Keep those that wait for a full or unavailable target.') }),
+        reply: z.object({ purged: COUNT }),
+      },
+      async ({ params: { name }, query: { vhost, unroutable } }) => ({
+        purged: await topology.withQueue(sourceOf(vhost, name), (id) =>
+          engine.queues.purgeDeadLetters(id, unroutable ? UNROUTABLE : undefined),
+        ),
+      }),
     ),
   ]
 }

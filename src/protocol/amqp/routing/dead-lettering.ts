@@ -1,47 +1,73 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handles the events of AMQP's queues on the leaders of their logs: forwards dead letters and deletes unused queues. The source keeps a
 // dead letter until it is forwarded, and targets drop repeats by origin, so a failover neither loses nor duplicates one (D-1148).
+// A letter that a target does not take waits in a lane of the source, and delays only later letters for that target (D-1603).
+import { must } from '#base/assert'
 import { LoopShare } from '#base/async/loop-share'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogFields } from '#base/port/logger'
-import type { DeadLetter, EnqueueListener, EnqueueOutcome, Origin, QueueId, QueueOwner } from '#contract/client/queue-client'
+import { RateLimitedLog } from '#base/rate-limited-log'
+import {
+  type DeadLetter,
+  type EnqueueListener,
+  type EnqueueOutcome,
+  type Forwarded,
+  type HeldLetter,
+  type QueueId,
+  type QueueOwner,
+  UNROUTABLE,
+} from '#contract/client/queue-client'
 import { AmqpError } from '../codec/amqp-error.ts'
 import { type AmqpContext, PROTOCOL_NAME } from '../context.ts'
 import { type AmqpMessage, decodeMessage } from '../message.ts'
+import { queueSettingsOf } from '../topology/arguments.ts'
 import type { Queue } from '../topology/model.ts'
 import type { Topology } from '../topology/topology.ts'
-import { type DeathReason, recordDeath } from './death-history.ts'
+import { DESTINATIONS_LANE, isOversizedLane, laneOf, oversizedLaneOf, uidOfLane } from './dead-letter-lanes.ts'
+import { type Copy, DeadLetterSender } from './dead-letter-sender.ts'
+import { type DeadMessage, type DeathReason, recordDeath } from './death-history.ts'
 import type { Target } from './destination.ts'
 import type { Router } from './router.ts'
 
 /** Forwarding waits for the copies in flight once they reach either limit. */
 const WINDOW_BYTES = 8 * 1024 * 1024
 const WINDOW_COPIES = 4096
+const WARNING_INTERVAL_MS = 600_000
 
-interface RoutedLetter {
+interface Route {
   readonly message: AmqpMessage
   readonly targets: readonly Target[]
-  readonly origin: Origin | undefined
+  /** Why there is no target, unless all routes are cycles. 'limit': routing exceeds a limit. */
+  readonly problem: 'unroutable' | 'limit' | undefined
+}
+
+interface RoutedLetter extends Route {
+  readonly letter: DeadLetter
 }
 
 export class DeadLettering implements Component, QueueOwner {
   readonly name = 'amqp dead-lettering'
+  routesVersion = 0
   readonly #context: AmqpContext
   readonly #topology: Topology
   readonly #router: Router
+  readonly #sender: DeadLetterSender
   readonly #share: LoopShare
   /** The queues that have refused a message or its dead letters. Without this, n full queues behind a fanout would make n! copies. */
   readonly #refusers = new WeakMap<EnqueueListener, Set<Queue>>()
-  /** The problems that were logged for each queue. */
-  readonly #logged = new WeakMap<Queue, Set<string>>()
+  /** By queue and problem. */
+  readonly #logs = new WeakMap<Queue, Map<string, RateLimitedLog>>()
 
   constructor(context: AmqpContext, topology: Topology, router: Router) {
     this.#context = context
     this.#topology = topology
     this.#router = router
+    this.#sender = new DeadLetterSender(context.ports.clock, router)
     this.#share = new LoopShare(context.ports.clock)
+    const onChanged = (): void => void this.routesVersion++
+    topology.catalog.watch({ onAdded: onChanged, onRemoved: onChanged })
     router.extend({ refused: (queue, message, sender) => this.#forwardRefused(queue, message, sender) })
   }
 
@@ -61,79 +87,163 @@ export class DeadLettering implements Component, QueueOwner {
     return { vhost: queue?.vhost, queue: queue?.name }
   }
 
-  async forward(id: QueueId, letters: readonly DeadLetter[]): Promise<void> {
+  /**
+   * Targets drop every sequence up to the highest that they have stored. So no letter is sent behind one that is to be held, except in
+   * the same window and to known targets, until the source has committed that.
+   */
+  async forward(id: QueueId, letters: readonly DeadLetter[], lanes: ReadonlySet<number>): Promise<readonly Forwarded[]> {
     await this.#topology.upToDate()
     const source = this.#queueOf(id)
-    const isAtLeastOnce = source.deadLetter?.isAtLeastOnce === true
+    const results: Forwarded[] = []
     const window: RoutedLetter[] = []
     let load = 0
-    for (const { headers, payload, reason, origin } of letters) {
+    let isBehindUnroutable = false
+    for (const letter of letters) {
       await this.#share.enter()
-      const routed = this.#route(source, decodeMessage(headers, payload), reason, origin)
-      if (routed === undefined) continue
-      window.push(routed)
-      load += routed.targets.length * Math.max((headers.length + payload.length) / WINDOW_BYTES, 1 / WINDOW_COPIES)
-      // Later letters must not overtake one that is held, or their target would take its retry for a duplicate.
-      const mustWait = isAtLeastOnce && routed.targets.length === 0
-      if (load < 1 && !mustWait) continue
-      await this.#sendAll(source, window.splice(0))
+      const route = this.#routeLetter(source, letter)
+      if (route.targets.length === 0) {
+        results.push({ letter, lanes: route.isKept ? [UNROUTABLE] : [], isCopy: false })
+        isBehindUnroutable ||= route.isKept
+      } else if (!isBehindUnroutable) {
+        window.push({ letter, ...route })
+        load += route.targets.length * Math.max((letter.headers.length + letter.payload.length) / WINDOW_BYTES, 1 / WINDOW_COPIES)
+      }
+      if (load < 1) continue
+      const sent = await this.#sendWindow(source, window.splice(0), lanes)
+      results.push(...sent)
+      if (sent.some((result) => result.lanes.length > 0)) return results
       load = 0
     }
-    await this.#sendAll(source, window)
+    return [...results, ...(await this.#sendWindow(source, window, lanes))]
   }
 
-  /** Rejects if the letters must be offered again. */
-  async #sendAll(source: Queue, letters: readonly RoutedLetter[]): Promise<void> {
-    for (const outcome of new Set(await Promise.all(letters.map((letter) => this.#send(letter))))) {
-      if (outcome === 'stored') continue
-      if (outcome === 'failed') throw retryLater(source, 'a target is unavailable')
-      const problem = outcome === 'full' ? 'a target queue is full' : 'the dead-letter exchange is missing or has no route'
-      const isKept = source.deadLetter?.isAtLeastOnce === true
-      this.#logOnce(source, `${isKept ? 'holding' : 'dropping'} dead letters: ${problem}`)
-      if (isKept) throw retryLater(source, problem)
+  async retry(id: QueueId, lane: number, letters: readonly HeldLetter[]): Promise<readonly Forwarded[]> {
+    await this.#topology.upToDate()
+    const source = this.#queueOf(id)
+    if (lane === DESTINATIONS_LANE) return await this.#retryDestinations(source, letters)
+    const target = this.#topology.catalog.queueById(uidOfLane(lane))
+    if (target === undefined) return letters.map(withoutTarget)
+    if (isOversizedLane(lane)) return []
+    const copies: (Copy & { readonly letter: HeldLetter })[] = []
+    for (const letter of letters) {
+      await this.#share.enter()
+      const { message } = this.#recordDeath(source, decodeMessage(letter.headers, letter.payload), letter.reason)
+      copies.push({ letter, target, message, origin: letter.origin })
     }
+    const outcomes = await this.#sender.send(copies)
+    const firstKept = copies.findIndex((copy) => outcomes.get(copy) === 'deleted' || this.#mustHold(source, target, outcomes.get(copy)))
+    return letters.slice(0, firstKept < 0 ? letters.length : firstKept).map((letter) => ({ letter, lanes: [], isCopy: true }))
   }
 
-  async #forwardRefused(queue: Queue, message: AmqpMessage, sender: EnqueueListener): Promise<EnqueueOutcome> {
+  async canRoute(id: QueueId, letters: readonly DeadLetter[]): Promise<boolean> {
+    const source = this.#queueOf(id)
+    for (const letter of letters) {
+      await this.#share.enter()
+      const { targets, isKept } = this.#routeLetter(source, letter)
+      if (targets.length > 0 || !isKept) return true
+    }
+    return false
+  }
+
+  /** A target that has a lane gets the letter through it. */
+  async #sendWindow(source: Queue, window: readonly RoutedLetter[], existing: ReadonlySet<number>): Promise<Forwarded[]> {
+    const plans = window.map(({ letter, message, targets }) => {
+      const lanes = new Set<number>()
+      const copies: Copy[] = []
+      for (const target of targets)
+        if (target.kind === 'queue' && this.#isOversized(source, target, message)) lanes.add(oversizedLaneOf(target))
+        else if (target.kind === 'queue' && existing.has(laneOf(target))) lanes.add(laneOf(target))
+        else copies.push({ target, message, origin: letter.origin })
+      return { letter, lanes, copies }
+    })
+    const outcomes = await this.#sender.send(plans.flatMap(({ copies }) => copies))
+    return plans.map(({ letter, lanes, copies }) => {
+      for (const copy of copies) if (this.#mustHold(source, copy.target, outcomes.get(copy))) lanes.add(laneOf(copy.target))
+      const isTargetless = lanes.size === 0 && copies.every((copy) => outcomes.get(copy) === 'deleted')
+      if (isTargetless && this.#keepsUnroutable(source)) lanes.add(UNROUTABLE)
+      return { letter, lanes: [...lanes], isCopy: copies.some((copy) => outcomes.get(copy) === 'stored') }
+    })
+  }
+
+  /** A letter that is refused again goes to the end of the lane, because the reason may be the letter itself. */
+  async #retryDestinations(source: Queue, letters: readonly HeldLetter[]): Promise<Forwarded[]> {
+    const retries: Promise<Forwarded>[] = []
+    for (const letter of letters) {
+      await this.#share.enter()
+      const { message, targets } = this.#routeLetter(source, letter)
+      const copies = targets.filter(({ kind }) => kind !== 'queue').map((target) => ({ target, message, origin: letter.origin }))
+      const toResult = (outcomes: ReadonlyMap<Copy, EnqueueOutcome>): Forwarded => {
+        const isHeld = copies.some((copy) => this.#mustHold(source, copy.target, outcomes.get(copy)))
+        return copies.length === 0 ? withoutTarget(letter) : { letter, lanes: isHeld ? [DESTINATIONS_LANE] : [], isCopy: letter.isCopy }
+      }
+      retries.push(this.#sender.send(copies).then(toResult))
+    }
+    return await Promise.all(retries)
+  }
+
+  #mustHold(source: Queue, target: Target, outcome: EnqueueOutcome | undefined): boolean {
+    if (outcome === 'stored' || outcome === 'deleted') return false
+    const isHeld = outcome !== 'full' || isAtLeastOnce(source)
+    const problem = outcome === 'full' ? 'a target queue is full' : 'a target is unavailable or refuses them'
+    this.#warn(source, `${isHeld ? 'holding' : 'dropping'} dead letters: ${problem}`, {
+      target: target.kind === 'queue' ? target.name : undefined,
+    })
+    return isHeld
+  }
+
+  #isOversized(source: Queue, target: Queue, { body }: AmqpMessage): boolean {
+    if (!isAtLeastOnce(source) || target.type === 'stream') return false
+    const { overflow, bytesMax = Number.POSITIVE_INFINITY } = queueSettingsOf(target)
+    if (overflow !== 'reject' || body.length <= bytesMax) return false
+    this.#warn(source, 'holding dead letters: they exceed the x-max-length-bytes of a target queue', { target: target.name })
+    return true
+  }
+
+  #keepsUnroutable(source: Queue, routingKey?: string): boolean {
+    const isKept = isAtLeastOnce(source)
+    this.#warn(source, `${isKept ? 'holding' : 'dropping'} dead letters: the dead-letter exchange is missing or has no route`, {
+      routingKey,
+    })
+    return isKept
+  }
+
+  async #forwardRefused(queue: Queue, original: AmqpMessage, sender: EnqueueListener): Promise<EnqueueOutcome> {
     const refusers = this.#refusers.get(sender) ?? new Set()
     if (refusers.has(queue)) return 'full'
-    const routed = this.#route(queue, message, 'overflow', undefined)
-    return routed === undefined ? 'full' : await this.#send(routed, refusers.add(queue))
-  }
-
-  /** Returns undefined for a message that is dropped because all its routes are cycles. */
-  #route(source: Queue, original: AmqpMessage, reason: DeathReason, origin: Origin | undefined): RoutedLetter | undefined {
-    if (source.deadLetter === undefined) return undefined
-    const death = { queue: source.name, reason, timeMs: this.#context.ports.clock.realtime() }
-    const { message, cycleQueues } = recordDeath(original, death, source.deadLetter)
-    const all = this.#targetsOf(source, message)
-    const targets = all.filter((target) => target.kind !== 'queue' || !cycleQueues.has(target.name))
-    if (targets.length < all.length) {
-      this.#logOnce(source, 'dropping dead letters that would return to a queue without having been rejected')
-      if (targets.length === 0) return undefined
-    }
-    return { message, targets, origin }
-  }
-
-  #targetsOf(source: Queue, message: AmqpMessage): readonly Target[] {
-    const exchange = this.#topology.catalog.exchange(source.vhost, message.exchange)
-    try {
-      return exchange === undefined ? [] : this.#router.routeTo(exchange, message)
-    } catch (error) {
-      if (!(error instanceof AmqpError)) throw error
-      this.#logOnce(source, 'holding dead letters that cannot be routed', error.text)
-      throw retryLater(source, error.text)
-    }
-  }
-
-  /** A letter without targets has the outcome 'deleted', like one whose targets have just been deleted. */
-  async #send({ targets, message, origin }: RoutedLetter, refusers?: Set<Queue>): Promise<EnqueueOutcome> {
-    if (targets.length === 0) return 'deleted'
+    const { message, targets, problem } = this.#route(queue, original, 'overflow')
+    if (targets.length === 0) return problem === 'limit' ? 'failed' : 'full'
     return await new Promise((resolve) => {
       const listener: EnqueueListener = { onEnqueued: (_tag, outcome) => resolve(outcome) }
-      if (refusers !== undefined) this.#refusers.set(listener, refusers)
-      this.#router.deliver(targets, message, listener, 0, origin)
+      this.#refusers.set(listener, refusers.add(queue))
+      this.#router.deliver(targets, message, listener, 0)
     })
+  }
+
+  /** `isKept` says whether a letter without targets is held or dropped. */
+  #routeLetter(source: Queue, { headers, payload, reason }: DeadLetter): Route & { readonly isKept: boolean } {
+    const route = this.#route(source, decodeMessage(headers, payload), reason)
+    const isKept = route.problem === 'limit' || (route.problem === 'unroutable' && this.#keepsUnroutable(source, route.message.routingKey))
+    return { ...route, isKept }
+  }
+
+  #route(source: Queue, original: AmqpMessage, reason: DeathReason): Route {
+    const { message, cycleQueues } = this.#recordDeath(source, original, reason)
+    const exchange = this.#topology.catalog.exchange(source.vhost, message.exchange)
+    try {
+      const all = exchange === undefined ? [] : this.#router.routeTo(exchange, message)
+      const targets = all.filter((target) => target.kind !== 'queue' || !cycleQueues.has(target.name))
+      if (targets.length < all.length) this.#warn(source, 'dropping dead letters that would return to a queue without having been rejected')
+      return { message, targets, problem: all.length === 0 ? 'unroutable' : undefined }
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error
+      this.#warn(source, 'holding dead letters that cannot be routed', { reason: error.text })
+      return { message, targets: [], problem: 'limit' }
+    }
+  }
+
+  #recordDeath(source: Queue, original: AmqpMessage, reason: DeathReason): DeadMessage {
+    const death = { queue: source.name, reason, timeMs: this.#context.ports.clock.realtime() }
+    return recordDeath(original, death, must(source.deadLetter, 'only a queue with a dead-letter exchange has dead letters'))
   }
 
   /** A queue has no row while it is being declared or deleted. The call is repeated until either has finished. */
@@ -143,13 +253,15 @@ export class DeadLettering implements Component, QueueOwner {
     return queue
   }
 
-  #logOnce(queue: Queue, text: string, reason?: string): void {
-    const logged = this.#logged.get(queue) ?? new Set()
-    if (logged.has(text)) return
-    this.#logged.set(queue, logged.add(text))
-    this.#context.ports.logger.log('warn', text, { vhost: queue.vhost, queue: queue.name, exchange: queue.deadLetter?.exchange, reason })
+  #warn(queue: Queue, text: string, fields?: LogFields): void {
+    const logs = this.#logs.get(queue) ?? new Map<string, RateLimitedLog>()
+    const log = logs.get(text) ?? new RateLimitedLog(this.#context.ports, 'warn', text, WARNING_INTERVAL_MS)
+    this.#logs.set(queue, logs.set(text, log))
+    log.log({ vhost: queue.vhost, queue: queue.name, exchange: queue.deadLetter?.exchange, ...fields })
   }
 }
 
-const retryLater = ({ name }: Queue, reason: string): PlatformError =>
-  new PlatformError(ERROR_CODES.notReady, `cannot forward the dead letters of queue '${name}': ${reason}`)
+const isAtLeastOnce = (source: Queue): boolean => source.deadLetter?.isAtLeastOnce === true
+
+/** The only copy of a letter is routed again when its target is gone. */
+const withoutTarget = (letter: HeldLetter): Forwarded => ({ letter, lanes: letter.isCopy ? [] : [UNROUTABLE], isCopy: false })

@@ -8,7 +8,7 @@ import type { DeadLetterSettings } from '../topology/model.ts'
 
 export type DeathReason = DeadLetter['reason']
 
-const REASON_NAMES: Readonly<Record<DeathReason, string>> = {
+export const REASON_NAMES: Readonly<Record<DeathReason, string>> = {
   rejected: 'rejected',
   expired: 'expired',
   overflow: 'maxlen',

@@ -186,7 +186,11 @@ export class QueueCluster {
       forward: async (_queue, letters) => {
         if (this.isForwardingDown) throw new PlatformError(ERROR_CODES.notReady, 'the target has no leader')
         this.deadLetters.push(...letters)
+        return letters.map((letter) => ({ letter, lanes: [], isCopy: true }))
       },
+      retry: () => assert.fail('no letter is held'),
+      canRoute: () => assert.fail('no letter is held'),
+      routesVersion: 0,
       describe: ({ uid }) => ({ queue: `q${uid}` }),
       onUnused: async (queue) => {
         this.unused.push(queue.uid)

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The limits of routing, and dead letters whose targets fail.
+// The limits of routing, and of refused messages that are dead-lettered.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DeadLetter } from '#contract/client/queue-client'
 import { integerField, stringField } from '../../../../../src/protocol/amqp/codec/field-table.ts'
-import { encodeRecordHeaders } from '../../../../../src/protocol/amqp/message.ts'
 import { bindingOf, messageTo, queueNamed, topologyNodes } from '../topology/topology-nodes.ts'
 
 const FULL_QUEUE = new Map([
@@ -34,18 +32,4 @@ test('full queues that dead-letter into each other pass a refused message on onc
   }
   assert.equal(await publish(messageTo('', 'q0')), 'full')
   assert.equal((await topology.inspectQueue('/', 'q12', 1)).messages, 12)
-})
-
-test('by default a dead letter is dropped without a route or at a full target, but retried after a failure', async () => {
-  const { topology, owner, stored } = await topologyNodes()
-  const { queue } = await topology.declareQueue(queueNamed('source', { arguments: FULL_QUEUE }), 1)
-  const message = messageTo('', 'source')
-  const letters = [{ headers: encodeRecordHeaders(message), payload: message.body, reason: 'expired' } as DeadLetter]
-  await owner.forward(queue.id, letters)
-  const target = await topology.declareQueue(queueNamed('target', { arguments: new Map([['x-max-length', integerField(1)]]) }), 1)
-  await topology.bind(bindingOf('amq.fanout', 'target'), 1)
-  stored.delete(target.queue.uid)
-  await assert.rejects(owner.forward(queue.id, letters), /a target is unavailable/)
-  await owner.forward(queue.id, [...letters, ...letters])
-  assert.equal(stored.get(target.queue.uid)?.ready, 1)
 })

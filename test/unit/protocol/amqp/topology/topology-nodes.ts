@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The topology and router of several nodes on one real metadata group, with queue logs that a test can inspect and break.
+import type { Ports } from '#base/port/ports'
 import type { EnqueueOutcome, QueueClient, QueueSettings, QueueStats } from '#contract/client/queue-client'
 import { NodeHashing } from '#runtime'
 import { KvTables } from '../../../../../src/meta/service/kv/kv-table.ts'
@@ -74,17 +75,18 @@ function createQueueLogs() {
   return { stored, queues }
 }
 
-export async function topologyNodes() {
+/** `real` replaces the fake queue logs, and the clock and logger that go with them. */
+export async function topologyNodes(real?: Pick<Ports, 'clock' | 'logger'> & { readonly queues: QueueClient }) {
   const { service, idle } = await createMetaNode()
   const { kv } = service
   const { stored, queues } = createQueueLogs()
   const clock = new HandClock()
-  const ports = { clock, memory: {}, random: new SimRandom(1), hashing: new NodeHashing(1), logger: SILENT }
+  const ports = { clock, memory: {}, random: new SimRandom(1), hashing: new NodeHashing(1), logger: SILENT, ...real }
   const start = async (node: number, bootEpoch = 1) => {
     const context = {
       ports,
       meta: { tables: new KvTables(kv, clock, SILENT) },
-      engine: { queues },
+      engine: { queues: real?.queues ?? queues },
       nodes: { self: node, share: () => undefined },
       shared: { identity: () => ({ node, bootEpoch }), heapRoom: { take: () => true } },
     } as unknown as AmqpContext
