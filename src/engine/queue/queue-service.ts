@@ -2,6 +2,7 @@
 // A node's queues: the client for all queue logs, and the server for those that the node leads.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { RateLimitedLog } from '#base/rate-limited-log'
 import type { LogId } from '#contract/client/engine-client'
 import type {
   DeleteConditions,
@@ -26,6 +27,7 @@ import { costOf, type OperationOf } from './protocol.ts'
 
 /** Small messages are copied into shared buffers of this size. */
 const SLAB_BYTES = 64 * 1024
+const WARNING_INTERVAL_MS = 60_000
 
 /** `connect` is used only for other nodes. */
 export type QueueServiceDeps = LeaderDeps &
@@ -45,8 +47,10 @@ export class QueueService implements QueueClient {
 
   constructor(deps: QueueServiceDeps) {
     this.server = new QueueServer(deps)
+    const timeouts = new RateLimitedLog(deps.ports, 'warn', 'a queue log has no reachable leader; its calls fail', WARNING_INTERVAL_MS)
     this.#deps = {
       ...deps,
+      onTimeout: (log) => timeouts.log({ log }),
       connect: (node, client) => (node === deps.node ? this.server.accept(client, node) : deps.connect(node, client)),
     }
   }

@@ -120,6 +120,24 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     expected: ['liveness'],
     seedFirst: 1099,
   },
+  {
+    name: 'queue-expires-messages-of-reattaching-consumers',
+    rule: 'U9',
+    file: 'src/engine/queue/core/grace.js',
+    from: 'return nowMs < this.untilMs && attempt === 0',
+    to: 'return false && attempt === 0',
+    expected: ['expired'],
+    seedFirst: 17,
+  },
+  {
+    name: 'queue-drops-unroutable-dead-letters',
+    rule: 'U6',
+    file: 'src/protocol/amqp/routing/dead-lettering.js',
+    from: 'lanes: route.isKept ? [UNROUTABLE] : []',
+    to: 'lanes: []',
+    expected: ['lost'],
+    seedFirst: 4,
+  },
 ]
 
 export const QUEUE_MUTANTS: readonly Mutant[] = INJECTED.map((mutant) => ({ ...mutant, hunt: 'queues', seedsMax: 40 }))

@@ -36,6 +36,8 @@ export interface SessionDeps {
   /** Called when the leader is unknown or has closed the connection. Resolves with false if the log does not exist. */
   locate(log: LogId): Promise<boolean>
   connect(leader: NodeId, client: ClientEndpoint): LeaderEndpoint
+  /** The log has had no reachable leader for so long that the waiting calls fail. */
+  onTimeout?(log: LogId): void
 }
 
 export interface Subscription {
@@ -196,6 +198,7 @@ export class LogSession {
     if (leader === undefined) this.#locate()
     if (this.#deps.ports.clock.monotonic() < this.#deadlineMs) return
     this.#restartDeadline()
+    this.#deps.onTimeout?.(this.#log)
     this.#fail(`queue log ${this.#log} has no reachable leader`)
   }
 

@@ -70,7 +70,7 @@ test('the limits on deliveries, origins, dead letters, sessions and disk space a
   cluster.isolated.add(2)
   cluster.elect(3)
   await cluster.wait(11_000)
-  assertLines(cluster, /too many sources/, /did not reconnect/, /delivery limit/)
+  assertLines(cluster, /too many sources/, /did not reconnect/, /delivery limit/, /no reachable leader/)
 
   cluster.lines.length = 0
   cluster.isForwardingDown = true

@@ -187,6 +187,16 @@ test('during an upgrade no lane is stored, and nothing is lost', async () => {
   assert.deepEqual([await take(healthy), (await cluster.stats(source.id)).deadLetters], [['c'], 1])
 })
 
+test('a letter whose hold is not committed is not taken for a repeat by a target that later letters have reached', async () => {
+  const { cluster, declare, publish, settle, take } = await setUp()
+  await declare('target', {}, 'early')
+  cluster.supportsFormat9 = false
+  await publish(['early', 'a'], ['late', 'b'], ['early', 'c'])
+  const target = await declare('target', {}, 'late')
+  await settle(6)
+  assert.deepEqual(await take(target), [...'abc'])
+})
+
 test('letters that a full disk cannot hold in a lane are listed and purged too', async (context) => {
   const { cluster, source, publish, waiting } = await setUp()
   context.mock.method(cluster, 'fails', (point: string) => {
