@@ -219,7 +219,7 @@ export class GroupDriver implements RaftGroup, SnapshotGroup, TickedGroup {
     const core = this.#restored()
     this.#appliedAtTick = core.applied
     core.tick()
-    this.#peers?.tick()
+    this.#peers?.tick(core.leader, core.conf)
     if (core.role === 'leader') {
       this.#peers?.sendHash(core.applied, this.peers)
       for (const node of core.takeLostLogPeers()) this.#options.onPeerLogLost(node)

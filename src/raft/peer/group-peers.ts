@@ -24,7 +24,7 @@ import { StateHashes } from './state-hashes.ts'
 
 /** A group's connection to its peers. */
 export interface PeerLink {
-  readonly disks: Pick<PeerDisks, 'fasterPeers' | 'isSlow' | 'timeoutFactor'>
+  readonly disks: Pick<PeerDisks, 'fasterPeers' | 'isSlow' | 'timeoutFactorOf'>
   /** The group has output: it is emitted at the end of the running job. */
   schedule(): void
   /** The group needs ticks again. */
@@ -168,8 +168,8 @@ export class GroupPeers {
     this.#forwarder.unreachable(node)
   }
 
-  tick(): void {
-    this.#forwarder.tick(this.link.disks.timeoutFactor)
+  tick(leader: NodeId, conf: ConfState): void {
+    this.#forwarder.tick(this.link.disks.timeoutFactorOf(leader, conf))
   }
 
   /** Must be called for every applied entry. */

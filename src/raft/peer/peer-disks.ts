@@ -7,6 +7,7 @@
 import type { Logger } from '#base/port/logger'
 import { hasVote, membersOf } from '../core/conf-change.ts'
 import type { ConfState, NodeId } from '../core/message.ts'
+import { voteResult, voterSetsOf } from '../core/quorum.ts'
 import type { DiskHealth } from '../disk/disk-monitor.ts'
 import type { DiskMessage } from '../wire/peer-message.ts'
 
@@ -72,6 +73,13 @@ export class PeerDisks {
 
   get timeoutFactor(): number {
     return this.isAnySlow ? SLOW_TIMEOUT_FACTOR : 1
+  }
+
+  /** A group that commits without the slow disks keeps its usual timeout, so that requests stuck at a deposed leader are retried soon. */
+  timeoutFactorOf(leader: NodeId, conf: ConfState): number {
+    if (!this.isAnySlow) return 1
+    const hasFastQuorum = voteResult(voterSetsOf(conf), (voter) => !this.isSlow(voter)) === 'won'
+    return hasFastQuorum && !this.isSlow(leader) && !this.#options.local.isSlow ? 1 : SLOW_TIMEOUT_FACTOR
   }
 
   /** `node` may be this one. */

@@ -67,6 +67,17 @@ test('if all engines are slow none is stalled, even beside a fast meta node or w
   assert.equal(of(4).isStalled, false)
 })
 
+test('requests wait longer only while they depend on a slow disk', () => {
+  const { setLatency, tick, of } = setUp()
+  const conf = confOf([2, 3, 4])
+  setLatency(2, 2_000)
+  tick()
+  assert.deepEqual([of(3).timeoutFactorOf(2, conf), of(3).timeoutFactorOf(4, conf), of(2).timeoutFactorOf(4, conf)], [5, 1, 5])
+  setLatency(4, 2_000)
+  tick()
+  assert.equal(of(3).timeoutFactorOf(3, conf), 5)
+})
+
 test('nothing is sent while a member runs a release that cannot decode it', () => {
   const { sent, setLatency, tick, of } = setUp(false)
   setLatency(2, 2_000)
