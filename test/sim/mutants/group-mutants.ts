@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
   {
-    name: 'group-grants-do-not-narrow',
+    name: 'groups-grants-do-not-narrow',
     rule: 'G2',
     file: 'src/engine/queue/core/range/grant.js',
     from: 'const attemptsLeft =',
@@ -13,7 +13,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-last-attempts-share-a-response',
+    name: 'groups-last-attempts-share-a-response',
     rule: 'G2',
     file: 'src/protocol/kafka/share/share-fetcher.js',
     from: 'round.partitionCount > 1',
@@ -22,7 +22,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-last-attempts-come-from-two-brokers',
+    name: 'groups-last-attempts-come-from-two-brokers',
     rule: 'G2',
     file: 'src/protocol/kafka/share/last-attempts.js',
     from: 'if (!supportsFormat9())',
@@ -31,7 +31,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-push-consumer-prefetches-last-attempts',
+    name: 'groups-push-consumer-prefetches-last-attempts',
     rule: 'G2',
     file: 'src/protocol/rocketmq/group/last-attempt.js',
     from: 'return this.#held !== undefined &&',
@@ -40,7 +40,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-skips-an-added-partition',
+    name: 'groups-skips-an-added-partition',
     rule: 'G1',
     file: 'src/protocol/kafka/group/core/share-group.js',
     from: 'index >= initial.count',
@@ -49,7 +49,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-redelivers-aborted-records',
+    name: 'groups-redelivers-aborted-records',
     rule: 'G3',
     file: 'src/protocol/kafka/share/leased-read.js',
     from: 'if (aborted.length === 0)',
@@ -58,7 +58,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-parked-messages-are-overtaken',
+    name: 'groups-parked-messages-are-overtaken',
     rule: 'G4',
     file: 'src/engine/queue/core/range/range-dispatcher.js',
     from: 'keys.parked.has(key)',
@@ -67,7 +67,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1,
   },
   {
-    name: 'group-forgets-parked-messages',
+    name: 'groups-forgets-parked-messages',
     rule: 'G1',
     file: 'src/engine/queue/core/range/range-queue.js',
     from: 'this.keys.restore(parking)',
