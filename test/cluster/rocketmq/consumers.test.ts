@@ -181,16 +181,17 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await eventually(() => assert.equal(summaryOf(deliveries), '7#1 30000#1 49000#1'))
     await untilLag(api, source.topic, 0, 0)
   },
-  'a blocked message group holds up others only at the in-flight limit': async ({ life, api, mqtt, ...source }) => {
+  'a blocked message group does not hold up others': async ({ life, api, mqtt, ...source }) => {
     await fill(mqtt, source.topic, 11_000, (at) => ({ 'rocketmq.group': at === 9000 || at === 10_001 ? 'free' : 'blocked' }))
     const consumer = await startSimple(life, source)
     const [head, free = assert.fail()] = await take(consumer, 2)
     assert.equal(summaryOf([head, free]), '0#1 9000#1')
     await consumer.ack(free)
+    assert.equal(summaryOf(await take(consumer)), '10001#1')
     assert.deepEqual(await consumer.receive(10, HOUR_MS), [])
-    await untilLag(api, source.topic, 10_999, 10_000)
+    await untilLag(api, source.topic, 10_999, 10_999)
     await consumer.ack(head)
-    assert.equal(summaryOf(await take(consumer, 2)), '1#1 10001#1')
+    assert.equal(summaryOf(await take(consumer)), '1#1')
   },
 }
 

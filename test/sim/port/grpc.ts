@@ -61,6 +61,7 @@ async function* requestsOf(call: GrpcCall, first: Buffer): AsyncIterable<Buffer>
 class ServerCall implements GrpcCall {
   readonly deadlineMs = Number.POSITIVE_INFINITY
   readonly isCongested = false
+  readonly headerBytes = 0
   readonly #channel: Channel
   readonly #id: number
   readonly #clientId: string
