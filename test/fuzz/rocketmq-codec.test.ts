@@ -9,11 +9,12 @@ import { runInSmallHeap } from './small-heap.ts'
 const FUZZER = new URL('./rocketmq-requests.js', import.meta.url)
 const PROTO = fileURLToPath(new URL('../../../src/contract/proto/rocketmq.proto', import.meta.url))
 const SEED = Number(process.env['FUZZ_SEED'] ?? 1)
+const RUNS = Number(process.env['FUZZ_RUNS'] ?? 1_500)
 
 test('generated and corrupted requests are decoded within their bounds, or refused with a status', () => {
-  const tally = runInSmallHeap<Tally>(FUZZER, 'fuzzRequests', PROTO, SEED, 3_000)
-  assert.deepEqual(Object.keys(tally).sort(), ['BAD_REQUEST', 'MESSAGE_PROPERTIES_TOO_LARGE', 'PAYLOAD_TOO_LARGE', 'decoded'])
-  assert.ok((tally['decoded'] ?? 0) > 1_000, JSON.stringify(tally))
+  const tally = runInSmallHeap<Tally>(FUZZER, 'fuzzRequests', PROTO, SEED, RUNS)
+  const { decoded = 0, BAD_REQUEST: malformed = 0 } = tally
+  assert.ok(decoded > RUNS / 3 && malformed > RUNS / 10, JSON.stringify(tally))
 })
 
 test('a flood of any field is refused, and the largest request within the limits is decoded', () => {

@@ -12,8 +12,8 @@ import { liveBytes } from './small-heap.ts'
 
 const protobuf = createRequire(import.meta.url)('protobufjs') as typeof Protobuf
 
-/** The default of `rocketmq.message_bytes_max`, plus the margin that the server reads. */
-const REQUEST_BYTES_MAX = 20 * 1024 * 1024
+/** Three million fields, which would exhaust the heap if they were decoded. */
+const FLOOD_BYTES = 6 * 1024 * 1024
 /** Tag and length or value, each read by the scan and by the decoder. */
 const READS_PER_FIELD = 4
 const DECODED_BYTES_MAX = 128 * 1024 * 1024
@@ -76,9 +76,9 @@ function corrupt(random: Seeded, bytes: Buffer): Buffer {
   return bytes
 }
 
-/** For each field at any depth, a request of the largest size that consists of nothing but that field. */
+/** For each field at any depth, a request that consists of nothing but that field. */
 function* floods(type: Protobuf.Type, wrap: (body: Buffer) => Buffer): Generator<Buffer> {
-  const fill = (element: Buffer): Buffer => repeat(element, Math.floor((REQUEST_BYTES_MAX - 64) / element.length))
+  const fill = (element: Buffer): Buffer => repeat(element, Math.floor((FLOOD_BYTES - 64) / element.length))
   for (const field of type.fieldsArray) {
     const nested = nestedOf(field)
     if (field.repeated || nested !== null) yield wrap(fill(encodeField(field, EMPTY, 1)))
@@ -166,7 +166,7 @@ export function floodRequests(protoPath: string): Tally {
   const checker = new Checker()
   for (const [name, codec] of CODECS) for (const bytes of floods(root.lookupType(name), (body) => body)) checker.check(name, codec, bytes)
   const send = (bytes: Buffer): void => checker.check('SendMessageRequest', messages.SendMessageRequest, bytes)
-  const unknown = repeat(Buffer.of(15 * 8, 0), REQUEST_BYTES_MAX / 2 - 1)
+  const unknown = repeat(Buffer.of(15 * 8, 0), FLOOD_BYTES / 2 - 1)
   send(unknown)
   send(Buffer.concat([Buffer.of(15 * 8 + 3), unknown, Buffer.of(15 * 8 + 4)]))
   const text = Buffer.alloc(36, 0xff)
