@@ -167,6 +167,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     ...told,
     story: 'three workers are a month ahead',
     name: 'a-wrong-clock-counts',
+    seedFirst: 3,
     rule: 'Q19',
     file: 'src/meta/controller/clock/cluster-clock.js',
     from: 'Math.floor(agreedMs) : machineMs',
