@@ -10,7 +10,7 @@ import { serveSimulatedGrpc } from '../port/grpc.ts'
 import type { SimRandom } from '../world/random.ts'
 
 /** A node's RocketMQ port is this far above its MQTT port. */
-export const ROCKETMQ_PORT_OFFSET = 20_000
+export const ROCKETMQ_PORT_OFFSET = 15_000
 /** The lock duration, invisible duration and consume timeout. */
 export const LEASE_MS = 2_000
 

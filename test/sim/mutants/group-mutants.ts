@@ -19,7 +19,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'round.partitionCount > 1',
     to: 'false',
     expected: ['poison'],
-    seedFirst: 1,
+    seedFirst: 6,
   },
   {
     name: 'groups-last-attempts-come-from-two-brokers',
@@ -28,7 +28,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'if (!supportsFormat9())',
     to: 'if (true)',
     expected: ['poison'],
-    seedFirst: 1,
+    seedFirst: 6,
   },
   {
     name: 'groups-push-consumer-prefetches-last-attempts',
