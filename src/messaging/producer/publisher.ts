@@ -103,9 +103,11 @@ export class Publisher {
     return this.#pendingBytes
   }
 
-  /** The number of records in a log's open batch, which is the next record's distance from the batch's base position. */
-  openRecords(log: LogId): number {
-    return this.#laneOf(log)?.builder.recordCount ?? 0
+  /** The distance of a shard's next message from its batch's base position. Like `publish`, it follows an uncommitted predecessor. */
+  nextIndexOf(shard: Shard, qos: number): number {
+    const last = shard.lastLog === shard.transient ? undefined : this.#laneOf(shard.lastLog)
+    const lane = last !== undefined && shard.lastBatch > last.settled ? last : this.#laneOf(shard.logFor(qos))
+    return lane?.builder.recordCount ?? 0
   }
 
   /**

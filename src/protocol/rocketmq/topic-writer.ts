@@ -43,7 +43,7 @@ export class TopicWriter {
         else if (outcome.kind === 'rejected' && outcome.reason === 'invalid' && shard.guard?.onInvalid === 'drop') resolve(0)
         else reject(failureOf(outcome))
       }
-      publisher.publishMessage(shard, message, { published }, publisher.openRecords(shard.logFor(IMPLIED_QOS)))
+      publisher.publishMessage(shard, message, { published }, publisher.nextIndexOf(shard, IMPLIED_QOS))
     })
   }
 

@@ -43,7 +43,7 @@ function setUp(laggards = new LagTracker()) {
   const endTurn = (): void => {
     for (const fire of turns.splice(0)) fire()
   }
-  return { store, publisher, publish, endTurn, settled, laggards }
+  return { store, router, publisher, publish, endTurn, settled, laggards }
 }
 
 function payloads(batch: RecordBatch): string[] {
@@ -68,6 +68,15 @@ test('the messages of a turn are one batch for each log', () => {
       [PASSING, ['c']],
     ],
   )
+})
+
+test("a message that follows its predecessor into another log gets its index in that log's batch", () => {
+  const { store, router, publisher, publish, endTurn } = setUp()
+  publish('a')
+  const index = publisher.nextIndexOf(router.shard('t'), 0)
+  publish('b', { qos: 0 })
+  endTurn()
+  assert.equal(store.appends.flatMap(({ batch }) => payloads(batch))[index], 'b')
 })
 
 test('D7 while appends are under way the next batch grows, and leaves when one is done', () => {
