@@ -132,12 +132,8 @@ export function composeMember(
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, backupLinks)
   const { engineShortage, isMoving } = placement
-  const watched = {
-    ...adminView,
-    engineShortage,
-    isMoving,
-    components: [...time, settings, ...messaging.components, ...backups.components],
-  }
+  const components = [...time, settings, ...messaging.components, ...backups.components]
+  const watched = { ...adminView, engineShortage, isMoving, components }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
