@@ -14,13 +14,12 @@ export async function order(cluster: StripeCluster, holding: 'newest' | 'filling
   await cluster.until(() => isDone, 'the order is committed')
 }
 
-/** Copies from the leader, unless a `source` is given. */
-export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500, source?: Replica): Promise<void> {
+export async function fill(cluster: StripeCluster, replica: Replica, pageBytes = 2500): Promise<void> {
   const { machine } = replica.stripe
   if (machine.entries !== undefined) await passing(cluster, replica.host.locations.move(GROUP, 'retained'))
   const others: FullReplica = {
     readAll: async (_log, from, bytesMax) =>
-      readForCopy((source ?? (await cluster.led())).stripe.machine, from, Math.min(bytesMax, pageBytes), async () => {}),
+      readForCopy((await cluster.led()).stripe.machine, from, Math.min(bytesMax, pageBytes), async () => {}),
     positionAt: async (_log, timeMs) => positionAt((await cluster.led()).stripe.machine, timeMs),
   }
   const filling = new Backfill(machine)

@@ -225,23 +225,24 @@ describe('compaction', () => {
   test('a replica whose index has lost an aborted transaction copies none of its records from one that has compacted less', async () => {
     const { partition, replica } = await written(['a=1'])
     const { cluster } = partition
-    const isIndexed = async (): Promise<boolean> => (await passing(cluster, replica.stripe.machine.aborted.overlapping(0, 4))).length > 0
+    const fourth = cluster.begin(4)
+    await passing(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
+    const isIndexed = async (): Promise<boolean> => (await passing(cluster, fourth.stripe.machine.aborted.overlapping(0, 4))).length > 0
     await partition.abort('a=aborted')
     await partition.write(['b=1'])
     for (const isUpgraded of [false, true]) {
       partition.isUpgraded = isUpgraded
       await partition.write(['b=2'])
-      for (const _ of ['removes the records', 'may remove the marker']) await partition.compact(replica, { tombstoneMs: 0 })
+      await cluster.agreed()
+      for (const _ of ['removes the records', 'may remove the marker']) await partition.compact(fourth, { tombstoneMs: 0 })
       assert.equal(await isIndexed(), !isUpgraded)
     }
     await order(cluster, 'newest')
-    const fourth = cluster.begin(4)
-    await passing(cluster, replica.group.changeMembers([{ kind: 'addLearner', node: 4 }]))
     await order(cluster, 'filling')
     await cluster.agreed()
-    await fill(cluster, fourth, 100, cluster.replica((replica.id % 3) + 1))
+    await fill(cluster, fourth, 100)
     await cluster.agreed()
-    assert.deepEqual(await partition.shown(fourth), ['0 a=1', '3 b=1', '4 b=2', '5 b=2'])
+    assert.deepEqual([await isIndexed(), await partition.shown(fourth)], [false, ['0 a=1', '3 b=1', '4 b=2', '5 b=2']])
   })
 
   for (let seed = 1; seed <= SEEDS; seed++)
