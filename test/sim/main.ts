@@ -18,6 +18,8 @@ import { PartitionSimulation } from './partition/partition-simulation.ts'
 import { QueueSimulation } from './queue/queue-simulation.ts'
 import { addReached, type Reached, reachedLine } from './reached.ts'
 import { composeReference } from './reference/reference-broker.ts'
+import { ReturnSimulation } from './replica/return-simulation.ts'
+import { StallSimulation } from './replica/stall-simulation.ts'
 import { seedRunner } from './seed-runner.ts'
 import { SettingsSimulation } from './settings/settings-simulation.ts'
 import { type ComposeConfigured, Simulation, type SimulationResult } from './simulation.ts'
@@ -52,6 +54,8 @@ const FLAGS: readonly string[] = [
   '--history',
   '--partitions',
   '--settings',
+  '--stalls',
+  '--returns',
   '--queues',
   '--kafka',
   '--groups',
@@ -59,6 +63,8 @@ const FLAGS: readonly string[] = [
 
 const runPartitions = seedRunner('partitions', PartitionSimulation)
 const runSettings = seedRunner('settings', SettingsSimulation)
+const runStalls = seedRunner('stalls', StallSimulation)
+const runReturns = seedRunner('returns', ReturnSimulation)
 const runQueues = seedRunner('queues', QueueSimulation)
 const runKafka = seedRunner('kafka', KafkaSimulation)
 const runGroups = seedRunner('groups', GroupSimulation)
@@ -92,6 +98,10 @@ interface Arguments {
   readonly partitions: boolean
   /** Only clusters in which one node has other settings. */
   readonly settings: boolean
+  /** Only clusters with disks that hang or crawl. */
+  readonly stalls: boolean
+  /** Only clusters whose replicas leave and return. */
+  readonly returns: boolean
   /** Only nodes with AMQP queues. */
   readonly queues: boolean
   /** Only nodes with Kafka clients. */
@@ -121,8 +131,8 @@ async function main(): Promise<number> {
   if (given === undefined) {
     process.stderr.write(
       [
-        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --settings | --queues | --kafka | --groups | --topologies | --reference]',
-        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --settings | --queues | --kafka | --groups] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
+        'usage: main.js --seeds COUNT [--from SEED] [--single | --engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --history | --partitions | --stalls | --returns | --settings | --queues | --kafka | --groups | --topologies | --reference]',
+        '       main.js --seed SEED [--engine | --cluster | --meta | --meta-clients | --brokers | --scaling | --archive | --partitions | --stalls | --returns | --settings | --queues | --kafka | --groups] [--fixed-roles] [--hash] [--minimize] [--tail LINES] [--reference]',
         '       main.js --story PART-OF-A-NAME --seeds COUNT [--from SEED]',
         '       main.js --mutants [PART OF A NAME] | --mutant-sample ROUND\n',
       ].join('\n'),
@@ -141,6 +151,8 @@ async function main(): Promise<number> {
   if (given.history) return runLongHistory(given)
   if (given.partitions) return runPartitions(given)
   if (given.settings) return runSettings(given)
+  if (given.stalls) return runStalls(given)
+  if (given.returns) return runReturns(given)
   if (given.queues) return runQueues(given)
   if (given.kafka) return runKafka(given)
   if (given.groups) return runGroups(given)
@@ -156,6 +168,8 @@ async function main(): Promise<number> {
     (await runArchives({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runPartitions({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runSettings({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runStalls({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
+    (await runReturns({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runQueues({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runKafka({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
     (await runGroups({ ...given, count: Math.ceil(given.count / ARCHIVE_SHARE) })) ||
@@ -252,6 +266,8 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     history: flags.has('--history'),
     partitions: flags.has('--partitions'),
     settings: flags.has('--settings'),
+    stalls: flags.has('--stalls'),
+    returns: flags.has('--returns'),
     queues: flags.has('--queues'),
     kafka: flags.has('--kafka'),
     groups: flags.has('--groups'),

@@ -117,6 +117,7 @@ export class SnapshotExchange {
     this.#receiving.add(id)
     try {
       this.#logger.log('info', 'receiving a snapshot', { group: id, from, index: offer.start.index })
+      this.#probe.reached('replica.snapshot-begun')
       const valid = group.machine.validateSnapshot?.({ index: offer.start.index, formatVersion: offer.formatVersion, chunks }) ?? chunks
       const bytes = await writeSnapshotFile(this.#disk, partName(id), headerBytes, this.#admission?.admitChunks(group, valid) ?? valid)
       this.#probe.reached('replica.snapshot-staged')

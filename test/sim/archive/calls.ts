@@ -4,19 +4,26 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
+import type { SimProbe } from '../port/probe.ts'
 import type { Life } from '../world/life.ts'
 import type { SimRandom } from '../world/random.ts'
-import type { ArchiveCluster } from './archive-cluster.ts'
+import type { World } from '../world/world.ts'
 import { ArchiveViolation } from './violation.ts'
 
 type Work = (program: BrokerProgram, who: string) => Promise<void>
 
+interface CalledCluster {
+  readonly world: World
+  readonly probe: SimProbe
+  serving(): readonly BrokerNode[]
+}
+
 export class Calls {
-  readonly #cluster: ArchiveCluster
+  readonly #cluster: CalledCluster
   readonly #underWay = new Set<{ readonly life: Life; readonly what: string }>()
   #isStopped = false
 
-  constructor(cluster: ArchiveCluster) {
+  constructor(cluster: CalledCluster) {
     this.#cluster = cluster
   }
 

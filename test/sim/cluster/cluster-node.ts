@@ -20,6 +20,7 @@ import { NO_FILES } from '../port/no-files.ts'
 import { NO_SOURCES } from '../port/no-sources.ts'
 import type { SimProbe } from '../port/probe.ts'
 import { SortedMap } from '../port/sorted-map.ts'
+import { type DiskStall, stallDelayMs } from '../port/stall.ts'
 import { Life } from '../world/life.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure, type World } from '../world/world.ts'
@@ -92,6 +93,7 @@ export class ClusterNode<P extends Program> {
   #ruined = false
   #slowness = 1
   #storeSlowness = 1
+  #stall: (DiskStall & { readonly endMs: number }) | undefined
 
   constructor(id: number, surroundings: ClusterSurroundings, time: NodeTime, conditions: MachineConditions, compose: ComposeProgram<P>) {
     this.id = id
@@ -106,6 +108,7 @@ export class ClusterNode<P extends Program> {
         return conditions.kv.delayMs * slowness()
       },
       syncDelayMs: conditions.kv.syncDelayMs,
+      stallMs: (isSync: boolean) => this.#stallMs('store', isSync),
     }
     this.#kv = new SimKvStore(surroundings.world, this.#random.stream('kv'), kv)
     this.#life = new Life(id, 0)
@@ -137,6 +140,20 @@ export class ClusterNode<P extends Program> {
   /** What its key-value store shows to a reader, whether a process runs or not. */
   get stored(): SortedMap {
     return this.#kv.view()
+  }
+
+  get paths(): readonly string[] {
+    return this.#disk.paths()
+  }
+
+  /** The reasons in its response to `/health/ready`. */
+  get unready(): readonly string[] {
+    return this.#process?.unready() ?? []
+  }
+
+  /** Includes its alarms. */
+  get warnings(): readonly string[] {
+    return this.#process?.warnings() ?? []
   }
 
   /** It must not be started again: it has lost what it had promised to keep. */
@@ -231,6 +248,12 @@ export class ClusterNode<P extends Program> {
     this.#slowness = factor
   }
 
+  /** Operations that began during a hang end with `durationMs`, even if the node is healed earlier. */
+  stallDisk(stall: DiskStall, durationMs: number): void {
+    this.note(`disk stalls for ${durationMs.toFixed(0)} ms: ${JSON.stringify(stall)}`)
+    this.#stall = { ...stall, endMs: this.#surroundings.world.nowMs + durationMs }
+  }
+
   /** Its key-value store is slow, and so is what applies entries to it. */
   slowStore(factor: number): void {
     this.note(`its store is ${factor} times as slow`)
@@ -275,6 +298,7 @@ export class ClusterNode<P extends Program> {
   heal(): void {
     this.#slowness = 1
     this.#storeSlowness = 1
+    this.#stall = undefined
     this.#disk.setCapacity(Number.MAX_SAFE_INTEGER)
     this.#disk.fail('sync', 0)
     this.resume()
@@ -353,8 +377,14 @@ export class ClusterNode<P extends Program> {
     const { delayMs, syncDelayMs } = this.#conditions.disk
     return (operation) =>
       new Promise((resolve) => {
-        const mean = operation === 'sync' || operation === 'syncDirectory' ? syncDelayMs : delayMs
-        world.schedule('disk', life, Math.min(random.delayMs(mean * this.#slowness), OPERATION_MS_MAX), resolve)
+        const isSync = operation === 'sync' || operation === 'syncDirectory'
+        const usualMs = Math.min(random.delayMs((isSync ? syncDelayMs : delayMs) * this.#slowness), OPERATION_MS_MAX)
+        world.schedule('disk', life, usualMs + this.#stallMs('files', isSync), resolve)
       })
+  }
+
+  #stallMs(target: 'files' | 'store', isSync: boolean): number {
+    const stall = this.#stall
+    return stall === undefined ? 0 : stallDelayMs(stall, stall.endMs - this.#surroundings.world.nowMs, target, isSync)
   }
 }

@@ -18,6 +18,7 @@ import type { Hunt, Mutant, Replacement } from './mutant.ts'
 import { PARTITION_MUTANTS } from './partition-mutants.ts'
 import { QUEUE_MUTANTS } from './queue-mutants.ts'
 import { RAFT_MUTANTS } from './raft-mutants.ts'
+import { REPLICA_MUTANTS } from './replica-mutants.ts'
 import { SETTINGS_MUTANTS } from './settings-mutants.ts'
 
 export const MUTANTS: readonly Mutant[] = [
@@ -30,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ARCHIVE_MUTANTS,
   ...PARTITION_MUTANTS,
   ...SETTINGS_MUTANTS,
+  ...REPLICA_MUTANTS,
   ...FEED_MUTANTS,
   ...QUEUE_MUTANTS,
   ...KAFKA_MUTANTS,
@@ -56,6 +58,8 @@ const FLAGS: Readonly<Record<Hunt, readonly string[]>> = {
   archive: ['--archive'],
   partitions: ['--partitions'],
   settings: ['--settings'],
+  stalls: ['--stalls'],
+  returns: ['--returns'],
   queues: ['--queues'],
   kafka: ['--kafka'],
   groups: ['--groups'],
@@ -67,7 +71,7 @@ type Outcome =
   | { readonly kind: 'endless'; readonly seed: number }
   | { readonly kind: 'outdated'; readonly count: number }
 
-export const replacementsOf = (mutant: Mutant): readonly Replacement[] => (mutant.also === undefined ? [mutant] : [mutant, mutant.also])
+export const replacementsOf = (mutant: Mutant): readonly Replacement[] => [mutant, mutant.also ?? []].flat()
 
 /** How often the compiled program has the text that the mutant replaces: exactly once, unless the list is out of date. */
 export async function countText({ file, from }: Replacement): Promise<number> {

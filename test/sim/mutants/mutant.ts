@@ -13,6 +13,8 @@ export type Hunt =
   | 'archive'
   | 'partitions'
   | 'settings'
+  | 'stalls'
+  | 'returns'
   | 'queues'
   | 'kafka'
   | 'groups'
@@ -29,8 +31,8 @@ export interface Mutant extends Replacement {
   readonly name: string
   /** Numbers of the rules (test/rules.md) that the bug breaks. */
   readonly rule: string
-  /** A second guard that makes the bug harmless, and is taken away with it. */
-  readonly also?: Replacement
+  /** Further guards that make the bug harmless, and are taken away with it. */
+  readonly also?: Replacement | readonly Replacement[]
   readonly hunt: Hunt
   /** The hunt goes through the stories of clusters with this in their names, and nothing else. */
   readonly story?: string

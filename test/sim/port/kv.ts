@@ -17,6 +17,8 @@ export interface KvConditions {
   readonly delayMs: number
   /** Mean additional time of a synced write. */
   readonly syncDelayMs: number
+  /** The time that a stalled disk adds to a write that begins now. */
+  readonly stallMs?: (isSync: boolean) => number
 }
 
 interface PendingWrite {
@@ -93,7 +95,7 @@ export class SimKvStore {
     this.#pending.add(write)
     const delayMs = this.#random.delayMs(this.#conditions.delayMs) + (sync ? this.#random.delayMs(this.#conditions.syncDelayMs) : 0)
     return new Promise((resolve) => {
-      this.#world.schedule('kv', life, delayMs, () => {
+      this.#world.schedule('kv', life, delayMs + (this.#conditions.stallMs?.(sync) ?? 0), () => {
         this.#pending.delete(write)
         this.#apply(write)
         resolve()

@@ -21,6 +21,7 @@ export class SimProbe implements Probe {
   readonly #rates: FaultRates
   readonly #counts = new Map<string, number>()
   readonly #points = new Map<string, FaultPoint>()
+  readonly #watchers: ((name: string) => void)[] = []
   #healed = false
 
   constructor(random: SimRandom, rates: FaultRates) {
@@ -30,6 +31,12 @@ export class SimProbe implements Probe {
 
   reached(name: string): void {
     this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1)
+    for (const watcher of this.#watchers) watcher(name)
+  }
+
+  /** Calls `watcher` whenever a path is reached, within the event of the process that reaches it. */
+  watch(watcher: (name: string) => void): void {
+    this.#watchers.push(watcher)
   }
 
   /** Every point draws from a stream of its own, so that a new one leaves the others as they were. */

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { GROUP } from '../../../roles/wiring/group-ids.ts'
+import { survivorsOf } from '../../unit/garbage.ts'
+import { machinesOf } from '../archive/archive-cluster.ts'
+import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
+import { World } from '../world/world.ts'
+import { drawReplicaCluster, ReplicaCluster } from './replica-cluster.ts'
+
+/** Long enough for released replicas to be deleted, and for periodic tasks to let go of them. */
+const SETTLE_MS = 15_000
+
+function watchReplicas({ program }: BrokerNode): ReadonlyMap<string, WeakRef<object>> {
+  const groups = [...(program?.host.replicas.values() ?? [])].filter(({ id }) => id !== GROUP.metadata)
+  const machines = program === undefined ? [] : machinesOf(program)
+  return new Map<string, WeakRef<object>>([
+    ...groups.map((group) => [`group ${group.id}`, new WeakRef(group)] as const),
+    ...machines.map((machine) => [`state of log ${machine.log}`, new WeakRef(machine)] as const),
+  ])
+}
+
+it('the replicas that a node has dropped are garbage', async () => {
+  const world = new World({ seed: 1 })
+  const { layout: _, ...drawn } = drawReplicaCluster(world.random, 4)
+  const cluster = new ReplicaCluster(world, { ...drawn, voters: 4, brokers: 0, faults: {} })
+  const { nodes, run } = cluster
+  const [node = assert.fail(), other = assert.fail()] = nodes.nodes()
+  await cluster.start()
+  await run.finish('the node gets all replicas', nodes.order({ action: 'drain', node: other.id }))
+  await cluster.produceToAll([node])
+  await cluster.verify()
+  const replicas = watchReplicas(node)
+  assert.equal(replicas.size, 16)
+
+  await run.finish('the other node returns', nodes.order({ action: 'drain', node: other.id, isUndone: true }))
+  await run.finish('the node loses its replicas', nodes.order({ action: 'drain', node: node.id }))
+  await world.runFor(SETTLE_MS)
+
+  assert.deepEqual(await survivorsOf(replicas), [])
+})
