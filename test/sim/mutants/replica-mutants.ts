@@ -58,7 +58,7 @@ const RETURNS: readonly Injected[] = [
       { file: 'src/raft/peer/snapshot-exchange.js', from: 'this.#group(group.id) === group', to: 'true' },
       { file: 'src/raft/location/log-location.js', from: 'this.#isClosed = true;', to: '' },
     ],
-    seedFirst: 2,
+    seedFirst: 4,
   },
   {
     name: 'dropped-replica-is-not-marked',
