@@ -34,9 +34,9 @@ export class HeartbeatSender {
     return this.#groups.keys()
   }
 
-  /** No group has needed the sender for so long that it can be dropped. */
+  /** No group has needed the sender for so long that it can be dropped, and none has quiesced since the last tick. */
   get isUnused(): boolean {
-    return this.#unusedTicks > 2 * this.#timeoutTicks
+    return this.#groups.size === 0 && this.#unusedTicks > 2 * this.#timeoutTicks
   }
 
   set(group: GroupId, heartbeat: StandingHeartbeat | undefined): void {
