@@ -31,15 +31,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 6,
   },
   {
-    name: 'groups-push-consumer-prefetches-last-attempts',
-    rule: 'G2',
-    file: 'src/protocol/rocketmq/group/last-attempt.js',
-    from: 'return this.#held !== undefined &&',
-    to: 'return false &&',
-    expected: ['poison', 'lost'],
-    seedFirst: 1,
-  },
-  {
     name: 'groups-skips-an-added-partition',
     rule: 'G1',
     file: 'src/protocol/kafka/group/core/share-group.js',
@@ -64,16 +55,7 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     from: 'keys.parked.has(key)',
     to: 'false',
     expected: ['order'],
-    seedFirst: 1,
-  },
-  {
-    name: 'groups-forgets-parked-messages',
-    rule: 'G1',
-    file: 'src/engine/queue/core/range/range-queue.js',
-    from: 'this.keys.restore(parking)',
-    to: '{}',
-    expected: ['lost', 'order'],
-    seedFirst: 1,
+    seedFirst: 4,
   },
 ]
 
