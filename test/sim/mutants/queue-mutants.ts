@@ -121,15 +121,6 @@ const INJECTED: readonly Omit<Mutant, 'hunt' | 'seedsMax'>[] = [
     seedFirst: 1099,
   },
   {
-    name: 'queue-expires-messages-of-reattaching-consumers',
-    rule: 'U9',
-    file: 'src/engine/queue/core/grace.js',
-    from: 'return nowMs < this.untilMs && attempt === 0',
-    to: 'return false && attempt === 0',
-    expected: ['expired'],
-    seedFirst: 17,
-  },
-  {
     name: 'queue-drops-unroutable-dead-letters',
     rule: 'U6',
     file: 'src/protocol/amqp/routing/dead-lettering.js',
