@@ -119,8 +119,7 @@ export function composeMember(
     engine === undefined
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
-  const statusOf: PlacedGroups['statusOf'] = (node) => new RpcAdminClient(client, node, QUERY_TIMEOUT_MS).status()
-  const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf, queries: nodes }
+  const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
   const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), holdings: holdingsOf(service, engine) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
@@ -131,17 +130,15 @@ export function composeMember(
   const adminView = { ...viewOf(view, host, messaging), agreedLimits: () => settings.agreedLimits() }
   const backupLinks = { ...cluster, groupRoutes, others, barrier: messaging.transactionBarrier }
   const backups = composeBackups(ports, config, host, service, engine, stores.archives, nodes, backupLinks)
-  const { engineShortage, isMoving } = placement
   const components = [...time, settings, ...messaging.components, ...backups.components]
-  const watched = { ...adminView, engineShortage, isMoving, components }
+  const watched = { ...adminView, components, engineShortage: placement.engineShortage, isMoving: placement.isMoving }
   const health = composeHealth(basePorts, config, alarms, nodes, watched, host, cluster.relays)
   const routes = [...messaging.routes, ...service.routes(), ...backups.routes, ...health.routes]
   const admin = composeAdmin(ports, config, adminView, nodes, service.tables, routes, messaging, { server, client, roster })
   const trust = composeTrust(ports, cluster, service, metadata.group, placed.holdings)
   const metaUsers = [...trust.late, ...admin.access, directory, ...time, controller, ...placement.late]
-  const archives = settings.followers.add([stores.archives])
-  const beforeQuorum = [...archives, ...admin.server, server, ...health.components, ...trust.early, removal, host]
-  const dataUsers = settings.followers.add([defaultReplicas(replicas), ...messaging.components])
+  const beforeQuorum = [...admin.server, server, ...health.components, ...trust.early, removal, host]
+  const dataUsers = settings.followers.add([stores.archives, defaultReplicas(replicas), ...messaging.components])
   const starting = [placement.routes, metaGroups, service, ...metaUsers, settings, ...dataUsers, roster]
   return [
     ...beforeQuorum,
@@ -153,6 +150,11 @@ export function composeMember(
     ...(workers === undefined ? [] : [workers.component((ended) => removeDeadWorker(ended, controller, placement))]),
   ]
 }
+
+const statusQuery =
+  (client: RpcClient): PlacedGroups['statusOf'] =>
+  (node) =>
+    new RpcAdminClient(client, node, QUERY_TIMEOUT_MS).status()
 
 interface EngineDeps extends Pick<LogReplication, 'routes'> {
   readonly service: MetaService
