@@ -64,6 +64,7 @@ export const CORE = [
   'sim/kafka/kafka-smoke',
   'sim/queue/queue-smoke',
   'sim/group/group-smoke',
+  'sim/settings/settings-smoke',
 ]
 
 /** The order in which files start, so that no long one is left to run alone at the end. Files that match nothing follow. */

@@ -101,4 +101,13 @@ export const RELEASED_COMMITS: readonly ReleasedCommit[] = [
     hasTransactions: true,
     hasRocketmq: true,
   },
+  {
+    commit: 'd8669682d628849bf8d80edd296ce1e9302d8bf5',
+    reason: 'Format 9: agreed settings, clock checkpoints, lanes of dead letters and parked FIFO backlogs.',
+    hasKafka: true,
+    hasArchives: true,
+    hasAmqp: true,
+    hasTransactions: true,
+    hasRocketmq: true,
+  },
 ]
