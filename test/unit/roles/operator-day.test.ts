@@ -99,7 +99,7 @@ it('a user is created, restricted, refused, found, disconnected and waited for; 
   await closed
   await done('publish', 'orders/1', 'two boxes', '--qos', '1')
   assert.match(await done('sessions', 'show', 'press 1'), /waiting\n +messages +1\n/)
-  assert.match(await done('sessions', 'backlogs'), /^press 1 +no +1 +no$/m)
+  assert.match(await done('sessions', 'backlogs'), /^press 1 +no +1 +no +-$/m)
   assert.match(await done('sessions', 'messages', 'press 1'), /^orders\/1 .* two boxes$/m)
   assert.match(await done('nodes', 'resources'), /^ +1 +[\d.]+ +\d+ +[\d.]+ MiB/m)
   assert.match(await done('nodes', 'history', '--range', '24h'), /^TIME .*\n.* MiB/)

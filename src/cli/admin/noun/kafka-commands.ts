@@ -11,9 +11,9 @@ const OFFSETS = columns(
   'OFFSET offset number',
   'END endOffset number',
   'LAG lag number',
-  'ESTIMATED isLagEstimated flag',
   'COMMITTED committedAt ago',
   'MEMBER memberId',
+  'ESTIMATED isLagEstimated flag',
 )
 const SETTINGS_TEXT = 'Kafka topic configs, such as retention.ms'
 
@@ -78,9 +78,9 @@ export const KAFKA_COMMANDS: readonly Command[] = [
       'STATE state',
       'MEMBERS memberCount number',
       'LAG lag number',
-      'ESTIMATED isLagEstimated flag',
       'NODE coordinator number',
       'TOPICS topics',
+      'ESTIMATED isLagEstimated flag',
     ),
   }),
   command('kafka-groups show', 'GET /kafka/groups/{name}', 'Show a consumer group and its members', { operands: [GROUP] }),

@@ -11,9 +11,9 @@ export const ROCKETMQ_COMMANDS: readonly Command[] = [
       'GROUP name',
       'CONSUMERS consumerCount number',
       'LAG lag number',
-      'ESTIMATED isLagEstimated flag',
       'IN_FLIGHT inFlight number',
       'TOPICS topics',
+      'ESTIMATED isLagEstimated flag',
     ),
   }),
   command('rocketmq-groups show', 'GET /rocketmq/groups/{name}', "Show a group's settings, consumers and lag by topic", {
