@@ -2,6 +2,7 @@
 // Partitions in the write-ahead log, in files of their own, and on the way from one to the other.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { diskLimits } from '#base/disk-limits'
 import type { AppendOutcome } from '#contract/client/engine-client'
 import { SimDisk } from '../../../sim/port/disk.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
@@ -128,12 +129,14 @@ test('retention and deletion remove records from both locations', async () => {
 test('low disk space drops records from both locations, but none of a partition without limits', async () => {
   const machine = newMachine()
   const sizeBytes = 1024 ** 3
-  Object.assign(machine.kv, { tableBytes: () => sizeBytes / 2 })
+  Object.assign(machine.kv, { tableBytes: () => 64 })
   const process = await start(machine)
   process.engine.partitions.setRetentionLookup(({ topic }) => ({ maxAgeMs: topic === 'kept' ? 0 : DAY_MS, maxBytes: 0 }))
   await produce(process, 'kept', 'oldest')
   await produceToBoth(process)
-  machine.disk.space = async () => ({ sizeBytes, freeBytes: sizeBytes / 4 })
+  // The records of the partitions explain this shortfall, which never ends.
+  const freeBytes = diskLimits(sizeBytes, CONFIG.limits.diskFreeMin).reclaimBelow - LARGE.length / 2
+  machine.disk.space = async () => ({ sizeBytes, freeBytes })
   process.engine.setHoldSource(async () => {})
   for (let second = 0; second < 5; second++) await process.pass(1_000)
   assert.deepEqual(await contents(process, 'kept', 'quiet', 'busy'), [['oldest'], [], []])
