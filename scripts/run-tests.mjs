@@ -77,13 +77,16 @@ function select(sources, { all, area, only, parts }) {
   throw new UsageError(`no test file fits${elsewhere && `, but in ${elsewhere} one does: add --only ${elsewhere.split(',')[0]}`}`)
 }
 
-/** Runs the files of one job. A file without a result from the shared process gets its own, and that run decides. */
+/** Runs the files of one job. A file that did not pass in the shared process has failed, and runs alone to show why. */
 async function runJob(sources, onResult) {
   const timeoutMs = TIMEOUTS_MS[areaOf(sources[0])] ?? TIMEOUT_SLOW_MS
   const passed = sources.length > 1 ? await runTestFiles(ROOT, sources, timeoutMs) : []
   for (const source of sources) {
-    const result = passed.find((shared) => shared.source === source)
-    onResult(result ?? { ...(await runTestFile(ROOT, source, timeoutMs)), wasRepeated: sources.length > 1 })
+    const shared = passed.find((result) => result.source === source)
+    const result = shared ?? (await runTestFile(ROOT, source, timeoutMs))
+    if (sources.length > 1 && shared === undefined && result.tests.every(({ outcome }) => outcome !== 'failed'))
+      result.tests.push({ outcome: 'failed', name: 'the file as a whole', error: 'passed alone, but not in a shared process' })
+    onResult(result)
   }
 }
 
@@ -121,8 +124,6 @@ function printSummary(results, wallMs) {
   const failed = of('failed')
   if (failed.length > 0) console.log(`\nFailed:\n${failed.map(inShort).join('\n')}\n`)
   for (const test of of('skipped')) console.log(`skipped: ${test.source}: ${test.name} (${test.reason})`)
-  for (const { source, wasRepeated } of results)
-    if (wasRepeated && !failed.some((test) => test.source === source)) console.log(`passed alone, but not in a shared process: ${source}`)
   const slowest = results.toSorted((a, b) => (b.durationMs ?? 0) - (a.durationMs ?? 0))[0]
   console.log(
     `\n${results.length} files in ${(wallMs / 1000).toFixed(1)} s, slowest ${slowest?.source ?? '-'}; ${of('skipped').length} tests skipped`,

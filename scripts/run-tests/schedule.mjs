@@ -9,7 +9,7 @@ import { DETERMINISTIC, EXCLUSIVE, isIn, LONGEST_FIRST } from './tiers.mjs'
 const FILES_PER_PROCESS = 25
 /** Signs of a file that needs its own process: top-level hooks, real I/O, or the state of the process. */
 const NEEDS_PROCESS =
-  /^(before|after)(Each)?\(|\b(process|mock|globalThis)\.|'#runtime'|'node:(child_process|net|v8|worker_threads)'|\/server-process/m
+  /^(before|after)(Each)?\(|\b(process|mock|globalThis)\.|'#runtime'|'node:(child_process|net|v8|worker_threads)'|\/(server-process|admin-node)/m
 
 const IDLE_SAMPLE_MS = 1_000
 /** The spare lane starts a job when at least this much of a core was idle. */

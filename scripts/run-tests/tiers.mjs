@@ -54,7 +54,6 @@ export const CORE = [
   'cluster/rocketmq/consumer-requests',
   'cluster/amqp/connections',
   'cluster/amqp/queue-failover',
-  'cluster/nodes/broker-cluster',
   'cluster/operation/rights',
   'cluster/operation/security',
   'cluster/operation/console.',

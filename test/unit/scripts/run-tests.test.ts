@@ -116,7 +116,7 @@ test('with --no-skips, a skipped test and a skipped suite fail with their reason
   assert.match(outcome.lines.join('\n'), /unexpected skip: no server.*unexpected skip: no browser/s)
 })
 
-test('deterministic files share a process, and one that fails there is judged alone', () => {
+test('deterministic files share a process, and one that fails there has failed even if it passes alone', () => {
   const files = {
     'unit/base/a': "test('pollutes', () => { globalThis.polluted = true })",
     'unit/base/b': "test('needs a fresh process', () => { if (globalThis.polluted) throw new Error('polluted') })",
@@ -124,14 +124,10 @@ test('deterministic files share a process, and one that fails there is judged al
     'unit/base/d': '',
   }
   const shared = runOn(files)
-  assert.equal(shared.lastLine, '3 passed, 2 failed')
+  assert.equal(shared.lastLine, '3 passed, 3 failed')
   assert.deepEqual(
-    shared.lines.filter((line) => /^(FAIL|passed alone)/.test(line)).map((line) => line.replace(/ \(.*/, '')),
-    [
-      'FAIL test/unit/base/c.test.ts',
-      'FAIL test/unit/base/d.test.ts',
-      'passed alone, but not in a shared process: test/unit/base/b.test.ts',
-    ],
+    shared.lines.filter((line) => /^FAIL/.test(line)).map((line) => line.replace(/ \(.*/, '')),
+    ['FAIL test/unit/base/b.test.ts', 'FAIL test/unit/base/c.test.ts', 'FAIL test/unit/base/d.test.ts'],
   )
   const late = runOn({
     'unit/base/a': "test('forgets', () => { setImmediate(() => { throw new Error('late') }) })",
