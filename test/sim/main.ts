@@ -34,7 +34,7 @@ const ENGINE_SHARE = 3
 const BROKERS_SHARE = 5
 /** Of so many seeds one is run on a cluster that an operator changes. */
 const SCALING_SHARE = 12
-/** Of so many seeds one is run on nodes with archives, one with partitions, with queues, with Kafka clients and with groups. */
+/** Each of the other whole-node simulations runs one in this many seeds. */
 const ARCHIVE_SHARE = 12
 const FLAGS: readonly string[] = [
   '--hash',

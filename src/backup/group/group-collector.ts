@@ -29,7 +29,7 @@ export interface BackupGroups {
   cataloguedBy(pair: KvPair): GroupId | undefined
   /** The stored logs in the current catalogue. Rejects without a quorum. */
   catalogued(): Promise<readonly GroupId[]>
-  /** Those of them that belong in a cut, by kind, in the order in which they are captured. */
+  /** The groups that are captured between transactions, by kind and in capture order. */
   captured(): Promise<readonly (readonly GroupId[])[]>
   /** Whether the pair shows that its log has had transactions. */
   isTransactional(pair: KvPair): boolean

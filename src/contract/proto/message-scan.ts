@@ -40,7 +40,7 @@ interface FieldPlan {
 
 interface MessagePlan {
   readonly fields: ReadonlyMap<number, FieldPlan>
-  /** Of a message without fields. Absent nested messages are filled in when decoding. */
+  /** The decoded size of a message without fields. Absent nested messages are filled in when decoding. */
   readonly emptyBytes: number
   /** Occurrences by field index, reused between scans. No type contains itself. */
   readonly counts: Uint32Array

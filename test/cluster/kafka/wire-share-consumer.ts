@@ -16,7 +16,7 @@ export class WireShareConsumer {
   readonly wire: WireClient
   readonly ids: { readonly groupId: string; readonly memberId: string }
   memberEpoch = 0
-  /** Of each topic. Joining assigns all of them. */
+  /** The partitions to fetch from each topic. Joining assigns all of them. */
   partitions: readonly number[] = []
   /** Accepts the last poll. */
   #polled: RequestOf<typeof SHARE_FETCH>['topics'] | undefined

@@ -62,7 +62,7 @@ export class AbortedIndex {
     }
   }
 
-  /** Those of another replica's aborted transactions that this index should list, but has lost to compaction. */
+  /** Selects the aborted transactions of another replica that compaction has removed from this index. */
   async forgotten(transactions: readonly AbortedTransaction[]): Promise<readonly AbortedTransaction[]> {
     const { abortedTo } = this.#table
     const applied = transactions.filter(({ last }) => last < abortedTo)
