@@ -3,9 +3,12 @@
 import type { Clock } from '#base/port/clock'
 import type { Counter, Metrics } from '#base/port/metrics'
 import { createOperationMetrics, type OperationGauges, type OperationMetrics } from './operation-metrics.ts'
+import { ProtocolTraffic } from './protocol-traffic.ts'
 import { RecentLatency } from './recent-latency.ts'
 
 export interface BrokerMetrics extends OperationMetrics {
+  /** Covers every entry point. The other message and session metrics count MQTT only. */
+  readonly traffic: ProtocolTraffic
   readonly connectionsAccepted: Tally
   readonly connectionsRefused: Tally
   readonly sessionsExpired: Tally
@@ -61,6 +64,7 @@ export function createBrokerMetrics(clock: Clock, metrics: Metrics, gauges: Brok
     })
   return Object.freeze({
     ...createOperationMetrics(metrics, gauges),
+    traffic: new ProtocolTraffic(metrics),
     connectionsAccepted: tally('robustmq_connections_accepted_total', 'Connections that completed the handshake.'),
     connectionsRefused: tally('robustmq_connections_refused_total', 'Connections that were refused or never completed the handshake.'),
     sessionsExpired: tally('robustmq_sessions_expired_total', 'Offline sessions that expired.'),
