@@ -92,7 +92,7 @@ export function composeMessaging(
     components: [topics, connectors.definitions, engine, ...broker.components, claims, connectors, searches],
     routes,
     connections: () => broker.shared.connections.count('mqtt'),
-    traffic: broker.shared.systemValues.stats,
+    traffic: { ...broker.shared.systemValues.stats, byProtocol: () => broker.shared.metrics.traffic.split(broker.shared.connections) },
     transactionBarrier: broker.protocols.find((protocol) => protocol.transactionBarrier)?.transactionBarrier,
     ingest: connectors.ingest,
     registry: registryRoutes(broker.shared.schemas, broker.shared.guards),

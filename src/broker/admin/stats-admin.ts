@@ -2,6 +2,7 @@
 // The admin route for cluster-wide broker counters. Callers derive rates from two readings.
 import { z } from 'zod'
 import { type ApiRoute, MISSING_NODES, missingIn, NODE_QUERY, route } from '#contract/http/route'
+import { TRAFFIC_FIELDS, type TrafficSplit, totalOf } from '#contract/http/traffic'
 import { type LatencyCounts, percentilesOf, samplesIn } from '../metric/recent-latency.ts'
 import type { Latencies } from '../system/system-values.ts'
 
@@ -13,9 +14,14 @@ export interface Counts {
   readonly retained: number
   readonly messages: { readonly received: number; readonly sent: number; readonly dropped: number }
   readonly bytes: { readonly received: number; readonly sent: number }
+  /** Absent from a node of an earlier release. The other fields count MQTT only. */
+  readonly protocols?: TrafficSplit
 }
 
 export interface CountsOfNodes extends Counts {
+  readonly protocols: TrafficSplit
+  /** Nodes that sent no `protocols`. */
+  readonly mqttOnly: readonly number[]
   readonly latency: Latencies
   /** Nodes that did not respond. */
   readonly missing: readonly number[]
@@ -30,20 +36,22 @@ const DELAYS = z.object({
 const COUNT = z.number().int()
 const STATS = z
   .object({
-    clients: COUNT.describe('Connected now.'),
+    clients: COUNT.describe('Connected MQTT clients.'),
     sessions: COUNT.describe('Includes offline sessions.'),
     subscriptions: COUNT.describe('Of connected clients.'),
     retained: COUNT.describe('Retained messages.'),
     messages: z
       .object({ received: COUNT, sent: COUNT, dropped: COUNT.describe('Messages that were not delivered to a subscriber.') })
-      .describe('Since the nodes started.'),
-    bytes: z.object({ received: COUNT, sent: COUNT }).describe('Since the nodes started.'),
+      .describe('MQTT only, since the nodes started.'),
+    bytes: z.object({ received: COUNT, sent: COUNT }).describe('MQTT only, since the nodes started.'),
     latency: z
       .object({
         acknowledged: DELAYS.describe('From the arrival of a message of QoS 1 or 2 until it is stored and can be acknowledged.'),
         delivered: DELAYS.describe('From the publication to the acknowledgement by a subscriber; at QoS 0 to the write to its socket.'),
       })
-      .describe('Of the last minute.'),
+      .describe('MQTT only, of the last minute.'),
+    ...TRAFFIC_FIELDS,
+    mqttOnlyNodes: z.array(COUNT).optional().describe('Nodes of an earlier release, whose other protocols are not counted.'),
     meta: z.object(MISSING_NODES).optional(),
   })
   .meta({ id: 'Stats' })
@@ -62,13 +70,16 @@ export const statsRoutes = (figures: { counts(node: number | undefined): Promise
       reply: STATS,
     },
     async ({ query: { node } }) => {
-      const { missing, away, latency, ...counts } = await figures.counts(node)
+      const { missing, away, latency, protocols, mqttOnly, ...counts } = await figures.counts(node)
       const { clients, ...rest } = counts
       return {
         clients,
         sessions: clients + away,
         ...rest,
         latency: { acknowledged: shownOf(latency.acknowledged), delivered: shownOf(latency.delivered) },
+        total: totalOf(protocols),
+        protocols,
+        ...(mqttOnly.length > 0 && { mqttOnlyNodes: [...mqttOnly] }),
         ...(missing.length > 0 && { meta: missingIn(missing) }),
       }
     },

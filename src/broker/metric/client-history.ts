@@ -10,6 +10,10 @@ export interface RefusalEntry {
   readonly filter: string | undefined
   /** Set for a refused message. */
   readonly topic: string | undefined
+  /** Set for a refused use of a consumer group. */
+  readonly group?: string | undefined
+  /** The error text that the client was sent. */
+  readonly reason?: string | undefined
   /** The latest occurrence, in Unix ms. */
   readonly timeMs: number
   readonly count: number
@@ -21,31 +25,36 @@ export interface DisconnectEntry {
   readonly isOfSession: boolean
   /** The disconnect cause. */
   readonly reason: string | undefined
+  /** Absent from a node of an earlier release, which records MQTT only. */
+  readonly protocol?: string
 }
 
 const REFUSALS_MAX = 4_000
 const CLIENTS_MAX = 10_000
 /** Clients choose their ids and topics, so longer entries are dropped to bound memory. */
 const NAMES_LENGTH_MAX = 1_000
+const REASON_LENGTH_MAX = 300
 const RESULTS_MAX = 20
+
+const textOf = (value: unknown): string | undefined => (typeof value === 'string' ? value : undefined)
 
 export class ClientHistory {
   /** The oldest first. */
   readonly #refusals = new Map<string, RefusalEntry>()
   readonly #ends = new Map<string, DisconnectEntry>()
 
-  refused(timeMs: number, clientId: string, what: string, names: { readonly filter?: unknown; readonly topic?: unknown }): void {
-    const filter = typeof names.filter === 'string' ? names.filter : undefined
-    const topic = typeof names.topic === 'string' ? names.topic : undefined
-    if (clientId.length + (filter ?? topic ?? '').length > NAMES_LENGTH_MAX) return
-    const key = `${clientId}\0${what}\0${filter ?? topic ?? ''}`
+  refused(timeMs: number, clientId: string, what: string, fields: Readonly<Record<string, unknown>>): void {
+    const [filter, topic, group] = [textOf(fields['filter']), textOf(fields['topic']), textOf(fields['group'])]
+    const reason = textOf(fields['reason'])?.slice(0, REASON_LENGTH_MAX)
+    if (clientId.length + (filter ?? topic ?? group ?? '').length > NAMES_LENGTH_MAX) return
+    const key = `${clientId}\0${what}\0${filter ?? topic ?? group ?? ''}`
     const count = (this.#refusals.get(key)?.count ?? 0) + 1
-    putLast(this.#refusals, key, { clientId, what, filter, topic, timeMs, count }, REFUSALS_MAX)
+    putLast(this.#refusals, key, { clientId, what, filter, topic, group, reason, timeMs, count }, REFUSALS_MAX)
   }
 
-  ended(timeMs: number, clientId: string, isOfSession: boolean, reason?: unknown): void {
+  ended(timeMs: number, clientId: string, isOfSession: boolean, reason?: unknown, protocol = 'mqtt'): void {
     if (clientId.length > NAMES_LENGTH_MAX) return
-    putLast(this.#ends, clientId, { timeMs, isOfSession, reason: typeof reason === 'string' ? reason : undefined }, CLIENTS_MAX)
+    putLast(this.#ends, clientId, { timeMs, isOfSession, reason: textOf(reason), protocol }, CLIENTS_MAX)
   }
 
   /** The client's latest disconnect or session expiry. */

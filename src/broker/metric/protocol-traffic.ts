@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Counts messages and their bytes per entry point: each protocol, 'http' (ingest and admin publishes) and 'connector'.
 import type { Metrics } from '#base/port/metrics'
+import type { TrafficSplit } from '#contract/http/traffic'
 
 /** The totals of one entry point since the process started. Costs two additions per call. */
 export class EntryPointTraffic {
@@ -28,9 +29,9 @@ export class ProtocolTraffic {
     this.#metrics = metrics
   }
 
-  /** The entry points used so far. */
-  get all(): ReadonlyMap<string, EntryPointTraffic> {
-    return this.#byEntryPoint
+  /** The current totals of the open protocols, and of the other entry points that were used. */
+  split(connections: { count(protocol: string): number }): TrafficSplit {
+    return Object.fromEntries([...this.#byEntryPoint].map(([name, totals]) => [name, { connections: connections.count(name), ...totals }]))
   }
 
   /** Always returns the same object for an entry point. The first call declares its Prometheus series. */

@@ -47,7 +47,7 @@ export function brokerRoutes(
   const messages = new OperatorMessages(publisher, router, store, clock, () => config().mqtt.topicLevelsMax)
   const file = () => securitySettings(config())
   return [
-    ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats)),
+    ...statsRoutes(new ClusterStats(nodes, shared.systemValues.stats, () => shared.metrics.traffic.split(shared.connections))),
     ...connectionRoutes(nodes, shared.connections, protocols),
     sharedGroupRoute(new AllSharedGroups(nodes, new SharedGroupList(shares, store, clock))),
     topicMetricsRoute(shared.allTraffic),

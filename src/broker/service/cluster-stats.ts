@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Sums the counters of all brokers.
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import { addSplits, type TrafficSplit } from '#contract/http/traffic'
 import type { Counts, CountsOfNodes } from '../admin/stats-admin.ts'
 import { type LatencyCounts, sumOf } from '../metric/recent-latency.ts'
 import type { Latencies, SystemStats } from '../system/system-values.ts'
 
-const queriesOf = (figures: SystemStats) => ({
+const queriesOf = (figures: SystemStats, split: () => TrafficSplit) => ({
   counts: async (): Promise<Counts> => ({
     clients: figures.connected(),
     away: figures.sessions() - figures.connected(),
@@ -13,17 +14,29 @@ const queriesOf = (figures: SystemStats) => ({
     retained: figures.retained(),
     messages: { received: figures.messagesReceived(), sent: figures.messagesSent(), dropped: figures.messagesDropped() },
     bytes: { received: figures.bytesReceived(), sent: figures.bytesSent() },
+    protocols: split(),
   }),
 })
 
 const latencyOf = (figures: SystemStats) => ({ recent: async (): Promise<Latencies> => figures.latencies() })
 
+const splitOf = ({ protocols, clients, messages, bytes }: Counts): TrafficSplit =>
+  protocols ?? {
+    mqtt: {
+      connections: clients,
+      messagesIn: messages.received,
+      messagesOut: messages.sent,
+      bytesIn: bytes.received,
+      bytesOut: bytes.sent,
+    },
+  }
+
 export class ClusterStats {
   readonly #nodes: ClusterQueryClient<ReturnType<typeof queriesOf>>
   readonly #latencies: ClusterQueryClient<ReturnType<typeof latencyOf>>
 
-  constructor(nodes: ClusterQueries, figures: SystemStats) {
-    this.#nodes = nodes.share('stats', queriesOf(figures))
+  constructor(nodes: ClusterQueries, figures: SystemStats, split: () => TrafficSplit) {
+    this.#nodes = nodes.share('stats', queriesOf(figures, split))
     this.#latencies = nodes.share('latency', latencyOf(figures))
   }
 
@@ -49,6 +62,8 @@ export class ClusterStats {
       },
       bytes: { received: sum(({ bytes }) => bytes.received), sent: sum(({ bytes }) => bytes.sent) },
       latency: { acknowledged: all(({ acknowledged }) => acknowledged), delivered: all(({ delivered }) => delivered) },
+      protocols: values.map(splitOf).reduce(addSplits, {}),
+      mqttOnly: answers.filter(({ value }) => value.protocols === undefined).map(({ node }) => node),
       missing,
     }
   }

@@ -9,6 +9,7 @@ import { formatRfc3339 } from '#base/text/rfc3339'
 import { VERSION } from '#base/version'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { type ApiRoute, MISSING_NODES, missingIn, route, TIME } from '#contract/http/route'
+import { type TrafficSplit, totalOf } from '#contract/http/traffic'
 import type { ConfigTarget } from '../config/runtime-config.ts'
 import type { CpuUsage, NodeResources } from '../history/node-history.ts'
 
@@ -47,8 +48,10 @@ export interface NodeInfo extends Omit<ProcessView, 'settings' | 'sourceOf' | 'c
   readonly unready: () => readonly string[]
   readonly warnings: () => readonly string[]
   readonly raftGroups: () => readonly RaftGroupReport[]
-  /** The number of client connections. */
+  /** The number of MQTT connections. */
   readonly connections: () => number
+  /** Undefined on a meta-only node. */
+  readonly traffic?: { byProtocol(): TrafficSplit } | undefined
   readonly resources: () => NodeResources | undefined
 }
 
@@ -105,7 +108,8 @@ const MEMBER = z
     ready: z.boolean().optional(),
     reasons: z.array(z.string()).optional().describe('Reasons why the node is not ready.'),
     warnings: z.array(z.string()).optional().describe('Conditions that need attention but do not affect readiness.'),
-    connections: z.number().int().optional().describe('Number of client connections.'),
+    connections: z.number().int().optional().describe('Number of MQTT connections.'),
+    totalConnections: z.number().int().optional().describe('Number of connections of all protocols.'),
     groupsLed: z.number().int().optional().describe('Number of Raft groups that the node leads.'),
     groups: z.number().int().optional().describe('Number of Raft groups that the node is a member of.'),
     addresses: z.array(z.string()).optional(),
@@ -152,7 +156,8 @@ function membersRoute(nodes: ClusterQueries, info: NodeInfo): ApiRoute {
     show: async () => {
       const groups = info.raftGroups()
       const groupsLed = groups.filter(({ role }) => role === 'leader').length
-      return { ...stateOf(info), connections: info.connections(), groupsLed, groups: groups.length }
+      const totalConnections = totalOf(info.traffic?.byProtocol() ?? {}).connections
+      return { ...stateOf(info), connections: info.connections(), totalConnections, groupsLed, groups: groups.length }
     },
   })
   return route(

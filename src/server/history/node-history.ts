@@ -9,6 +9,7 @@ import type { DiskSpace } from '#base/port/disk'
 import type { Ports } from '#base/port/ports'
 import { replaceFile } from '#base/replace-file'
 import { decodeCheckedJson, encodeCheckedJson } from '#base/text/checked-json'
+import { mapSplit, type TrafficSplit, trafficOf } from '#contract/http/traffic'
 import { type Bucket, BucketRing, type Resolution } from './bucket-ring.ts'
 
 export const RANGES = ['5m', '1h', '24h'] as const
@@ -25,6 +26,13 @@ const RATES = ['cpuPercent', 'messagesIn', 'messagesOut', 'messagesDropped', 'by
 export const SERIES = [...RATES, 'clients', 'memoryBytes', 'diskUsedBytes'] as const
 export type Sample = Readonly<Record<(typeof SERIES)[number], number>>
 
+/** Completes a bucket of an earlier release, which recorded MQTT only. */
+export function withProtocols(bucket: Bucket): Bucket {
+  if (bucket.protocols !== undefined) return bucket
+  const mqtt = trafficOf((figure) => bucket.sums[SERIES.indexOf(figure === 'connections' ? 'clients' : figure)] ?? 0)
+  return { ...bucket, protocols: { mqtt } }
+}
+
 const FILE = 'chart-history'
 /** Changes with `SERIES` and `RESOLUTIONS`. */
 const FILE_VERSION = 1
@@ -38,7 +46,7 @@ interface HistoryFile {
   readonly rings: readonly (readonly Bucket[])[]
 }
 
-/** All but `connected` are cumulative. */
+/** Messages and bytes are cumulative. All but `byProtocol` count MQTT only. */
 export interface TrafficCounters {
   connected(): number
   messagesReceived(): number
@@ -46,6 +54,7 @@ export interface TrafficCounters {
   messagesDropped(): number
   bytesReceived(): number
   bytesSent(): number
+  byProtocol(): TrafficSplit
 }
 
 export interface CpuUsage {
@@ -74,7 +83,7 @@ export class NodeHistory implements Component {
   readonly #tasks: readonly PeriodicTask[]
   #space: DiskSpace = { freeBytes: 0, sizeBytes: 0 }
   /** Undefined until started. */
-  #previous: { readonly atMs: number; readonly reading: Sample } | undefined
+  #previous: { readonly atMs: number; readonly reading: Sample; readonly split: TrafficSplit } | undefined
   #saving: Promise<void> = Promise.resolve()
   #isSaveFailing = false
 
@@ -91,7 +100,7 @@ export class NodeHistory implements Component {
 
   async start(): Promise<void> {
     await Promise.all([this.#load(), this.#measureDisk().catch(ignoreFailure)])
-    this.#previous = { atMs: Math.round(this.#ports.clock.monotonic()), reading: this.#read() }
+    this.#previous = { atMs: Math.round(this.#ports.clock.monotonic()), reading: this.#read(), split: this.#traffic?.byProtocol() ?? {} }
     for (const task of this.#tasks) task.start()
   }
 
@@ -136,9 +145,15 @@ export class NodeHistory implements Component {
     const values = SERIES.map((name, at) =>
       at < RATES.length ? ((reading[name] - previous.reading[name]) * 1000) / elapsedMs : reading[name],
     )
+    const split = this.#traffic?.byProtocol() ?? {}
+    const rates = mapSplit(split, (value, figure, protocol) =>
+      figure === 'connections' ? value : ((value - (previous.split[protocol]?.[figure] ?? 0)) * 1000) / elapsedMs,
+    )
+    // Idle protocols take no space in the file.
+    const active = Object.fromEntries(Object.entries(rates).filter(([, traffic]) => Object.values(traffic).some((value) => value > 0)))
     const nowMs = Math.round(clock.realtime())
-    for (const ring of this.#rings.values()) ring.add(nowMs - elapsedMs, nowMs, values)
-    this.#previous = { atMs, reading }
+    for (const ring of this.#rings.values()) ring.add(nowMs - elapsedMs, nowMs, values, active)
+    this.#previous = { atMs, reading, split }
   }
 
   /** Reads the gauges, and the counter behind each of `RATES`. */
@@ -167,7 +182,8 @@ export class NodeHistory implements Component {
       if (!(await disk.exists(FILE))) return
       const saved = decodeCheckedJson<HistoryFile>(await files.read(disk.fullPath(FILE)))
       if (saved?.version !== FILE_VERSION) throw new PlatformError(ERROR_CODES.dataDamaged, 'the file is corrupt or from a newer version')
-      for (const [at, ring] of [...this.#rings.values()].entries()) for (const bucket of saved.rings[at] ?? []) ring.put(bucket)
+      for (const [at, ring] of [...this.#rings.values()].entries())
+        for (const bucket of saved.rings[at] ?? []) ring.put(withProtocols(bucket))
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#warn('cannot read the chart history: starting a new one', error)

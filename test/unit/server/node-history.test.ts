@@ -4,16 +4,17 @@ import { mkdirSync, statSync, truncateSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import type { Logger } from '#base/port/logger'
 import type { Memory } from '#base/port/memory'
+import { type TrafficSplit, trafficOf } from '#contract/http/traffic'
 import { NodeDisk, NodeFileReader } from '#runtime'
 import { BucketRing, mergeBuckets } from '../../../src/server/history/bucket-ring.ts'
-import { NodeHistory, RANGES, SERIES } from '../../../src/server/history/node-history.ts'
+import { NodeHistory, RANGES, SERIES, withProtocols } from '../../../src/server/history/node-history.ts'
 import { temporaryDirectory } from '../../cluster/server-process.ts'
 import { HandClock } from '../hand-clock.ts'
 
 const HOUR_MS = 3_600_000
 
 /** A node that uses a quarter of a core, and whose counters all rise by a million per second. */
-async function setUp(context: TestContext) {
+async function setUp(context: TestContext, split: (count: number) => TrafficSplit = () => ({})) {
   const clock = new HandClock(500_000 * HOUR_MS)
   const disk = await NodeDisk.open(temporaryDirectory(context))
   const warnings: string[] = []
@@ -28,6 +29,7 @@ async function setUp(context: TestContext) {
     messagesDropped: count,
     bytesReceived: count,
     bytesSent: count,
+    byProtocol: () => split(count()),
   }
   const start = async (): Promise<NodeHistory> => {
     const history = new NodeHistory({ clock, disk, files: new NodeFileReader(), logger, memory, cpu }, traffic)
@@ -45,9 +47,9 @@ test('a sample is divided among the steps that it overlaps, and load that moves 
   staying.add(125, 200, [50])
   staying.add(300, 400, [8])
   assert.deepEqual(mergeBuckets([...staying.buckets(), ...leaving.buckets()], 0, 9), [
-    { index: 0, means: [50] },
-    { index: 1, means: [50] },
-    { index: 3, means: [8] },
+    { index: 0, means: [50], protocols: {} },
+    { index: 1, means: [50], protocols: {} },
+    { index: 3, means: [8], protocols: {} },
   ])
 })
 
@@ -76,6 +78,23 @@ test('ten days leave a bounded history, which a restart keeps with a gap for the
     new Array(22 * 12).fill(1e6),
   )
   assert.deepEqual(warnings, [])
+})
+
+test('rates by protocol survive a restart, and the buckets of an earlier release count as MQTT', async (context) => {
+  const kafkaAt = (count: number) => ({ connections: 3, messagesIn: count, messagesOut: 2 * count, bytesIn: 0, bytesOut: 0 })
+  const { clock, start } = await setUp(context, (count) => ({ kafka: kafkaAt(count), amqp: trafficOf(() => 0) }))
+  const first = await start()
+  const index = clock.nowMs / 2000
+  clock.pass(2000)
+  await first.stop()
+  const second = await start()
+  const earlier = withProtocols({ index, coveredMs: 2000, sums: [0, 1, 2, 3, 4, 5, 6, 7, 8].map((mean) => mean * 2000) })
+  const [step] = mergeBuckets([...second.buckets('5m'), earlier], index, index)
+  await second.stop()
+  assert.deepEqual(step?.protocols, {
+    kafka: kafkaAt(1e6),
+    mqtt: { connections: 6, messagesIn: 1, messagesOut: 2, bytesIn: 4, bytesOut: 5 },
+  })
 })
 
 test('a file that is corrupt or cannot be written only causes a warning', async (context) => {

@@ -117,7 +117,7 @@ export const NODE_COMMANDS: readonly Command[] = [
       'DISK_TOTAL resources.diskTotalBytes bytes',
     ),
   }),
-  command('nodes history', 'GET /history', 'Show past traffic and resource usage, summed over all nodes', {
+  command('nodes history', 'GET /history', 'Show past traffic and resource usage, summed over all nodes; ALL covers every protocol', {
     options: [option('range RANGE', 'query.range', 'How far back to go (default 1h)', ['5m', '1h', '24h']), NODE],
     columns: columns(
       'TIME time time',
@@ -128,6 +128,9 @@ export const NODE_COMMANDS: readonly Command[] = [
       'CPU% cpuPercent number',
       'MEMORY memoryBytes bytes',
       'DISK diskUsedBytes bytes',
+      'ALL_CONNECTIONS total.connections number',
+      'ALL_IN/S total.messagesIn number',
+      'ALL_OUT/S total.messagesOut number',
     ),
   }),
   command('node show', 'GET /node', 'Show one node: version, health, warnings, addresses, Raft groups', { options: [OTHER_NODE] }),
