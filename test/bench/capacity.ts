@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util'
 import { until } from '../cluster/eventually.ts'
 import { GarbageCollection, metric, processorUs, untilMetric } from '../cluster/process-figures.ts'
 import { RawClient } from '../cluster/raw-client.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../cluster/server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../cluster/server-process.ts'
 import { LoadClient, type LoadMessage } from './load-client.ts'
 import { bytesBelow } from './storage/million-topics.ts'
 
@@ -109,7 +109,7 @@ async function resumeSample(port: number, { sessions, topics, sample, seed }: Si
   print(`${devices.size} sessions resumed with exact values, ${((performance.now() - beganMs) / devices.size).toFixed(1)} ms each`)
 }
 
-async function measure(sizes: Sizes, directory: string, context: TestLife): Promise<void> {
+async function measure(sizes: Sizes, directory: string, context: TestScope): Promise<void> {
   const garbage = new GarbageCollection(context)
   const environment = { NODE_OPTIONS: `${garbage.environment['NODE_OPTIONS']} --max-old-space-size=${sizes.heapMib}` }
   const start = async (what: string): Promise<ServerProcess> => {
@@ -166,7 +166,7 @@ try {
     sample: flag('sample'),
     seed: flag('seed'),
   }
-  const context: TestLife = { after: (cleanup) => cleanups.unshift(cleanup) }
+  const context: TestScope = { after: (cleanup) => cleanups.unshift(cleanup) }
   await measure(sizes, values['keep'] ?? temporaryDirectory(context), context)
 } finally {
   for (const cleanup of cleanups) await cleanup()

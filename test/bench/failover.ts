@@ -9,7 +9,7 @@ import { GatedLinks } from '../cluster/gated-links.ts'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
 import { Publisher } from '../cluster/publisher.ts'
 import { RawClient } from '../cluster/raw-client.ts'
-import type { TestLife } from '../cluster/server-process.ts'
+import type { TestScope } from '../cluster/server-process.ts'
 
 /** Enough to reach every log. Acknowledgements come in order, so one log without a leader holds all of them up. */
 const TOPICS = 64
@@ -46,9 +46,9 @@ async function longestPauseMs(cluster: MetaCluster, victim: number, name: string
 }
 
 /** The client is idle and has no keep-alive, so only its node can tell it to leave. */
-async function measureIsolation(life: TestLife): Promise<void> {
-  const links = new GatedLinks(life)
-  const cluster = await MetaCluster.start(life, { settings: SETTINGS, reach: links.reach })
+async function measureIsolation(scope: TestScope): Promise<void> {
+  const links = new GatedLinks(scope)
+  const cluster = await MetaCluster.start(scope, { settings: SETTINGS, reach: links.reach })
   const connect = async (node: number): Promise<RawClient> =>
     (await RawClient.connectPatiently(cluster.process(node).port, 'device', { clean: false })).client
   for (const node of cluster.nodes) {
@@ -67,8 +67,8 @@ async function measureIsolation(life: TestLife): Promise<void> {
   }
 }
 
-async function measurePauses(life: TestLife): Promise<void> {
-  const cluster = await MetaCluster.start(life, { settings: SETTINGS })
+async function measurePauses(scope: TestScope): Promise<void> {
+  const cluster = await MetaCluster.start(scope, { settings: SETTINGS })
   for (const node of cluster.nodes) {
     // The worst case: it leads all groups.
     await cluster.ctl('transfer', String(node))

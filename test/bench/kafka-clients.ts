@@ -14,7 +14,7 @@ import kafkajs, { type Admin } from 'kafkajs'
 import { messageOf } from '#base/error'
 import { startKafkaCluster, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
 import { CONFLUENT_PROGRAM, KAFKA_PYTHON_PROGRAM, PARTITIONS, SteadyClients } from '../cluster/kafka/steady-clients.ts'
-import type { TestLife } from '../cluster/server-process.ts'
+import type { TestScope } from '../cluster/server-process.ts'
 import { Trial } from './kafka/trial.ts'
 import { isSafe, type Verdict, verdictOf } from './kafka/verdict.ts'
 
@@ -47,7 +47,7 @@ interface Nodes {
   kill(turn: number): Promise<() => Promise<void>>
 }
 
-async function startNodes(context: TestLife, count: string, settings: readonly string[]): Promise<Nodes> {
+async function startNodes(context: TestScope, count: string, settings: readonly string[]): Promise<Nodes> {
   if (count === '1') {
     let node = await startKafkaNode(context, { settings })
     const again = async (): Promise<void> => {
@@ -126,7 +126,7 @@ async function main(): Promise<void> {
   if (!['1', '3'].includes(count) || !names.every((name) => name in CLIENTS))
     throw new Error(`there are 1 or 3 nodes, and the clients ${Object.keys(CLIENTS).join(', ')}`)
   const endings: (() => Promise<void> | void)[] = []
-  const context: TestLife = { after: (end) => void endings.push(end) }
+  const context: TestScope = { after: (end) => void endings.push(end) }
   try {
     const nodes = await startNodes(context, count, set)
     const topics = names.map((topic) => ({ topic, numPartitions: PARTITIONS.length }))

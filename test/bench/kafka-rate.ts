@@ -21,7 +21,7 @@ import { MEMORY_VARIABLES } from '../../src/runtime/program/memory-variables.ts'
 import { type KafkaNode, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
 import { readResponse, requestFrame, WireClient } from '../cluster/kafka/wire-client.ts'
 import { fetchText, processorUs } from '../cluster/process-figures.ts'
-import type { TestLife } from '../cluster/server-process.ts'
+import type { TestScope } from '../cluster/server-process.ts'
 import { batchesIn, compressed, sentBatch } from '../unit/protocol/kafka/record/sent-batch.ts'
 import { BulkClient } from './kafka/bulk-client.ts'
 
@@ -71,7 +71,7 @@ async function rateOf(node: KafkaNode, bytes: number, work: () => Promise<unknow
   return { perSecond, perProcessorSecond: Math.round(bytes / (processorUs(node.process) - usedUs)) }
 }
 
-async function measureThroughput(context: TestLife, node: KafkaNode, megabytes: number, codec: string): Promise<void> {
+async function measureThroughput(context: TestScope, node: KafkaNode, megabytes: number, codec: string): Promise<void> {
   const plain = sentBatch(Array.from({ length: BATCH_RECORDS }, record))
   const batch = codec === 'lz4' ? compressed(plain, CODEC.lz4, (input) => execFileSync('lz4', ['-cq', '-B4'], { input })) : plain
   const count = Math.ceil((megabytes * 1e6) / (BATCH_RECORDS * RECORD_BYTES))
@@ -137,7 +137,7 @@ async function main(): Promise<void> {
   })
   const { megabytes = 1000, codec = 'none', core, profile, partitions, rate = 2000, seconds = 5 } = values
   const endings: (() => Promise<void> | void)[] = []
-  const context: TestLife = { after: (end) => void endings.push(end) }
+  const context: TestScope = { after: (end) => void endings.push(end) }
   // Node.js takes these options from no variable.
   const profiled = `node=$1; shift; exec "$node" --cpu-prof --cpu-prof-dir='${profile}' "$@"`
   try {

@@ -17,7 +17,7 @@ import { MEMORY_VARIABLES } from '../../src/runtime/program/memory-variables.ts'
 import { type KafkaNode, startKafkaNode } from '../cluster/kafka/kafka-nodes.ts'
 import { readResponse, requestFrame, WireClient } from '../cluster/kafka/wire-client.ts'
 import { processorUs } from '../cluster/process-figures.ts'
-import type { TestLife } from '../cluster/server-process.ts'
+import type { TestScope } from '../cluster/server-process.ts'
 import { sentBatch } from '../unit/protocol/kafka/record/sent-batch.ts'
 import { BulkClient } from './kafka/bulk-client.ts'
 
@@ -42,8 +42,8 @@ const ddWriter =
     return DD.blockBytes * DD.blocks
   }
 
-async function producerWriter(life: TestLife, node: KafkaNode, mode: Mode, id: string): Promise<Writer> {
-  const [control, bulk] = [await WireClient.connect(life, node.kafkaPort), await BulkClient.connect(life, node.kafkaPort)]
+async function producerWriter(scope: TestScope, node: KafkaNode, mode: Mode, id: string): Promise<Writer> {
+  const [control, bulk] = [await WireClient.connect(scope, node.kafkaPort), await BulkClient.connect(scope, node.kafkaPort)]
   const transactionalId = mode === 'classic' || mode === 'KIP-890' ? id : null
   const version = mode === 'KIP-890' ? 12 : 11
   const request = { transactionalId, acks: -1, timeoutMs: 30_000, topics: [{ name: TOPIC, partitions: [{ index: 0, records: BATCH }] }] }
@@ -87,9 +87,9 @@ async function producerWriter(life: TestLife, node: KafkaNode, mode: Mode, id: s
   }
 }
 
-async function compare(life: TestLife, producers: number, seconds: number, rounds: number): Promise<void> {
-  const node = await startKafkaNode(life, { environment: MEMORY_VARIABLES })
-  await (await WireClient.connect(life, node.kafkaPort)).call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: 1 }] })
+async function compare(scope: TestScope, producers: number, seconds: number, rounds: number): Promise<void> {
+  const node = await startKafkaNode(scope, { environment: MEMORY_VARIABLES })
+  await (await WireClient.connect(scope, node.kafkaPort)).call(CREATE_TOPICS, { topics: [{ name: TOPIC, partitionCount: 1 }] })
   const modes = Object.keys(BASELINES) as Mode[]
   const samples: { mode: Mode; perSecond: number; perCpuSecond: number }[] = []
   for (let round = 0; round <= rounds; round++) {
@@ -97,7 +97,7 @@ async function compare(life: TestLife, producers: number, seconds: number, round
       const writers =
         mode === 'dd'
           ? [ddWriter(node)]
-          : await Promise.all(Array.from({ length: producers }, (_, at) => producerWriter(life, node, mode, `producer-${at}`)))
+          : await Promise.all(Array.from({ length: producers }, (_, at) => producerWriter(scope, node, mode, `producer-${at}`)))
       const [startMs, startUs] = [performance.now(), processorUs(node.process)]
       const bytes = (await Promise.all(writers.map((write) => write(startMs + 1000 * seconds)))).reduce((sum, one) => sum + one)
       const perCpuSecond = bytes / (processorUs(node.process) - startUs)

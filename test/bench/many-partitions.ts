@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util'
 import { startKafkaCluster } from '../cluster/kafka/kafka-nodes.ts'
 import { ManyPartitions } from '../cluster/kafka/many-partitions.ts'
 import { processorUs, residentKiB } from '../cluster/process-figures.ts'
-import type { ServerProcess, TestLife } from '../cluster/server-process.ts'
+import type { ServerProcess, TestScope } from '../cluster/server-process.ts'
 
 const { values } = parseArgs({
   options: {
@@ -17,8 +17,8 @@ const { values } = parseArgs({
     set: { type: 'string', multiple: true, default: [] },
   },
 })
-const endings: Parameters<TestLife['after']>[0][] = []
-const context: TestLife = { after: (end) => void endings.push(end) }
+const endings: Parameters<TestScope['after']>[0][] = []
+const context: TestScope = { after: (end) => void endings.push(end) }
 
 try {
   const nodes = await startKafkaCluster(context, { settings: [`kafka.partitions_max=${values.partitions}`, ...values.set] })

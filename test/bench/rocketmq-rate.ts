@@ -14,7 +14,7 @@ import { until } from '../cluster/eventually.ts'
 import { processorUs } from '../cluster/process-figures.ts'
 import { startRocketmqNode } from '../cluster/rocketmq/clients.ts'
 import { messageOf, RocketmqWireClient, signed } from '../cluster/rocketmq/wire-client.ts'
-import { ServerProcess, type TestLife } from '../cluster/server-process.ts'
+import { ServerProcess, type TestScope } from '../cluster/server-process.ts'
 
 interface Workload {
   readonly name: string
@@ -55,12 +55,12 @@ async function repeat(call: () => Promise<unknown>): Promise<void> {
   await Promise.all(Array.from({ length: inFlight }, work))
 }
 
-async function workloadsOf(life: TestLife): Promise<readonly Workload[]> {
+async function workloadsOf(scope: TestScope): Promise<readonly Workload[]> {
   const echo = await ServerProcess.run(['--serve-echo'], fileURLToPath(import.meta.url))
-  life.after(() => echo.kill())
-  const node = await startRocketmqNode(life, { config: 'security.users = [{ user_name = "bench", password = "secret" }]' })
-  const toEcho = new RocketmqWireClient(life, await until(() => echo.stdout || undefined))
-  const toNode = new RocketmqWireClient(life, node.endpoints)
+  scope.after(() => echo.kill())
+  const node = await startRocketmqNode(scope, { config: 'security.users = [{ user_name = "bench", password = "secret" }]' })
+  const toEcho = new RocketmqWireClient(scope, await until(() => echo.stdout || undefined))
+  const toNode = new RocketmqWireClient(scope, node.endpoints)
   const system = { messageId: randomBytes(17).toString('hex'), tag: 'tag', bornHost: 'bench', bornTimestamp: timeOf(Date.now()) }
   const request = SendMessageRequest.encode({ messages: [messageOf(TOPIC, randomBytes(Number(values.bytes)), system)] })
   const send = async (): Promise<void> => assert.equal((await toNode.status('SendMessage', request, LOGIN)).message, 'OK')
@@ -84,8 +84,8 @@ async function workloadsOf(life: TestLife): Promise<readonly Workload[]> {
   ]
 }
 
-async function compare(life: TestLife): Promise<void> {
-  const results = (await workloadsOf(life)).map((workload) => ({ ...workload, rates: [] as number[] }))
+async function compare(scope: TestScope): Promise<void> {
+  const results = (await workloadsOf(scope)).map((workload) => ({ ...workload, rates: [] as number[] }))
   for (let round = 0; round <= Number(values.rounds); round++) {
     for (const { server, run, rates } of results) {
       const startUs = processorUs(server)

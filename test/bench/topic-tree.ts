@@ -9,7 +9,7 @@
 //     The time to read a page, with that many stored siblings and as many stored topics in branches.
 import { ConnectorApi, PASSWORD } from '../cluster/connector-api.ts'
 import { processorUs, residentKiB } from '../cluster/process-figures.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../cluster/server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../cluster/server-process.ts'
 import { LoadClient, type LoadMessage } from './load-client.ts'
 
 const SLICE_MESSAGES = 10_000
@@ -19,7 +19,7 @@ const POLLS = ['limit=50', 'limit=50&prefix=site/', 'limit=50&prefix=site/0/', '
 const POLL_US = 2_000_000
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 const branchTopic = (index: number): string => `site/${Math.floor(index / 100)}/${index % 100}`
 
@@ -28,7 +28,11 @@ function* messages(count: number, topicOf: (index: number) => string): Generator
 }
 
 async function startNode() {
-  const server = await ServerProcess.start({ directory: temporaryDirectory(life), settings: [`admin.password=${PASSWORD}`], context: life })
+  const server = await ServerProcess.start({
+    directory: temporaryDirectory(scope),
+    settings: [`admin.password=${PASSWORD}`],
+    context: scope,
+  })
   const publisher = await LoadClient.connect(server.port, 'publisher', { clean: true })
   return { server, publisher, api: await ConnectorApi.login(server.httpPort) }
 }

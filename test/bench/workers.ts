@@ -17,7 +17,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { MetaCluster } from '../cluster/meta-cluster.ts'
 import { metric, processorUs } from '../cluster/process-figures.ts'
-import { freePortsFrom, ServerProcess, type TestLife, temporaryDirectory } from '../cluster/server-process.ts'
+import { freePortsFrom, ServerProcess, type TestScope, temporaryDirectory } from '../cluster/server-process.ts'
 import { LoadClient } from './load-client.ts'
 
 /** Of the single load. Each has a publisher, a topic and a subscriber. */
@@ -138,7 +138,7 @@ async function costOf({ pids }: Setup, pairs: readonly Pair[], run: () => Promis
   return { us: used().map((us, at) => us - (usedBefore[at] as number)), messages: sent() - sentBefore }
 }
 
-type Start = (context: TestLife) => Promise<Setup>
+type Start = (context: TestScope) => Promise<Setup>
 
 const nodeWith =
   (workers: number): Start =>

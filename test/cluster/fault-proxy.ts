@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import type { TestLife } from './server-process.ts'
+import type { TestScope } from './server-process.ts'
 
 export type Fault =
   /** What the server says arrives so much later. */
@@ -30,7 +30,7 @@ export class FaultProxy {
   #fault: Fault | undefined
 
   /** `target`: a port of 127.0.0.1. */
-  static async open(context: TestLife, target: number): Promise<FaultProxy> {
+  static async open(context: TestScope, target: number): Promise<FaultProxy> {
     const proxy = new FaultProxy(target)
     await once(proxy.#listener.listen(0, '127.0.0.1'), 'listening')
     context.after(() => {

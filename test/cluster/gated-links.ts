@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // A gate in front of every member of a cluster, to cut single links or isolate a node.
 import type { MetaCluster } from './meta-cluster.ts'
-import type { ServerProcess, TestLife } from './server-process.ts'
+import type { ServerProcess, TestScope } from './server-process.ts'
 import { TcpGate } from './tcp-gate.ts'
 
 export class GatedLinks {
-  readonly #context: TestLife
+  readonly #context: TestScope
   readonly #gates = new Map<number, TcpGate>()
 
-  constructor(context: TestLife) {
+  constructor(context: TestScope) {
     this.#context = context
   }
 

@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { until } from './eventually.ts'
 import { rememberLog } from './node-logs.ts'
-import { EXECUTABLE, type TestLife, temporaryDirectory } from './server-process.ts'
+import { EXECUTABLE, type TestScope, temporaryDirectory } from './server-process.ts'
 
 export const hasNetworkNamespaces = spawnSync('unshare', ['--net', 'ip', 'link']).status === 0
 
@@ -14,13 +14,13 @@ export const hasNetworkNamespaces = spawnSync('unshare', ['--net', 'ip', 'link']
 export const printedBy = (command: string): string => command.split('# prints: ')[1] ?? ''
 
 /** Runs `prepare`, then `start`. Once the node is ready, resolves with a function that runs a command beside it and returns its output. */
-export async function startManualNode(life: TestLife, prepare: string, start: string): Promise<(command: string) => Promise<string>> {
-  const cwd = temporaryDirectory(life)
+export async function startManualNode(scope: TestScope, prepare: string, start: string): Promise<(command: string) => Promise<string>> {
+  const cwd = temporaryDirectory(scope)
   writeFileSync(`${cwd}/robustmq`, `#!/bin/sh\nexec "${process.execPath}" "${EXECUTABLE}" "$@"\n`, { mode: 0o755 })
   const options = { cwd, env: { PATH: `${cwd}:${process.env['PATH']}`, HOME: cwd, NODE_PATH: process.env['NODE_PATH'] } }
   const node = spawn('unshare', ['--net', 'sh', '-ec', `ip link set lo up\n${prepare}\nexec 2>&1 ${start}`], options)
   const exited = once(node, 'exit')
-  life.after(async () => {
+  scope.after(async () => {
     node.kill('SIGKILL')
     await exited
   })

@@ -13,7 +13,7 @@ import { createOperatorClient } from '../../src/server/grpc/index.ts'
 import { checkLinearizable, type Model, type Operation } from '../sim/cluster/checker/linearizability.ts'
 import { eventually, until } from './eventually.ts'
 import { pretending, type Release } from './release.ts'
-import { EXECUTABLE, freePort, ServerProcess, type TestLife, temporaryDirectory } from './server-process.ts'
+import { EXECUTABLE, freePort, ServerProcess, type TestScope, temporaryDirectory } from './server-process.ts'
 
 const SECRET = 'a_secret_of_this_test'
 
@@ -57,7 +57,7 @@ export interface CommandOutcome {
 }
 
 export class MetaCluster {
-  readonly #context: TestLife
+  readonly #context: TestScope
   readonly #directory: string
   readonly #ports: Map<number, number>
   readonly #reached: Map<number, string>
@@ -71,7 +71,7 @@ export class MetaCluster {
   #brokers: readonly ServerProcess[] = []
 
   /** Chooses the addresses of the founders and starts no process. */
-  static async plan(context: TestLife, options: MetaClusterOptions = {}): Promise<MetaCluster> {
+  static async plan(context: TestScope, options: MetaClusterOptions = {}): Promise<MetaCluster> {
     const { nodes = 3, reach } = options
     const ports = new Map<number, number>()
     const reached = new Map<number, string>()
@@ -83,7 +83,7 @@ export class MetaCluster {
     return new MetaCluster(context, ports, reached, options)
   }
 
-  static async start(context: TestLife, options: MetaClusterOptions = {}): Promise<MetaCluster> {
+  static async start(context: TestScope, options: MetaClusterOptions = {}): Promise<MetaCluster> {
     const { release, executable } = options
     const cluster = await MetaCluster.plan(context, options)
     await options.prepare?.(cluster.directoryOf(1))
@@ -95,7 +95,7 @@ export class MetaCluster {
 
   /** Resolves when every node is ready and every log has a leader and all its voters. `settings` and `config` apply to the brokers too. */
   static async startLayout(
-    context: TestLife,
+    context: TestScope,
     { founders, joiners = [], brokers = 0 }: RoleLayout,
     options: Pick<MetaClusterOptions, 'settings' | 'settingsOf' | 'config' | 'reach'> = {},
   ): Promise<MetaCluster> {
@@ -123,7 +123,7 @@ export class MetaCluster {
   }
 
   private constructor(
-    context: TestLife,
+    context: TestScope,
     ports: Map<number, number>,
     reached: Map<number, string>,
     { settings = [], settingsOf, config, reach }: MetaClusterOptions,

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { until } from './eventually.ts'
-import type { ServerProcess, TestLife } from './server-process.ts'
+import type { ServerProcess, TestScope } from './server-process.ts'
 
 /** Resident memory in KiB: now, and at its highest. Linux. */
 export function residentKiB({ pid }: { readonly pid: number }): { readonly now: number; readonly peak: number } {
@@ -79,7 +79,7 @@ process.on('SIGUSR2', () => {
 export class GarbageCollection {
   readonly #directory: string
 
-  constructor(context: TestLife) {
+  constructor(context: TestScope) {
     this.#directory = mkdtempSync(join(tmpdir(), 'robustmq-heap-'))
     writeFileSync(join(this.#directory, 'collect.cjs'), COLLECT_ON_SIGNAL)
     context.after(() => rmSync(this.#directory, { recursive: true, force: true }))

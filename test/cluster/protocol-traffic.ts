@@ -13,7 +13,7 @@ import { until } from './eventually.ts'
 import { runKcat } from './kafka/kcat.ts'
 import { WireClient } from './kafka/wire-client.ts'
 import { messageOf, RocketmqWireClient } from './rocketmq/wire-client.ts'
-import { freePort, type ServerProcess, type TestLife } from './server-process.ts'
+import { freePort, type ServerProcess, type TestScope } from './server-process.ts'
 
 /** The ports of a broker's optional protocols. */
 export interface Listeners {
@@ -48,13 +48,13 @@ interface Protocol {
   /** Consumers may see a message again, unless 'exactly once', and in any order if 'unordered'. */
   readonly delivery: 'exactly once' | 'in order' | 'unordered'
   /** Also creates the topic or queue, if it does not exist. */
-  connect(life: TestLife, broker: Broker, topic: string): Promise<Connection>
+  connect(scope: TestScope, broker: Broker, topic: string): Promise<Connection>
 }
 
 const MQTT: Protocol = {
   name: 'mqtt',
   delivery: 'in order',
-  async connect(_life, { process }, topic) {
+  async connect(_scope, { process }, topic) {
     const client = await Client.open(process.port)
     await client.connect({ clientId: topic, cleanStart: false, properties: [['sessionExpiry', 3600]] })
     assert.deepEqual(await client.subscribe(topic, 1), [1])
@@ -75,8 +75,8 @@ const MQTT: Protocol = {
 const KAFKA: Protocol = {
   name: 'kafka',
   delivery: 'exactly once',
-  async connect(life, { kafka }, topic) {
-    const wire = await WireClient.connect(life, kafka)
+  async connect(scope, { kafka }, topic) {
+    const wire = await WireClient.connect(scope, kafka)
     const created = (await wire.call(CREATE_TOPICS, { topics: [{ name: topic, partitionCount: 1 }] })).topics[0]
     assert.ok(created?.error === KAFKA_ERROR.none || created?.error === KAFKA_ERROR.topicAlreadyExists, JSON.stringify(created))
     return {
@@ -95,7 +95,7 @@ const KAFKA: Protocol = {
 const AMQP: Protocol = {
   name: 'amqp',
   delivery: 'unordered',
-  async connect(_life, { amqp }, queue) {
+  async connect(_scope, { amqp }, queue) {
     const connection = await connectAmqp(endpointAt(amqp))
     const channel = await openChannel(connection)
     await channel.assertQueue(queue)
@@ -120,8 +120,8 @@ const INVISIBLE_MS = 10_000
 const ROCKETMQ: Protocol = {
   name: 'rocketmq',
   delivery: 'unordered',
-  async connect(life, { rocketmq }, topic) {
-    const client = new RocketmqWireClient(life, `127.0.0.1:${rocketmq}`)
+  async connect(scope, { rocketmq }, topic) {
+    const client = new RocketmqWireClient(scope, `127.0.0.1:${rocketmq}`)
     const subscription = { group: topic, topic }
     return {
       send: async (value) => assert.equal((await client.send([messageOf(topic, value)])).status.message, 'OK'),
@@ -142,7 +142,7 @@ const BACKLOG = 5
 /** One protocol's producer and consumer. */
 class Flow {
   readonly sent: string[] = []
-  readonly #life: TestLife
+  readonly #scope: TestScope
   readonly #protocol: Protocol
   readonly #topic: string
   readonly #brokers: () => readonly Broker[]
@@ -151,12 +151,12 @@ class Flow {
   #failures = 0
   #lastFailure = 'none'
 
-  constructor(life: TestLife, protocol: Protocol, name: string, brokers: () => readonly Broker[]) {
-    this.#life = life
+  constructor(scope: TestScope, protocol: Protocol, name: string, brokers: () => readonly Broker[]) {
+    this.#scope = scope
     this.#protocol = protocol
     this.#topic = `${name}-${protocol.name}`
     this.#brokers = brokers
-    life.after(() => this.#connection?.close())
+    scope.after(() => this.#connection?.close())
   }
 
   /** Sends the next message until it is acknowledged. A Kafka partition is read only at the end. */
@@ -194,7 +194,7 @@ class Flow {
     const attempt = async (): Promise<boolean> => {
       try {
         const brokers = this.#brokers()
-        this.#connection ??= await this.#protocol.connect(this.#life, brokers[this.#failures % brokers.length] as Broker, this.#topic)
+        this.#connection ??= await this.#protocol.connect(this.#scope, brokers[this.#failures % brokers.length] as Broker, this.#topic)
         await work(this.#connection)
         return true
       } catch (error) {
@@ -213,8 +213,8 @@ export class ProtocolTraffic {
   readonly #flows: readonly Flow[]
 
   /** `name` is the prefix of the topics and the queue. */
-  constructor(life: TestLife, name: string, brokers: () => readonly Broker[]) {
-    this.#flows = [MQTT, KAFKA, AMQP, ROCKETMQ].map((protocol) => new Flow(life, protocol, name, brokers))
+  constructor(scope: TestScope, name: string, brokers: () => readonly Broker[]) {
+    this.#flows = [MQTT, KAFKA, AMQP, ROCKETMQ].map((protocol) => new Flow(scope, protocol, name, brokers))
   }
 
   /** Resolves when every protocol has had more messages acknowledged than the backlog holds. */

@@ -32,11 +32,11 @@ export interface ServerOptions {
   /** Those of a node that was there before. */
   readonly ports?: { readonly port: number; readonly httpPort: number }
   /** The test that it belongs to: whatever is left of the process when that ends is killed. */
-  readonly context?: TestLife
+  readonly context?: TestScope
 }
 
 /** What is needed of a test's context. */
-export interface TestLife {
+export interface TestScope {
   after(fn: () => Promise<void> | void): void
 }
 
@@ -179,7 +179,7 @@ function launch([command, ...words]: readonly string[], environment: Readonly<Re
 }
 
 /** A directory for one test, removed after it. */
-export function temporaryDirectory(context: TestLife): string {
+export function temporaryDirectory(context: TestScope): string {
   const directory = mkdtempSync(join(tmpdir(), 'robustmq-'))
   const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   context.after(() => {

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { Transform } from 'node:stream'
-import type { TestLife } from './server-process.ts'
+import type { TestScope } from './server-process.ts'
 
 /** Finding the owners of connections blocks every gate of the test, so new connections are looked up in batches. */
 const BATCH_MS = 400
@@ -26,7 +26,7 @@ export class TcpGate {
   #batch: NodeJS.Timeout | undefined
 
   /** `delayMs`: of each byte, each way. */
-  static async open(context: TestLife, target: number, delayMs = 0): Promise<TcpGate> {
+  static async open(context: TestScope, target: number, delayMs = 0): Promise<TcpGate> {
     const listener = createServer()
     listener.listen(0, '127.0.0.1')
     await once(listener, 'listening')

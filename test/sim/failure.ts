@@ -11,7 +11,7 @@ export interface TellingRun {
   run(): Promise<unknown>
 }
 
-export interface FailureStory {
+export interface FailureContext {
   /** The same run, about to be done again with recording on. */
   readonly again: TellingRun
   /** 'cluster 7'. */
@@ -32,7 +32,7 @@ export const failureOf = (run: Pick<TellingRun, 'run'>): Promise<unknown> =>
   )
 
 /** Runs it again, now with its trace, and writes that: the same happens again, or the system is not deterministic. */
-export async function explain(error: unknown, { again, name, repeat, tailLines, sameBy }: FailureStory): Promise<void> {
+export async function explain(error: unknown, { again, name, repeat, tailLines, sameBy }: FailureContext): Promise<void> {
   const second = await failureOf(again)
   const lines = [
     ...again.world.trace.tail().slice(-tailLines),

@@ -87,7 +87,7 @@ interface Arguments {
   readonly scales: boolean
   readonly drawsRoles: boolean
   /** Only the stories of clusters with this in their names. */
-  readonly story: string | undefined
+  readonly scenario: string | undefined
   /** Only the engine, without brokers. */
   readonly engine: boolean
   /** Only nodes with archives. */
@@ -233,11 +233,11 @@ function report(what: string, totals: Totals, startedMs: number): void {
 function readArguments(given: readonly string[]): Arguments | undefined {
   const numbers = new Map<string, number>()
   const flags = new Set<string>()
-  let story: string | undefined
+  let scenario: string | undefined
   for (let at = 0; at < given.length; at++) {
     const name = given[at] as string
     if (FLAGS.includes(name)) flags.add(name)
-    else if (name === '--story') story = given[++at]
+    else if (name === '--story') scenario = given[++at]
     else {
       const value = Number(given[++at])
       if (!['--seed', '--seeds', '--from', '--tail'].includes(name) || !Number.isSafeInteger(value)) return undefined
@@ -257,10 +257,10 @@ function readArguments(given: readonly string[]): Arguments | undefined {
     topologies: flags.has('--topologies'),
     meta: flags.has('--meta'),
     metaClients: flags.has('--meta-clients'),
-    brokers: flags.has('--brokers') || flags.has('--scaling') || story !== undefined,
+    brokers: flags.has('--brokers') || flags.has('--scaling') || scenario !== undefined,
     drawsRoles: !flags.has('--fixed-roles'),
     scales: flags.has('--scaling'),
-    story,
+    scenario,
     engine: flags.has('--engine'),
     archive: flags.has('--archive'),
     history: flags.has('--history'),

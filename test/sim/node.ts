@@ -18,7 +18,7 @@ import type { SimNetwork } from './port/network.ts'
 import { NO_FILES } from './port/no-files.ts'
 import { NO_SOURCES } from './port/no-sources.ts'
 import type { SimProbe } from './port/probe.ts'
-import { Life } from './world/life.ts'
+import { Incarnation } from './world/incarnation.ts'
 import type { SimRandom } from './world/random.ts'
 import { SimFailure, type World } from './world/world.ts'
 
@@ -56,7 +56,7 @@ export class SimNode implements ServerHistory {
   readonly #compose: Compose
   readonly #kv: SimKvStore
   #disk: SimDisk
-  #life: Life
+  #incarnation: Incarnation
   #process: Node | undefined
   #metrics = new SimMetrics()
   #serving = false
@@ -71,24 +71,24 @@ export class SimNode implements ServerHistory {
     this.#conditions = conditions
     this.#compose = compose
     this.#kv = new SimKvStore(surroundings.world, this.#random.stream('kv'), conditions.kv)
-    this.#life = new Life(id, 0)
-    this.#life.end()
+    this.#incarnation = new Incarnation(id, 0)
+    this.#incarnation.end()
     this.#disk = new SimDisk()
   }
 
   /** A process runs, though it may not serve yet. */
   get alive(): boolean {
-    return this.#life.alive
+    return this.#incarnation.alive
   }
 
   /** All components have started, and none of them stands still. */
   get serving(): boolean {
-    return this.#serving && this.#life.alive && this.#life.pausedUntilUs <= this.#surroundings.world.nowUs
+    return this.#serving && this.#incarnation.alive && this.#incarnation.pausedUntilUs <= this.#surroundings.world.nowUs
   }
 
   /** Processes that have run here, this one included. */
-  get lives(): number {
-    return this.#life.incarnation
+  get incarnations(): number {
+    return this.#incarnation.number
   }
 
   /** Processes that ended other than by `stop`: what they knew and had not made durable is gone. */
@@ -102,16 +102,16 @@ export class SimNode implements ServerHistory {
 
   /** Starts a process. A start that fails while nothing is broken is a failure of the run. */
   start(): void {
-    const life = new Life(this.id, this.#life.incarnation + 1)
-    this.#life = life
+    const incarnation = new Incarnation(this.id, this.#incarnation.number + 1)
+    this.#incarnation = incarnation
     this.#serving = false
     this.#exitExpected = false
-    this.#disk = this.#disk.kill({ delay: this.#diskDelay(life) })
+    this.#disk = this.#disk.kill({ delay: this.#diskDelay(incarnation) })
     this.#note('start')
-    const ports = this.#ports(life)
+    const ports = this.#ports(incarnation)
     const process = new Node(ports.clock, ports.logger)
     this.#process = process
-    this.#run(life, async () => {
+    this.#run(incarnation, async () => {
       await process.start(this.#compose(ports, () => process.unready()))
       this.#serving = true
       this.#note('serving')
@@ -120,13 +120,13 @@ export class SimNode implements ServerHistory {
 
   /** Stops in order, then ends the process. `done` is called unless a kill comes first. */
   stop(done: () => void): void {
-    const life = this.#life
+    const incarnation = this.#incarnation
     const process = must(this.#process, 'a node that stops has started')
     this.#serving = false
     this.#note('stop')
-    this.#run(life, async () => {
+    this.#run(incarnation, async () => {
       const outcome = await process.stop()
-      if (!life.alive) return
+      if (!incarnation.alive) return
       if (outcome.kind === 'unclean') throw new SimFailure(outcome.problems.join('; '))
       this.#end('stop')
       done()
@@ -147,7 +147,7 @@ export class SimNode implements ServerHistory {
   pause(durationMs: number): void {
     const { world } = this.#surroundings
     this.#note(`pause ${durationMs.toFixed(0)} ms`)
-    this.#life.pauseUntil(world.nowUs + Math.ceil(durationMs * 1000))
+    this.#incarnation.pauseUntil(world.nowUs + Math.ceil(durationMs * 1000))
   }
 
   /** The next sync of a file fails; the process must end itself (R48). */
@@ -187,12 +187,12 @@ export class SimNode implements ServerHistory {
   }
 
   #end(ending: Ending): void {
-    if (!this.#life.alive) return
+    if (!this.#incarnation.alive) return
     this.#note(ending)
-    this.#life.end()
+    this.#incarnation.end()
     this.#serving = false
     if (ending !== 'stop') this.#deaths++
-    this.#surroundings.network.end(this.#life, ending === 'crash')
+    this.#surroundings.network.end(this.#incarnation, ending === 'crash')
     if (ending === 'crash') {
       this.#kv.crash()
       this.#disk = this.#disk.crash(this.#random.stream('power loss'))
@@ -202,40 +202,40 @@ export class SimNode implements ServerHistory {
     }
   }
 
-  #run(life: Life, work: () => Promise<void>): void {
+  #run(incarnation: Incarnation, work: () => Promise<void>): void {
     work().catch((error: unknown) => {
-      if (!life.alive) return
+      if (!incarnation.alive) return
       if (this.mayExit) this.#end('exit')
       else this.#surroundings.world.fail(new SimFailure(`node ${this.id} could not start or stop: ${messageOf(error)}`, { cause: error }))
     })
   }
 
-  #ports(life: Life): Ports {
+  #ports(incarnation: Incarnation): Ports {
     const { world, network, log, probe } = this.#surroundings
     const random = this.#random.stream('process')
     this.#metrics = new SimMetrics()
     return {
-      clock: new SimClock(world, life, random.stream('turns'), this.#conditions.clock),
+      clock: new SimClock(world, incarnation, random.stream('turns'), this.#conditions.clock),
       random,
-      hashing: new SimHashing(world, life, random.stream('hashing')),
+      hashing: new SimHashing(world, incarnation, random.stream('hashing')),
       compression: new NodeCompression(),
       memory: ENOUGH_MEMORY,
       disk: this.#disk,
       files: NO_FILES,
-      kv: this.#kv.open(life),
-      network: network.forLife(life),
+      kv: this.#kv.open(incarnation),
+      network: network.forIncarnation(incarnation),
       sources: NO_SOURCES,
-      logger: log.forLife(life),
+      logger: log.forIncarnation(incarnation),
       metrics: this.#metrics,
       probe,
-      crash: (reason) => this.#exit(life, reason),
+      crash: (reason) => this.#exit(incarnation, reason),
     }
   }
 
   /** The process ends itself. Its current call goes no further; what it throws on the way out has no reader. */
-  #exit(life: Life, reason: Error): void {
+  #exit(incarnation: Incarnation, reason: Error): void {
     const { world } = this.#surroundings
-    if (life.alive) {
+    if (incarnation.alive) {
       if (this.mayExit) this.#end('exit')
       else world.fail(new SimFailure(`node ${this.id} ended itself: ${reason.message}`, { cause: reason }))
     }
@@ -243,7 +243,7 @@ export class SimNode implements ServerHistory {
     throw reason
   }
 
-  #diskDelay(life: Life): (operation: DiskOperation) => Promise<void> {
+  #diskDelay(incarnation: Incarnation): (operation: DiskOperation) => Promise<void> {
     const { world } = this.#surroundings
     const random = this.#random.stream('disk')
     const { delayMs, syncDelayMs } = this.#conditions.disk
@@ -251,12 +251,13 @@ export class SimNode implements ServerHistory {
       new Promise((resolve) => {
         const mean = operation === 'sync' || operation === 'syncDirectory' ? syncDelayMs : delayMs
         world.trace.mix(operation.length)
-        world.schedule('disk', life, random.delayMs(mean), resolve)
+        world.schedule('disk', incarnation, random.delayMs(mean), resolve)
       })
   }
 
   #note(text: string): void {
     const { world } = this.#surroundings
-    if (world.trace.recording) world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#life.incarnation}: ${text}`)
+    if (world.trace.recording)
+      world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#incarnation.number}: ${text}`)
   }
 }

@@ -7,7 +7,7 @@ import { type Compose, SimNode } from './node.ts'
 import { LogCollector } from './port/logger.ts'
 import { SimNetwork } from './port/network.ts'
 import { SimProbe } from './port/probe.ts'
-import { Crowd } from './workload/crowd.ts'
+import { ClientPool } from './workload/crowd.ts'
 import { FaultSchedule } from './workload/fault-schedule.ts'
 import { SimFailure, World } from './world/world.ts'
 
@@ -48,7 +48,7 @@ export class Simulation {
   readonly #probe: SimProbe
   readonly #oracle: DeliveryOracle
   readonly #shares: boolean
-  readonly #crowd: Crowd
+  readonly #crowd: ClientPool
   #faults: FaultSchedule | undefined
 
   constructor({ seed, compose, recording = false, shares = false }: SimulationOptions) {
@@ -64,7 +64,7 @@ export class Simulation {
     this.#oracle = new DeliveryOracle(this.#node, () => world.nowMs)
     const { workload } = this.configuration
     const [server, network, oracle] = [this.#node, this.#network, this.#oracle]
-    this.#crowd = new Crowd({ world, network, workload, oracle, server, portOf: () => MQTT_PORT })
+    this.#crowd = new ClientPool({ world, network, workload, oracle, server, portOf: () => MQTT_PORT })
   }
 
   /** Throws what went wrong. */

@@ -2,7 +2,7 @@
 // Stands in front of a server: answers come late, and some never, with the end of their connection.
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
-import { freePort, type TestLife } from '../../cluster/server-process.ts'
+import { freePort, type TestScope } from '../../cluster/server-process.ts'
 
 export interface Weather {
   /** Of each answer. */
@@ -15,7 +15,7 @@ export interface Weather {
 const PASSED_MIN = 20
 
 /** The port behind which the server at `target` is. */
-export async function openUnreliableWay(context: TestLife, target: number, { delayMs, lossMs }: Weather): Promise<number> {
+export async function openUnreliableWay(context: TestScope, target: number, { delayMs, lossMs }: Weather): Promise<number> {
   const sockets = new Set<Socket>()
   let lostAtMs = performance.now()
   let passed = 0

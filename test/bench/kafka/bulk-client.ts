@@ -2,7 +2,7 @@
 // A Kafka client that takes no memory for the bytes it moves. An ordinary client in Node.js needs as much processor time as the node that it is to measure.
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import type { TestLife } from '../../cluster/server-process.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
 
 const SIZE_BYTES = 4
 /** More than all responses that are under way at once. */
@@ -19,7 +19,7 @@ export class BulkClient {
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true, onread })
   }
 
-  static async connect(context: TestLife, port: number): Promise<BulkClient> {
+  static async connect(context: TestScope, port: number): Promise<BulkClient> {
     const client = new BulkClient(port)
     await once(client.#socket, 'connect')
     context.after(() => void client.#socket.destroy())

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { until } from '../../cluster/eventually.ts'
 import { GarbageCollection, processorUs, untilMetric } from '../../cluster/process-figures.ts'
 import { RawClient } from '../../cluster/raw-client.ts'
-import { freePort, freePortsFrom, ServerProcess, type TestLife, temporaryDirectory } from '../../cluster/server-process.ts'
+import { freePort, freePortsFrom, ServerProcess, type TestScope, temporaryDirectory } from '../../cluster/server-process.ts'
 import { LoadClient, type LoadMessage } from '../load-client.ts'
 
 const LOADER = fileURLToPath(new URL('../storage/load-sessions.js', import.meta.url))
@@ -22,7 +22,7 @@ const SETTLE_MS = 10_000
 const HEAP_GROWTH_BYTES_MAX = 4 * 2 ** 20
 
 const cleanups: (() => Promise<void> | void)[] = []
-const context: TestLife = { after: (cleanup) => cleanups.unshift(cleanup) }
+const context: TestScope = { after: (cleanup) => cleanups.unshift(cleanup) }
 const garbage = new GarbageCollection(context)
 const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
 

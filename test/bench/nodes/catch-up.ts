@@ -4,7 +4,7 @@
 //   node dist/test/bench/nodes/catch-up.js [ROUND TRIP IN MS = 40] [MIB = 48]
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
 import { done } from '../../cluster/operator-command.ts'
-import type { TestLife } from '../../cluster/server-process.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
 import { TcpGate } from '../../cluster/tcp-gate.ts'
 
 const VALUE_BYTES = 256 * 1024
@@ -35,7 +35,7 @@ async function caughtUp(cluster: MetaCluster, node: number): Promise<number> {
 
 async function main(roundTripMs: number, mib: number): Promise<void> {
   const ends: (() => Promise<void> | void)[] = []
-  const life: TestLife = { after: (end) => void ends.unshift(end) }
+  const scope: TestScope = { after: (end) => void ends.unshift(end) }
   const say = (what: string, beganMs: number): void => {
     const seconds = (performance.now() - beganMs) / 1000
     process.stdout.write(`${what}: ${mib} MiB in ${seconds.toFixed(1)} s, ${(mib / seconds).toFixed(1)} MiB/s\n`)
@@ -43,8 +43,8 @@ async function main(roundTripMs: number, mib: number): Promise<void> {
   try {
     // The others are a majority that is near.
     const reach = async (node: number, port: number): Promise<string> =>
-      `127.0.0.1:${node < 3 ? port : (await TcpGate.open(life, port, roundTripMs / 2)).port}`
-    const cluster = await MetaCluster.start(life, { reach, settings: ['engine.wal_bytes=1GiB'] })
+      `127.0.0.1:${node < 3 ? port : (await TcpGate.open(scope, port, roundTripMs / 2)).port}`
+    const cluster = await MetaCluster.start(scope, { reach, settings: ['engine.wal_bytes=1GiB'] })
     await done(cluster.ctl('transfer', '1'))
     await cluster.process(3).kill()
     await write(cluster, mib)

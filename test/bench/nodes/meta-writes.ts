@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { KvTransaction } from '#contract/client/kv-client'
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
-import type { TestLife } from '../../cluster/server-process.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
 
 const VALUE = Buffer.alloc(64, 'v')
 const FSYNCS = 200
@@ -16,10 +16,10 @@ const BATCH = 100
 async function main(): Promise<void> {
   const seconds = Number(process.argv[2] ?? 5)
   const ends: (() => Promise<void> | void)[] = []
-  const life: TestLife = { after: (end) => ends.unshift(end) }
+  const scope: TestScope = { after: (end) => ends.unshift(end) }
   try {
     report('fsync of 4 KiB', await timesOfFsync(), 1)
-    const cluster = await MetaCluster.start(life)
+    const cluster = await MetaCluster.start(scope)
     const leader = await cluster.leader()
     const client = cluster.client(leader)
     for (const atOnce of [1, 16, 32]) {

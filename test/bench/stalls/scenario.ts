@@ -2,7 +2,7 @@
 // What a file in areas/ exports, and the node that its scenarios run against.
 import { ConnectorApi, PASSWORD } from '../../cluster/connector-api.ts'
 import { until } from '../../cluster/eventually.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../../cluster/server-process.ts'
+import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../../cluster/server-process.ts'
 import type { Stall } from './probe.ts'
 
 export const MIB = 1024 * 1024
@@ -31,7 +31,7 @@ export class ProbedNode {
     this.#authorization = authorization
   }
 
-  static async start(context: TestLife, executable: string): Promise<ProbedNode> {
+  static async start(context: TestScope, executable: string): Promise<ProbedNode> {
     const kafkaPort = await freePort()
     const server = await ServerProcess.start({
       context,

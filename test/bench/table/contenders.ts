@@ -13,7 +13,7 @@ import { findReferenceRabbitmq, launchRabbitmq } from '../../cluster/amqp/rabbit
 import type { IssuedPair } from '../../cluster/certificates.ts'
 import { until } from '../../cluster/eventually.ts'
 import { MetaCluster } from '../../cluster/meta-cluster.ts'
-import { EXECUTABLE, freePort, ServerProcess, type TestLife } from '../../cluster/server-process.ts'
+import { EXECUTABLE, freePort, ServerProcess, type TestScope } from '../../cluster/server-process.ts'
 
 /** 'other build': RobustMQ from the executable that `--beside` names. */
 export type BrokerName = 'RobustMQ' | 'other build' | 'Mosquitto' | 'NATS' | 'RabbitMQ' | 'Aedes' | 'bare Node.js'
@@ -114,7 +114,7 @@ export class Contenders {
   }
 
   /** `stop` removes the processes and directories that were created in `context`. */
-  #newScope(): { readonly context: TestLife; stop(): Promise<void> } {
+  #newScope(): { readonly context: TestScope; stop(): Promise<void> } {
     const stops: (() => Promise<void> | void)[] = []
     const stop = async (): Promise<void> => {
       for (const one of stops.splice(0).reverse()) await one()

@@ -2,7 +2,7 @@
 // Nodes that serve AMQP clients, in each layout. A node keeps its AMQP port across restarts.
 import { type ChannelModel, type ConfirmChannel, connect } from 'amqplib'
 import { MetaCluster, type MetaClusterOptions, type RoleLayout, SPLIT_LAYOUT } from '../meta-cluster.ts'
-import { freePort, type ServerOptions, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type ServerOptions, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 export interface RestartableNode {
   readonly name: string
@@ -32,7 +32,7 @@ type ClusterOptions = Pick<MetaClusterOptions, 'settings' | 'config'>
 
 export const endpointAt = (amqpPort: number): AmqpEndpoint => ({ amqpPort, url: `amqp://127.0.0.1:${amqpPort}` })
 
-export async function startAmqpNode(context: TestLife, options: Partial<ServerOptions> = {}): Promise<AmqpNode> {
+export async function startAmqpNode(context: TestScope, options: Partial<ServerOptions> = {}): Promise<AmqpNode> {
   const ports = { port: await freePort(), httpPort: await freePort() }
   const directory = options.directory ?? temporaryDirectory(context)
   return await startBroker('node', (listener) =>
@@ -42,7 +42,7 @@ export async function startAmqpNode(context: TestLife, options: Partial<ServerOp
 
 /** Three nodes with all roles. */
 export async function startAmqpCluster(
-  context: TestLife,
+  context: TestScope,
   options: ClusterOptions = {},
 ): Promise<AmqpCluster<readonly [AmqpNode, AmqpNode, AmqpNode]>> {
   const ports = [await freePort(), await freePort(), await freePort()] as const
@@ -61,7 +61,7 @@ export async function startAmqpCluster(
 
 /** Two broker-only nodes, and by default three meta nodes and three engines. Only the brokers set `amqp.port`. */
 export async function startAmqpSplit(
-  context: TestLife,
+  context: TestScope,
   options: ClusterOptions = {},
   { founders, joiners = [] }: Omit<RoleLayout, 'brokers'> = SPLIT_LAYOUT,
 ): Promise<AmqpCluster<readonly [AmqpNode, AmqpNode]>> {

@@ -8,20 +8,20 @@ import type { ConfirmChannel } from 'amqplib'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
-import { type TestLife, temporaryDirectory } from '../server-process.ts'
+import { type TestScope, temporaryDirectory } from '../server-process.ts'
 import { ctl, listAll } from './admin-calls.ts'
 import { type AmqpNode, connectAmqp, openChannel, startAmqpNode } from './amqp-nodes.ts'
 
 const EXPORT = readFileSync(new URL('../../../../test/cluster/amqp/rabbitmq-4.2.5.definitions', import.meta.url), 'utf8')
 
 const endings: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (end) => void endings.unshift(end) }
-const file = `${temporaryDirectory(life)}/definitions.json`
+const scope: TestScope = { after: (end) => void endings.unshift(end) }
+const file = `${temporaryDirectory(scope)}/definitions.json`
 let node: AmqpNode
 let api: ConnectorApi
 
 before(async () => {
-  node = await startAmqpNode(life, { settings: [`admin.password=${PASSWORD}`] })
+  node = await startAmqpNode(scope, { settings: [`admin.password=${PASSWORD}`] })
   api = await ConnectorApi.login(node.process.httpPort)
   // As a Windows editor saves it, and larger than an ordinary request may be.
   writeFileSync(file, `\ufeff${EXPORT.replaceAll('},{', '},\r\n{')}${'\r\n'.repeat(1_000_000)}`)

@@ -15,7 +15,7 @@ import {
 import { FrameDecoder } from '../../../src/protocol/amqp/codec/frame-decoder.ts'
 import { decodeMethod, encodeMethod, type Method } from '../../../src/protocol/amqp/codec/methods.ts'
 import { until } from '../eventually.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 export const frame = (type: number, channel: number, payload: Buffer): Buffer =>
   new ByteWriter().uint8(type).uint16(channel).uint32(payload.length).bytes(payload).uint8(FRAME_END).take()
@@ -49,7 +49,7 @@ export class FrameClient {
   }
 
   /** Logs in as guest and opens channel 1. */
-  static async open(context: TestLife, port: number, { heartbeat = 0, proxyHeader = '' } = {}): Promise<FrameClient> {
+  static async open(context: TestScope, port: number, { heartbeat = 0, proxyHeader = '' } = {}): Promise<FrameClient> {
     const client = new FrameClient(port)
     context.after(() => void client.socket.destroy())
     const response = Buffer.from('\0guest\0guest')

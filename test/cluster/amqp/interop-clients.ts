@@ -3,7 +3,7 @@
 import type { ConfirmChannel, Message, Options } from 'amqplib'
 import { connectAsync, type MqttClient } from 'mqtt'
 import { until } from '../eventually.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 import type { AmqpNode } from './amqp-nodes.ts'
 
 export const STREAM = { 'x-queue-type': 'stream' }
@@ -14,9 +14,9 @@ export const bodiesOf = (messages: readonly Message[]): string[] => messages.map
 export const offsetsOf = (messages: readonly Message[]): string[] =>
   messages.map(({ properties }) => String(properties.headers?.['x-stream-offset']))
 
-export async function connectMqtt(life: TestLife, { process }: AmqpNode): Promise<MqttClient> {
+export async function connectMqtt(scope: TestScope, { process }: AmqpNode): Promise<MqttClient> {
   const client = await connectAsync(`mqtt://127.0.0.1:${process.port}`, { protocolVersion: 5, reconnectPeriod: 0 })
-  life.after(() => void client.end(true))
+  scope.after(() => void client.end(true))
   return client.on('error', () => {})
 }
 

@@ -11,7 +11,7 @@ import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { runKcat } from '../kafka/kcat.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { type AmqpNode, connectAmqp, openChannel, startAmqpNode } from './amqp-nodes.ts'
 import { FrameClient, headerFrame, methodFrame, publishFrame } from './frame-client.ts'
 import { bodiesOf, connectMqtt, consume, declareBound, numbers, offsetsOf, publish, REPLY_TO, STREAM } from './interop-clients.ts'
@@ -25,7 +25,7 @@ security.acl = [{ permission = "deny", action = "all", topics = ["secret/#"] }]
 const LAGGING = 'robustmq_amqp_forwarder_lagging_queues'
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 let node: AmqpNode
 let mqtt: MqttClient
 let kafka: string
@@ -35,7 +35,7 @@ const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
 
 async function subscribe(filter: string): Promise<readonly IPublishPacket[]> {
   const packets: IPublishPacket[] = []
-  const client = await connectMqtt(life, node)
+  const client = await connectMqtt(scope, node)
   await client.on('message', (_topic, _payload, packet) => packets.push(packet)).subscribeAsync(filter, { qos: 1 })
   return packets
 }
@@ -50,7 +50,7 @@ async function refusalOf(act: (channel: ConfirmChannel) => unknown): Promise<str
 function refusalsWithoutConfirms(exchange: string, key: string, headers = EMPTY_TABLE): Promise<string[]> {
   return Promise.all(
     [false, true].map(async (isTransactional) => {
-      const client = await FrameClient.open(life, node.amqpPort)
+      const client = await FrameClient.open(scope, node.amqpPort)
       if (isTransactional) {
         client.send(methodFrame(1, { name: 'tx.select' }))
         await client.expect('tx.select-ok')
@@ -65,8 +65,8 @@ function refusalsWithoutConfirms(exchange: string, key: string, headers = EMPTY_
 before(async () => {
   const port = await freePort()
   const settings = [`admin.password=${PASSWORD}`, `kafka.port=${port}`, 'engine.retention.check_interval=1s', 'mqtt.delayed_max=1h']
-  node = await startAmqpNode(life, { config: CONFIG, settings })
-  mqtt = await connectMqtt(life, node)
+  node = await startAmqpNode(scope, { config: CONFIG, settings })
+  mqtt = await connectMqtt(scope, node)
   kafka = `127.0.0.1:${port}`
 })
 
@@ -334,7 +334,7 @@ test('a full queue delays no other, and catches up after a crash; nothing is for
   await node.process.kill()
   await node.restart()
   await untilMetric(node.process, LAGGING, (count) => count === 1)
-  await (await connectMqtt(life, node)).publishAsync('burst', '2000')
+  await (await connectMqtt(scope, node)).publishAsync('burst', '2000')
   channel = await open()
   for (const queue of ['large', 'history', 'small'])
     assert.deepEqual(bodiesOf(await (await consume(channel, queue, { 'x-stream-offset': 0 })).atLeast(2001)), numbers(0, 2001), queue)

@@ -2,7 +2,7 @@
 // A RabbitMQ server on loopback, with its own directory and ports. Its user is guest, with that password.
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
-import { freePort, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { launch, type UserServer } from '../sources/user-servers.ts'
 
 /** One scheduler, and no busy-waiting, which would count as CPU time and starve the other processes. */
@@ -20,7 +20,7 @@ export function findReferenceRabbitmq(): string | undefined {
 
 /** `settings` are lines of rabbitmq.conf. */
 export async function launchRabbitmq(
-  context: TestLife,
+  context: TestScope,
   program: string,
   settings: readonly string[] = [],
   plugins: readonly string[] = [],

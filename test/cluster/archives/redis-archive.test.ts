@@ -13,9 +13,9 @@ test('an archive in Redis', async (context) => {
   if (server === undefined) return
   const tableAt = (port: number) => ({ type: 'redis', url: `redis://:${encodeURIComponent(PASSWORD)}@127.0.0.1:${port}/2` })
   const table = tableAt(server.port)
-  const life = new AbortController()
-  context.after(() => life.abort())
-  const admin = await new NodeBackends().redis({ url: table.url, authority: undefined }, life.signal)
+  const lifetime = new AbortController()
+  context.after(() => lifetime.abort())
+  const admin = await new NodeBackends().redis({ url: table.url, authority: undefined }, lifetime.signal)
   const run = (command: string): Promise<unknown> => admin.send(command.split(' '))
   await packStoreSuite(context, table)
   await networkSuite(context, server.port, tableAt, /\r\nEXEC\r\n/)

@@ -10,9 +10,9 @@ import { PASSWORD, startMariadb, startPostgresql } from '../sources/user-servers
 const BYTES = noise(1, 2 * 1024 * 1024)
 
 function connectAs(context: TestContext, url: string): Promise<SqlConnection> {
-  const life = new AbortController()
-  context.after(() => life.abort())
-  return new NodeBackends().sql({ url, authority: undefined }, life.signal)
+  const lifetime = new AbortController()
+  context.after(() => lifetime.abort())
+  return new NodeBackends().sql({ url, authority: undefined }, lifetime.signal)
 }
 
 async function assertLoginIsNamed(context: TestContext, table: Table): Promise<void> {

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import mqtt, { type IClientOptions, type IPublishPacket } from 'mqtt'
 import { Authority, readPair, withoutOpenssl } from '../certificates.ts'
 import { eventually, until } from '../eventually.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { Mosquitto, withoutMosquitto } from './mosquitto.ts'
 
 const skip = withoutMosquitto || withoutOpenssl
@@ -21,7 +21,7 @@ async function runImport(expectedCode: number, ...words: readonly string[]): Pro
 }
 
 /** Rejects if the broker refuses the client. */
-async function connect(context: TestLife, options: IClientOptions) {
+async function connect(context: TestScope, options: IClientOptions) {
   const client = mqtt.connect({ host: '127.0.0.1', protocolVersion: 5, reconnectPeriod: 0, ...options })
   const packets: IPublishPacket[] = []
   client.on('message', (_topic, _payload, packet) => packets.push(packet))
@@ -77,7 +77,7 @@ const TOPICS = [
 const FILTERS = ['#', '$app/#']
 
 /** Every client publishes to every topic and subscribes to everything. Returns a function that reports what each has seen so far. */
-async function exercise(context: TestLife, clients: Readonly<Record<string, IClientOptions>>) {
+async function exercise(context: TestScope, clients: Readonly<Record<string, IClientOptions>>) {
   const results: Record<string, () => unknown> = {}
   const open: mqtt.MqttClient[] = []
   const admitted = new Map<string, mqtt.MqttClient>()

@@ -10,9 +10,9 @@ import { RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 /** Lives of the process that end by a kill: the first at once, the others while messages are being published. */
-const LIVES = 5
-const MESSAGES_EACH_LIFE = 240
-const MESSAGES = LIVES * MESSAGES_EACH_LIFE
+const INCARNATIONS = 5
+const MESSAGES_PER_INCARNATION = 240
+const MESSAGES = INCARNATIONS * MESSAGES_PER_INCARNATION
 /** Messages are due a second after they were sent, or two, or three. */
 const SPREAD_SECONDS = 3
 /** Messages that a watcher sees after a start before the process is killed again. */
@@ -21,9 +21,9 @@ const KILL_AFTER = 40
 const delayOf = (at: number): number => 1 + (at % SPREAD_SECONDS)
 
 /** Publishes the messages of a life; resolves when they are acknowledged. */
-async function publishOfLife(port: number, qos: 1 | 2, life: number): Promise<void> {
+async function publishInIncarnation(port: number, qos: 1 | 2, incarnation: number): Promise<void> {
   const { client } = await RawClient.connect(port, 'publisher', { clean: false })
-  for (let at = life * MESSAGES_EACH_LIFE; at < (life + 1) * MESSAGES_EACH_LIFE; at++) {
+  for (let at = incarnation * MESSAGES_PER_INCARNATION; at < (incarnation + 1) * MESSAGES_PER_INCARNATION; at++) {
     const topic = `$delayed/${delayOf(at)}/load/d${at % SPREAD_SECONDS}`
     client.send({ cmd: 'publish', topic, payload: `d:${at}.`, qos, dup: false, retain: false, messageId: at + 1 })
   }
@@ -33,7 +33,7 @@ async function publishOfLife(port: number, qos: 1 | 2, life: number): Promise<vo
     if (cmd === 'pubrec') client.send({ cmd: 'pubrel', messageId: messageId as number })
     return cmd === 'pubrec'
   }
-  for (let left = MESSAGES_EACH_LIFE; left > 0; left--) await client.next(last)
+  for (let left = MESSAGES_PER_INCARNATION; left > 0; left--) await client.next(last)
   client.destroy()
 }
 
@@ -45,20 +45,20 @@ for (const qos of [1, 2] as const) {
     let server = await ServerProcess.start({ directory, context })
     await subscribeAndLeave(server.port, 'reader', 2)
     const sentMs = [Date.now()]
-    await publishOfLife(server.port, qos, 0)
+    await publishInIncarnation(server.port, qos, 0)
     await server.kill()
 
-    for (let life = 1; life < LIVES; life++) {
+    for (let incarnation = 1; incarnation < INCARNATIONS; incarnation++) {
       server = await ServerProcess.start({ directory, context })
-      const { client: watcher } = await RawClient.connect(server.port, `watcher${life}`)
+      const { client: watcher } = await RawClient.connect(server.port, `watcher${incarnation}`)
       watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'load/#', qos: 0 }] })
       await watcher.next('suback')
       // However long the start has taken, these are still to come due.
       sentMs.push(Date.now())
-      await publishOfLife(server.port, qos, life)
+      await publishInIncarnation(server.port, qos, incarnation)
       for (let count = 0; count < KILL_AFTER; count++) {
         const at = sequenceOf(await watcher.next('publish'))
-        const waitedMs = Date.now() - (sentMs[Math.floor(at / MESSAGES_EACH_LIFE)] as number)
+        const waitedMs = Date.now() - (sentMs[Math.floor(at / MESSAGES_PER_INCARNATION)] as number)
         assert.ok(waitedMs >= delayOf(at) * 1000, `message ${at} came after ${waitedMs} ms`)
       }
       await server.kill()

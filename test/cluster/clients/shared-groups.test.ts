@@ -9,7 +9,7 @@ import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
 const NAME = '$share/workers/jobs/#'
-const LASTING: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
+const PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
 const PASSING: ConnectOptions = { protocolVersion: 5, clean: true }
 
 async function work(port: number, clientId: string, options: ConnectOptions, qos: 0 | 1 | 2): Promise<RawClient> {
@@ -65,7 +65,7 @@ async function collect(clients: readonly RawClient[], payloads: Set<string>, cou
 test('Q17 kill -9: what was with a lost member, and what nobody had yet, goes to those who come back', async (context) => {
   const directory = temporaryDirectory(context)
   const first = await ServerProcess.start({ directory, context })
-  const keeper = await work(first.port, 'keeper', LASTING, 1)
+  const keeper = await work(first.port, 'keeper', PERSISTENT, 1)
   const passing = await work(first.port, 'passing', PASSING, 1)
   const sent = await publish(first.port, 0, 20, 1)
   assert.equal(new Set(payloadsOf((await dealtTo([keeper, passing], sent.length)).flat())).size, sent.length)
@@ -74,7 +74,7 @@ test('Q17 kill -9: what was with a lost member, and what nobody had yet, goes to
 
   const second = await ServerProcess.start({ directory, context })
   const more = await publish(second.port, 20, 20, 1)
-  const { client, connack } = await RawClient.connect(second.port, 'keeper', LASTING)
+  const { client, connack } = await RawClient.connect(second.port, 'keeper', PERSISTENT)
   assert.equal(connack.sessionPresent, true)
   const other = await work(second.port, 'other', PASSING, 1)
   const got = new Set<string>()
@@ -86,8 +86,8 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   const directory = temporaryDirectory(context)
   const settings = ['mqtt.shared_redelivery_after=0s']
   const first = await ServerProcess.start({ directory, settings, context })
-  const a = await work(first.port, 'a', LASTING, 2)
-  const b = await work(first.port, 'b', LASTING, 2)
+  const a = await work(first.port, 'a', PERSISTENT, 2)
+  const b = await work(first.port, 'b', PERSISTENT, 2)
   const passing = await work(first.port, 'passing', PASSING, 2)
   await publish(first.port, 0, 12, 2)
   const [ofA = [], ofB = [], ofPassing = []] = await dealtTo([a, b, passing], 12)
@@ -101,8 +101,8 @@ test('MQTT-4.8.2-4 kill -9: a QoS 2 message under way is completed to the client
   await first.kill()
 
   const second = await ServerProcess.start({ directory, settings, context })
-  const again = await RawClient.connect(second.port, 'a', LASTING)
-  const other = await RawClient.connect(second.port, 'b', LASTING)
+  const again = await RawClient.connect(second.port, 'a', PERSISTENT)
+  const other = await RawClient.connect(second.port, 'b', PERSISTENT)
   const marker = await publish(second.port, 100, 2, 2)
   // A PUBREL of what was completed may be sent again, if the completion was not saved; the message itself may not.
   const [toA = [], toB = []] = await dealtTo([again.client, other.client], ofA.length - 1 + ofB.length + marker.length)
@@ -162,7 +162,7 @@ test('a group whose members are all parked keeps its backlog through a kill, and
   await first.kill()
 
   const { port } = await ServerProcess.start({ directory, context })
-  const { client } = await RawClient.connect(port, 'member-1', LASTING)
+  const { client } = await RawClient.connect(port, 'member-1', PERSISTENT)
   assert.deepEqual(payloadsOf((await dealtTo([client], sent.length)).flat()).toSorted(), sent)
   await end(port, 'member-1')
   await end(port, 'member-2')

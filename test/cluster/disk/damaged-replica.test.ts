@@ -72,9 +72,9 @@ for (const [ending, count] of [
       return Number(/robustmq_raft_entries_restored_total (\d+)/.exec(text)?.[1])
     }
     assert.ok((await restoredFor('reader')) > 0)
-    const isMended = ([path, bytes]: readonly [string, Buffer]): boolean => readFileSync(path).subarray(0, bytes.length).equals(bytes)
+    const isRepaired = ([path, bytes]: readonly [string, Buffer]): boolean => readFileSync(path).subarray(0, bytes.length).equals(bytes)
     // An entry that was written anew in another place, as after a change of the leader, stays damaged where nobody reads it.
-    await eventually(() => assert.ok([...files].filter(isMended).length >= files.size - 1))
+    await eventually(() => assert.ok([...files].filter(isRepaired).length >= files.size - 1))
     assert.equal(await cluster.process(DAMAGED).stop(), 0)
     assert.equal(await restoredFor('later'), 0)
     for (const node of cluster.nodes) assert.equal(await cluster.process(node).stop(), 0)

@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { untilMetric } from '../process-figures.ts'
 import { assertDelivery, distinctReached, lastReached, Publisher, readAll, subscribeAndLeave } from '../publisher.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 const PUBLISHERS = 4
 const WINDOW = 200
@@ -36,7 +36,7 @@ interface KillLoop {
 
 /** Publishes under one kill after the other, and ends with every message acknowledged. */
 async function publishAndKill(
-  context: TestLife,
+  context: TestScope,
   { qos, settings, loadSettings = [], until }: KillLoop,
 ): Promise<{ readonly server: ServerProcess; readonly publishers: readonly Publisher[] }> {
   const directory = temporaryDirectory(context)

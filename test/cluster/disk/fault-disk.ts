@@ -16,7 +16,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 /** A file system in memory, of which the size can be changed. */
 export class SmallDisk {
@@ -27,7 +27,7 @@ export class SmallDisk {
   }
 
   /** Undefined where file systems cannot be mounted, which takes root. */
-  static mount(context: TestLife, sizeMiB: number): SmallDisk | undefined {
+  static mount(context: TestScope, sizeMiB: number): SmallDisk | undefined {
     const directory = mkdtempSync(join(tmpdir(), 'robustmq-disk-'))
     const outcome = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${sizeMiB}m`, 'tmpfs', directory])
     if (outcome.status !== 0) return undefined

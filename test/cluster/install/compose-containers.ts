@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parse } from 'yaml'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { IMAGE_ENVIRONMENT } from './image-environment.ts'
 import type { NamedHosts } from './named-hosts.ts'
 import { runOn } from './stored-messages.ts'
@@ -37,13 +37,13 @@ export const servicesOf = (file: string): Services =>
   (parse(readFileSync(repositoryFile(file), 'utf8'), { merge: true }) as { readonly services: Services }).services
 
 export class Containers {
-  readonly #context: TestLife
+  readonly #context: TestScope
   readonly #services: Services
   readonly #hosts: NamedHosts
   readonly #directory: string
   readonly #processes = new Map<string, ServerProcess>()
 
-  constructor(context: TestLife, services: Services, hosts: NamedHosts) {
+  constructor(context: TestScope, services: Services, hosts: NamedHosts) {
     this.#context = context
     this.#services = services
     this.#hosts = hosts

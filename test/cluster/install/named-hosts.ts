@@ -2,7 +2,7 @@
 // Hosts with names and addresses of their own, as containers have them: network namespaces on one bridge. Takes Linux, root and iproute2.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 /** `ip netns exec` shows this file in place of /etc/hosts. */
 const hostsDirectory = (namespace: string): string => `/etc/netns/${namespace}`
@@ -17,12 +17,12 @@ export class NamedHosts {
   readonly #former: string[] = []
 
   /** Undefined where there can be none. */
-  static open(context: TestLife, names: readonly string[]): NamedHosts | undefined {
+  static open(context: TestScope, names: readonly string[]): NamedHosts | undefined {
     if (process.getuid?.() !== 0 || spawnSync('ip', ['netns', 'list']).status !== 0) return undefined
     return new NamedHosts(context, names)
   }
 
-  private constructor(context: TestLife, names: readonly string[]) {
+  private constructor(context: TestScope, names: readonly string[]) {
     this.#names = names
     const bridge = `${this.#prefix}-bridge`
     context.after(() => {

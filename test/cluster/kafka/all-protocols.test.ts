@@ -9,7 +9,7 @@ import { eventually, until } from '../eventually.ts'
 import { metric } from '../process-figures.ts'
 import { RawClient } from '../raw-client.ts'
 import { RocketmqWireClient, withToken } from '../rocketmq/wire-client.ts'
-import { freePort, type TestLife } from '../server-process.ts'
+import { freePort, type TestScope } from '../server-process.ts'
 import { type KafkaNode, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
@@ -20,7 +20,7 @@ interface Client {
 
 /** Connects and authenticates. Rejects if the broker refuses. */
 type Driver = (
-  context: TestLife,
+  context: TestScope,
   node: KafkaNode & Record<'amqpPort' | 'rocketmqPort', number>,
   username: string,
   password: string,

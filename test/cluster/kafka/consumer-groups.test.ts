@@ -15,7 +15,7 @@ import {
 } from '../../../src/protocol/kafka/group/message/member-messages.ts'
 import { OFFSET_COMMIT, OFFSET_FETCH } from '../../../src/protocol/kafka/group/message/offset-messages.ts'
 import { until } from '../eventually.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
@@ -23,14 +23,14 @@ const PATIENT = { timeout: 120_000 }
 const PARTITIONS = [0, 1, 2, 3]
 
 /** Has created the topic 'orders'. */
-async function operator(life: TestLife, bootstrap: string) {
+async function operator(scope: TestScope, bootstrap: string) {
   const kafka = new kafkajs.Kafka({
     brokers: bootstrap.split(','),
     logLevel: kafkajs.logLevel.NOTHING,
     retry: { retries: 20, maxRetryTime: 1000 },
   })
   const [admin, producer] = [kafka.admin(), kafka.producer()]
-  life.after(async () => void (await Promise.all([admin.disconnect(), producer.disconnect()])))
+  scope.after(async () => void (await Promise.all([admin.disconnect(), producer.disconnect()])))
   await Promise.all([admin.connect(), producer.connect()])
   await admin.createTopics({ topics: [{ topic: 'orders', numPartitions: PARTITIONS.length }] })
   return {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes that serve Kafka clients, each on a port that stays its own over restarts.
 import { MetaCluster, type MetaClusterOptions } from '../meta-cluster.ts'
-import { freePort, type ServerOptions, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type ServerOptions, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 /** Groups begin at once, so that no test waits three seconds for members that will not come. */
 const QUICK = 'kafka.initial_rebalance_delay=0s'
@@ -16,7 +16,7 @@ export interface KafkaNode {
   again(): Promise<KafkaNode>
 }
 
-export async function startKafkaNode(context: TestLife, options: Partial<ServerOptions> = {}): Promise<KafkaNode> {
+export async function startKafkaNode(context: TestScope, options: Partial<ServerOptions> = {}): Promise<KafkaNode> {
   const kafkaPort = await freePort()
   const ports = { port: await freePort(), httpPort: await freePort() }
   const directory = options.directory ?? temporaryDirectory(context)
@@ -36,7 +36,7 @@ export interface KafkaCluster {
 }
 
 /** Three nodes with all roles. */
-export async function startKafkaCluster(context: TestLife, options: MetaClusterOptions = {}): Promise<KafkaCluster> {
+export async function startKafkaCluster(context: TestScope, options: MetaClusterOptions = {}): Promise<KafkaCluster> {
   const ports = [await freePort(), await freePort(), await freePort()]
   const kafkaPortOf = (node: number): number => ports[node - 1] ?? 0
   const cluster = await MetaCluster.start(context, {

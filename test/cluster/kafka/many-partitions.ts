@@ -9,7 +9,7 @@ import { METADATA } from '../../../src/protocol/kafka/topic/request/metadata.ts'
 import { messagesIn, sentBatch } from '../../unit/protocol/kafka/record/sent-batch.ts'
 import { until } from '../eventually.ts'
 import { metric } from '../process-figures.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 import type { KafkaCluster } from './kafka-nodes.ts'
 import { WireClient } from './wire-client.ts'
 
@@ -27,13 +27,13 @@ type Request = (client: WireClient, indexes: readonly number[]) => Promise<reado
 const valueAt = (index: number, offset: number): string => `partition ${index} record ${offset}`
 
 export class ManyPartitions {
-  readonly #context: TestLife
+  readonly #context: TestScope
   readonly #nodes: KafkaCluster
   readonly #count: number
   readonly #running = new Set([1, 2, 3])
   #endOffset = 0
 
-  constructor(context: TestLife, nodes: KafkaCluster, count: number) {
+  constructor(context: TestScope, nodes: KafkaCluster, count: number) {
     this.#context = context
     this.#nodes = nodes
     this.#count = count

@@ -22,7 +22,7 @@ import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, type ServerProcess, type TestLife } from '../server-process.ts'
+import { freePort, type ServerProcess, type TestScope } from '../server-process.ts'
 import { WireClient } from './wire-client.ts'
 
 interface Node {
@@ -34,7 +34,7 @@ interface Node {
 type Row = Readonly<Record<string, unknown>>
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 const CONFIG = `
 topic = [{ filter = "camera/#", model = "independent" }]
 kafka.topic = [{ name = "telemetry", filter = "plant/+" }]
@@ -56,13 +56,13 @@ before(async () => {
   const ports = await Promise.all(Array.from({ length: 5 }, () => freePort()))
   const settingsOf = (node: number): readonly string[] => [`kafka.port=${ports[node - 1]}`]
   const layout = { founders: ['meta,engine,broker'], joiners: ['engine,broker', 'engine,broker', 'engine,broker'] }
-  cluster = await MetaCluster.startLayout(life, layout, { settings: SETTINGS, config: CONFIG, settingsOf })
+  cluster = await MetaCluster.startLayout(scope, layout, { settings: SETTINGS, config: CONFIG, settingsOf })
   const brokerOnly = await cluster.spawnBroker('broker', { settings: [...SETTINGS, ...settingsOf(5)], config: CONFIG })
   await brokerOnly.untilReady()
   const open = async (process: ServerProcess, at: number): Promise<Node> => ({
     process,
     api: await ConnectorApi.login(process.httpPort),
-    wire: await WireClient.connect(life, must(ports[at], 'each node has a port')),
+    wire: await WireClient.connect(scope, must(ports[at], 'each node has a port')),
   })
   nodes = await Promise.all([...cluster.nodes.map((node) => cluster.process(node)), brokerOnly].map(open))
   first = must(nodes[0], 'there are nodes')
@@ -263,7 +263,7 @@ test('a sink gets the messages of all logs, and every node lists its dead letter
         response.writeHead(isRefused ? 400 : 204).end()
       }),
   )
-  life.after(() => void sink.close())
+  scope.after(() => void sink.close())
   await once(sink.listen(0, '127.0.0.1'), 'listening')
   const url = `http://127.0.0.1:${(sink.address() as AddressInfo).port}/`
   await broker.api.set('hook', { type: 'http', filter: 'plant/+', start: 'earliest', url })

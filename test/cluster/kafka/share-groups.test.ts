@@ -22,7 +22,7 @@ import { messagesIn, SENT_MS } from '../../unit/protocol/kafka/record/sent-batch
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { startSplitCluster } from '../nodes/split-cluster.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { configure, prepare, produce, produceTo, startAndLag } from './share-setup.ts'
 import { WireClient } from './wire-client.ts'
@@ -46,12 +46,12 @@ test('share groups on one node', async (context) => {
     settings: ['engine.stripes=1', 'engine.retention.check_interval=1s', 'kafka.share_sessions_max=8', `admin.password=${PASSWORD}`],
   })
   const wire = await WireClient.connect(context, node.kafkaPort)
-  const join = async (life: TestLife, name: string, memberId = 'one'): Promise<WireShareConsumer> =>
-    new WireShareConsumer(await WireClient.connect(life, node.kafkaPort), name, memberId).join()
+  const join = async (scope: TestScope, name: string, memberId = 'one'): Promise<WireShareConsumer> =>
+    new WireShareConsumer(await WireClient.connect(scope, node.kafkaPort), name, memberId).join()
 
-  await context.test('members share a partition, and only released records come again', async (life) => {
+  await context.test('members share a partition, and only released records come again', async (scope) => {
     await prepare(wire, 'jobs', ['abc', 'def'], { 'delivery.count.limit': 2 })
-    const [one, two] = [await join(life, 'jobs'), await join(life, 'jobs', 'two')]
+    const [one, two] = [await join(scope, 'jobs'), await join(scope, 'jobs', 'two')]
     assert.equal(await one.fetch({ recordsMax: 2 }), 'a1 b1 c1')
     assert.equal(await two.fetch(exactly(2)), 'd1 e1')
     assert.equal(await one.acknowledge(2, accept, accept), KAFKA_ERROR.invalidRecordState)
@@ -65,18 +65,18 @@ test('share groups on one node', async (context) => {
     assert.deepEqual([await waiting, await one.fetch()], ['e2', 'f2'])
   })
 
-  await context.test('a record that crashes its consumer takes no record of any partition with it', async (life) => {
+  await context.test('a record that crashes its consumer takes no record of any partition with it', async (scope) => {
     const name = 'poisoned'
     await wire.call(CREATE_TOPICS, { topics: [{ name, partitionCount: 3 }] })
     await prepare(wire, name, ['!ab'], { 'delivery.count.limit': 2 })
     await Promise.all([produceTo(wire, name, 1, 'cd'), produceTo(wire, name, 2, 'e!')])
     const done: string[] = []
-    let member = await join(life, name, 'first')
+    let member = await join(scope, name, 'first')
     for (let crashes = 0; crashes < 3; ) {
       const values = await member.poll()
       if (values.includes('!')) {
         member.wire.socket.destroy()
-        member = await join(life, name, `after-${++crashes}`)
+        member = await join(scope, name, `after-${++crashes}`)
       } else done.push(...values)
     }
     await until(async () => done.push(...(await member.poll(NOW))) >= 5)
@@ -84,39 +84,39 @@ test('share groups on one node', async (context) => {
     await node.process.untilWritten('a share group has discarded records')
   })
 
-  await context.test('a partition that is added later is read from its beginning', async (life) => {
+  await context.test('a partition that is added later is read from its beginning', async (scope) => {
     const name = 'growing'
     await prepare(wire, name, ['a'], { 'auto.offset.reset': 'latest' })
-    const before = await join(life, name)
+    const before = await join(scope, name)
     assert.deepEqual(await before.poll(NOW), [])
     await before.leave()
     await wire.call(CREATE_PARTITIONS, { topics: [{ name, partitionCount: 2 }] })
     await produceTo(wire, name, 1, 'bc')
-    assert.deepEqual(await (await join(life, name)).poll({ waitMsMax: 10_000 }), ['b', 'c'])
+    assert.deepEqual(await (await join(scope, name)).poll({ waitMsMax: 10_000 }), ['b', 'c'])
   })
 
-  await context.test('locks and silent members time out', async (life) => {
+  await context.test('locks and silent members time out', async (scope) => {
     await prepare(wire, 'slow', ['a'], { 'record.lock.duration.ms': 1000, 'session.timeout.ms': 1000 })
-    const [one, two] = [await join(life, 'slow'), await join(life, 'slow', 'two')]
+    const [one, two] = [await join(scope, 'slow'), await join(scope, 'slow', 'two')]
     assert.deepEqual([await one.fetch(), await two.fetch()], ['a1', 'a2'])
     assert.equal(await one.acknowledge(0, accept), KAFKA_ERROR.invalidRecordState)
     await until(async () => (await wire.call(SHARE_GROUP_DESCRIBE, { groupIds: ['slow'] })).groups[0]?.state === 'Empty')
   })
 
-  await context.test('limits on locks and bytes hold records back without counting a delivery', async (life) => {
+  await context.test('limits on locks and bytes hold records back without counting a delivery', async (scope) => {
     await prepare(wire, 'tight', ['a', 'b', 'cd'], { 'partition.max.record.locks': 3 })
-    const one = await join(life, 'tight')
+    const one = await join(scope, 'tight')
     assert.deepEqual([await one.fetch({ bytesMax: 1 }), await one.fetch(), await one.fetch(NOW)], ['a1', 'b1 c1', ''])
     assert.equal(await one.fetch({ bytesMax: 1, topics: one.acks(0, release, release, accept) }), 'a2')
     assert.equal(await one.fetch(), 'b2 d1')
   })
 
-  await context.test('a group starts where its config says', async (life) => {
+  await context.test('a group starts where its config says', async (scope) => {
     const days = Math.ceil((Date.now() - SENT_MS) / 86_400_000)
     const cases = { latest: '', 'by_duration:PT1H': '', [`by_duration:P${days}DT1H`]: 'a1' }
     for (const [at, [start, expected]] of Object.entries(cases).entries()) {
       await prepare(wire, `start${at}`, ['a'], { 'auto.offset.reset': start })
-      const one = await join(life, `start${at}`)
+      const one = await join(scope, `start${at}`)
       assert.equal(await one.fetch(NOW), expected)
       assert.equal((await Promise.all([one.fetch(), produce(wire, `start${at}`, 'b')]))[0], 'b1')
     }
@@ -124,9 +124,9 @@ test('share groups on one node', async (context) => {
       assert.equal(await configure(wire, 'start', values), KAFKA_ERROR.invalidConfig)
   })
 
-  await context.test('deleted records are skipped, and a deleted topic ends a waiting fetch', async (life) => {
+  await context.test('deleted records are skipped, and a deleted topic ends a waiting fetch', async (scope) => {
     await prepare(wire, 'short', ['ab', 'cde'])
-    const one = await join(life, 'short')
+    const one = await join(scope, 'short')
     assert.equal(await one.fetch(exactly(2)), 'a1 b1')
     await wire.call(DELETE_RECORDS, { topics: [{ name: 'short', partitions: [{ index: 0, offset: 3 }] }] })
     assert.deepEqual(await startAndLag(wire, 'short'), [3, 2])
@@ -135,7 +135,7 @@ test('share groups on one node', async (context) => {
     assert.equal(topics[0]?.partitions[0]?.error, KAFKA_ERROR.unknownTopicId)
   })
 
-  await context.test('read_committed waits for open transactions and skips aborted ones; nobody gets markers', async (life) => {
+  await context.test('read_committed waits for open transactions and skips aborted ones; nobody gets markers', async (scope) => {
     for (const [name, expected] of Object.entries({ read_committed: ['', 'b1 c1'], read_uncommitted: ['a1 b1 c1', ''] })) {
       await prepare(wire, name, [], { 'isolation.level': name })
       const producer = new WireProducer(wire, name)
@@ -144,7 +144,7 @@ test('share groups on one node', async (context) => {
         [0, 0, 0, 0],
       )
       await produce(wire, name, 'c')
-      const one = await join(life, name)
+      const one = await join(scope, name)
       assert.equal(await one.fetch(NOW), expected[0])
       await producer.end('commit')
       assert.equal(await one.fetch(expected[1] === '' ? NOW : {}), expected[1])
@@ -153,36 +153,36 @@ test('share groups on one node', async (context) => {
     }
   })
 
-  await context.test('after a switch to read_committed, released records wait for their transaction', async (life) => {
+  await context.test('after a switch to read_committed, released records wait for their transaction', async (scope) => {
     const name = 'switched'
     await prepare(wire, name, ['a'])
     const producer = new WireProducer(wire, name)
     assert.deepEqual([await producer.init(), await producer.send('b'), await producer.end('abort'), await producer.send('c')], [0, 0, 0, 0])
     await produce(wire, name, 'd')
-    const before = await join(life, name)
+    const before = await join(scope, name)
     assert.equal(await before.fetch(), 'a1 b1 c1 d1')
     await before.leave()
     await configure(wire, name, { 'isolation.level': 'read_committed' })
-    const one = await join(life, name)
+    const one = await join(scope, name)
     assert.deepEqual([await one.fetch(), await one.fetch(NOW)], ['a2', ''])
     assert.deepEqual(await Promise.all([one.fetch(), producer.end('abort')]), ['d2', 0])
   })
 
-  await context.test('a view delivers and counts only its own MQTT messages', async (life) => {
-    const one = await join(life, 'view')
+  await context.test('a view delivers and counts only its own MQTT messages', async (scope) => {
+    const one = await join(scope, 'view')
     assert.equal(await one.fetch(NOW), '')
     const client = await connectAsync(`mqtt://127.0.0.1:${node.process.port}`, { reconnectPeriod: 0 })
-    life.after(() => void client.end(true))
+    scope.after(() => void client.end(true))
     await Promise.all([...'-a--b-c-'].map((value) => client.publishAsync(value === '-' ? 'other' : 'shown', value, { qos: 1 })))
     assert.equal(await one.fetch(exactly(2)), 'a1 b1')
     assert.deepEqual(await startAndLag(wire, 'view'), [1, 3])
     await one.leave()
   })
 
-  await context.test('the state in a removed view lasts until its group is deleted', async (life) => {
+  await context.test('the state in a removed view lasts until its group is deleted', async (scope) => {
     const consumeWith = async (filter: string): Promise<string> => {
       await node.process.reload(configWithView(filter))
-      const member = await join(life, 'view')
+      const member = await join(scope, 'view')
       return await member.fetch(NOW).finally(() => member.leave())
     }
     assert.deepEqual([await consumeWith('none'), await consumeWith('shown'), await consumeWith('none')], ['', 'a2 b2 c1', ''])
@@ -191,7 +191,7 @@ test('share groups on one node', async (context) => {
     assert.equal(await consumeWith('shown'), 'a1 b1 c1')
   })
 
-  await context.test('compaction removes locked and undelivered records without stalling the group', async (life) => {
+  await context.test('compaction removes locked and undelivered records without stalling the group', async (scope) => {
     const name = 'compacted'
     const settings = [
       { name: 'cleanup.policy', value: 'compact' },
@@ -199,7 +199,7 @@ test('share groups on one node', async (context) => {
     ]
     await wire.call(CREATE_TOPICS, { topics: [{ name, settings }] })
     await prepare(wire, name, ['a', 'bcd', 'e'])
-    const one = await join(life, name)
+    const one = await join(scope, name)
     assert.equal(await one.fetch(exactly(2)), 'a1 b1')
     await produce(wire, name, 'ACE')
     await eventually(async () => {
@@ -215,13 +215,13 @@ test('share groups on one node', async (context) => {
     assert.deepEqual(await startAndLag(wire, name), [8, 0])
   })
 
-  await context.test('the consumer quota shortens and throttles a share fetch', async (life) => {
+  await context.test('the consumer quota shortens and throttles a share fetch', async (scope) => {
     const setQuota = (isRemoval: boolean) =>
       wire.call(ALTER_CLIENT_QUOTAS, {
         entries: [{ entity: [{ type: 'user', name: null }], changes: [{ key: 'consumer_byte_rate', value: 100, isRemoval }] }],
       })
     await prepare(wire, 'metered', ['a', 'b'])
-    const one = await join(life, 'metered')
+    const one = await join(scope, 'metered')
     await setQuota(false)
     const { throttleMs, topics } = await one.request()
     await setQuota(true)
@@ -231,8 +231,8 @@ test('share groups on one node', async (context) => {
     await one.leave()
   })
 
-  await context.test('sessions and members check their epochs, and sessions are limited', async (life) => {
-    const one = await join(life, 'jobs')
+  await context.test('sessions and members check their epochs, and sessions are limited', async (scope) => {
+    const one = await join(scope, 'jobs')
     assert.equal((await one.request({ memberId: 'new', epoch: 1 })).error, KAFKA_ERROR.shareSessionNotFound)
     await one.fetch(NOW)
     assert.equal((await one.request({ epoch: 7 })).error, KAFKA_ERROR.invalidShareSessionEpoch)
@@ -258,12 +258,12 @@ test('share groups on one node', async (context) => {
     assert.deepEqual(groups[0], { groupId: 'slow', protocolType: 'share', state: 'Empty', type: 'share' })
   })
 
-  await context.test('tools and operators see the lag, and reset or delete a group without members', async (life) => {
+  await context.test('tools and operators see the lag, and reset or delete a group without members', async (scope) => {
     const [name, groupId] = ['admin', 'admin']
     const api = await ConnectorApi.login(node.process.httpPort)
     const alter = () => wire.call(ALTER_SHARE_GROUP_OFFSETS, { groupId, topics: [{ name, partitions: [{ index: 0, offset: 2 }] }] })
     const consume = async (): Promise<string> => {
-      const member = await join(life, name)
+      const member = await join(scope, name)
       assert.equal((await alter()).error, KAFKA_ERROR.nonEmptyGroup)
       return await member.fetch().finally(() => member.leave())
     }
@@ -282,14 +282,14 @@ test('share groups on one node', async (context) => {
     assert.equal(await consume(), 'a1 b1 c1')
   })
 
-  await context.test('acknowledgements and delivery counts survive a crash', async (life) => {
+  await context.test('acknowledgements and delivery counts survive a crash', async (scope) => {
     await prepare(wire, 'durable', ['abc'])
-    const one = await join(life, 'durable')
+    const one = await join(scope, 'durable')
     await one.fetch()
     assert.equal(await one.acknowledge(1, accept), 0)
     await node.process.kill()
     await node.again()
-    assert.equal(await (await join(life, 'durable', 'two')).fetch(), 'a2 c2')
+    assert.equal(await (await join(scope, 'durable', 'two')).fetch(), 'a2 c2')
   })
 })
 
@@ -354,11 +354,11 @@ test('share groups on fully split roles', async (context) => {
     assert.deepEqual(await Promise.all([second.fetch(), first.acknowledge(0, accept)]), ['b1', 0])
   })
 
-  await context.test('a restored backup has the acknowledgements, delivery counts and configs, but no locks', async (life) => {
-    const [file, directory] = [`${temporaryDirectory(life)}/backup`, temporaryDirectory(life)]
+  await context.test('a restored backup has the acknowledgements, delivery counts and configs, but no locks', async (scope) => {
+    const [file, directory] = [`${temporaryDirectory(scope)}/backup`, temporaryDirectory(scope)]
     await run('ctl', 'backup', file, '--set', `data_path=${cluster.directoryOf(1)}`, '--set', `http_port=${cluster.process(1).httpPort}`)
     await run('restore', file, '--set', `data_path=${directory}`)
-    const restored = await WireClient.connect(life, (await startKafkaNode(life, { directory })).kafkaPort)
+    const restored = await WireClient.connect(scope, (await startKafkaNode(scope, { directory })).kafkaPort)
     await eventually(async () => assert.deepEqual(await startAndLag(restored, 'jobs'), [0, 4]))
     const member = await new WireShareConsumer(restored, 'jobs', 'new').join()
     assert.equal(await member.fetch(), 'a3 c2 d2 e1')

@@ -10,7 +10,7 @@ import { ALTER_PARTITION_REASSIGNMENTS } from '../../../src/protocol/kafka/topic
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { untilMetric } from '../process-figures.ts'
-import { type TestLife, temporaryDirectory } from '../server-process.ts'
+import { type TestScope, temporaryDirectory } from '../server-process.ts'
 import { startKafkaCluster, startKafkaNode } from './kafka-nodes.ts'
 import { configure, prepare, produce, startAndLag } from './share-setup.ts'
 import { WireClient } from './wire-client.ts'
@@ -40,16 +40,16 @@ test('share groups and the storage of one node', async (context) => {
   const node = await startKafkaNode(context, { config: configOf(temporaryDirectory(context)), settings })
   const api = await ConnectorApi.login(node.process.httpPort)
   const wire = await WireClient.connect(context, node.kafkaPort)
-  const join = async (life: TestLife, name: string): Promise<WireShareConsumer> =>
-    new WireShareConsumer(await WireClient.connect(life, node.kafkaPort), name, 'one').join()
+  const join = async (scope: TestScope, name: string): Promise<WireShareConsumer> =>
+    new WireShareConsumer(await WireClient.connect(scope, node.kafkaPort), name, 'one').join()
 
-  await context.test('released and undelivered records come from the archive, without aborted ones', async (life) => {
+  await context.test('released and undelivered records come from the archive, without aborted ones', async (scope) => {
     const name = 'archived'
     await prepare(wire, name, ['ab'])
     const producer = new WireProducer(wire, name)
     assert.deepEqual([await producer.init(), await producer.send('x'), await producer.send('y'), await producer.end('abort')], [0, 0, 0, 0])
     await produce(wire, name, 'cd')
-    const one = await join(life, name)
+    const one = await join(scope, name)
     assert.equal(await one.fetch(exactly(3)), 'a1 b1 x1')
     await configure(wire, name, { 'isolation.level': 'read_committed' })
     await api.ask('PUT', `/topic-settings/${name}`, { settings: { filter: name, archive: 'cold', keep_local: '1s' } })
@@ -57,14 +57,14 @@ test('share groups and the storage of one node', async (context) => {
     assert.equal(await one.fetch({ topics: one.acks(0, accept, release, release) }), 'b2 c1 d1')
   })
 
-  await context.test('expired records are skipped, whether locked, released or undelivered', async (life) => {
+  await context.test('expired records are skipped, whether locked, released or undelivered', async (scope) => {
     const name = 'expiring'
     const keep = (ms: number) =>
       wire.call(INCREMENTAL_ALTER_CONFIGS, {
         resources: [{ type: 2, name, settings: [{ name: 'retention.ms', operation: 0, value: `${ms}` }] }],
       })
     await prepare(wire, name, ['ab'])
-    const one = await join(life, name)
+    const one = await join(scope, name)
     assert.deepEqual([await one.fetch(), await one.acknowledge(1, release)], ['a1 b1', 0])
     await produce(wire, name, 'c')
     await keep(1)
@@ -75,14 +75,14 @@ test('share groups and the storage of one node', async (context) => {
     await node.process.untilWritten('retention has deleted records before a share group')
   })
 
-  await context.test("a view's log that appears while the group is stopped is read from its beginning", async (life) => {
-    const before = await join(life, 'lazy')
+  await context.test("a view's log that appears while the group is stopped is read from its beginning", async (scope) => {
+    const before = await join(scope, 'lazy')
     assert.equal(await before.fetch({ waitMsMax: 0 }), '')
     await before.leave()
     const client = await connectAsync(`mqtt://127.0.0.1:${node.process.port}`, { reconnectPeriod: 0 })
-    life.after(() => void client.end(true))
+    scope.after(() => void client.end(true))
     await client.publishAsync('lazy', 'a', { qos: 1 })
-    assert.equal(await (await join(life, 'lazy')).fetch({ waitMsMax: 10_000 }), 'a1')
+    assert.equal(await (await join(scope, 'lazy')).fetch({ waitMsMax: 10_000 }), 'a1')
   })
 })
 

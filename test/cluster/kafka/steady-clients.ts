@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 export const PYTHON = '/usr/bin/python3'
 export const PARTITIONS = [0, 1, 2, 3, 4, 5]
@@ -52,7 +52,7 @@ export class SteadyClients {
   readonly #child
   #failure: string | undefined
 
-  constructor(context: TestLife, program: readonly string[], { bootstrap, topic, roundMs, codecs }: Load) {
+  constructor(context: TestScope, program: readonly string[], { bootstrap, topic, roundMs, codecs }: Load) {
     const [command = '', ...words] = [...program, bootstrap, topic, String(PARTITIONS.length), String(roundMs), ...codecs]
     this.#child = spawn(command, words, { stdio: ['pipe', 'pipe', 'inherit'] })
     context.after(() => void this.#child.kill())

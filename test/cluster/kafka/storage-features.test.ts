@@ -94,18 +94,18 @@ keep_local = "1s"
     assert.deepEqual(await tableOf(bootstrap), expected)
   })
 
-  await context.test('a restore from the archive has its tombstones', async (life) => {
-    const directory = temporaryDirectory(life)
+  await context.test('a restore from the archive has its tombstones', async (scope) => {
+    const directory = temporaryDirectory(scope)
     await ctl('archive', 'snapshot')
     await run('ctl', 'archive', 'restore', `${files}/node.toml`, '--set', `data_path=${directory}`)
-    assert.deepEqual(await tableOf((await startKafkaNode(life, { directory, config, settings })).bootstrap), expected)
+    assert.deepEqual(await tableOf((await startKafkaNode(scope, { directory, config, settings })).bootstrap), expected)
   })
 
-  await context.test('a restored backup reads the packs, and goes on compacting', async (life) => {
-    const directory = temporaryDirectory(life)
+  await context.test('a restored backup reads the packs, and goes on compacting', async (scope) => {
+    const directory = temporaryDirectory(scope)
     await ctl('backup', `${files}/backup`)
     await run('restore', `${files}/backup`, `${files}/node.toml`, '--set', `data_path=${directory}`)
-    const restored = (await startKafkaNode(life, { directory, config, settings })).bootstrap
+    const restored = (await startKafkaNode(scope, { directory, config, settings })).bootstrap
     assert.deepEqual(await tableOf(restored), expected)
     await runKcat(restored, `-P -Z -K: -t ${topic}`, 'kept:\nadded:old\nadded:new\n')
     await eventually(async () => assert.equal((await read(restored)).includes('added:old'), false), { intervalMs: 500 })

@@ -18,7 +18,7 @@ import { eventually } from '../eventually.ts'
 import type { CommandOutcome } from '../meta-cluster.ts'
 import { done, refused } from '../operator-command.ts'
 import { metric, untilMetric } from '../process-figures.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { type KafkaNode, startKafkaNode } from './kafka-nodes.ts'
 import { runKcat } from './kcat.ts'
 import { WireClient } from './wire-client.ts'
@@ -28,13 +28,13 @@ const { invalidProducerEpoch, invalidTxnState, producerFenced, policyViolation }
 const CONFIG = '[[security.acl]]\npermission = "deny"\naction = "subscribe"\ntopics = ["$kafka/transaction/reserved"]'
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.push(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.push(cleanup) }
 let node: KafkaNode
 let wire: WireClient
 
 before(async () => {
-  node = await startKafkaNode(life, { config: CONFIG, settings: [`admin.password=${PASSWORD}`, 'kafka.open_transactions_max=2'] })
-  wire = await WireClient.connect(life, node.kafkaPort)
+  node = await startKafkaNode(scope, { config: CONFIG, settings: [`admin.password=${PASSWORD}`, 'kafka.open_transactions_max=2'] })
+  wire = await WireClient.connect(scope, node.kafkaPort)
 })
 
 after(async () => {
@@ -183,18 +183,18 @@ describe('the coordinator', () => {
   it('keeps a transaction open across a crash, and times out another after a restore', async () => {
     const [resumed, abandoned] = [await begin('resumed'), await begin('abandoned', 'classic', 10_000)]
     await runKcat(node.bootstrap, '-P -t abandoned -p 0', 'blocked\n')
-    const [file, directory] = [`${temporaryDirectory(life)}/backup`, temporaryDirectory(life)]
+    const [file, directory] = [`${temporaryDirectory(scope)}/backup`, temporaryDirectory(scope)]
     await done(ctl('backup', file))
     await node.process.kill()
     node = await node.again()
-    resumed.wire = await WireClient.connect(life, node.kafkaPort)
+    resumed.wire = await WireClient.connect(scope, node.kafkaPort)
     assert.deepEqual([await resumed.offset(), await resumed.send('c'), await resumed.end('commit')], ['unstable', 0, 0])
     assert.deepEqual([await read('resumed'), await resumed.offset()], [['a', 'b', 'c'], 7])
 
     await done(run('restore', file, '--set', `data_path=${directory}`))
-    const restored = await startKafkaNode(life, { directory })
+    const restored = await startKafkaNode(scope, { directory })
     await eventually(async () => assert.deepEqual(await read('abandoned', restored), ['blocked']), { intervalMs: 500 })
-    abandoned.wire = await WireClient.connect(life, restored.kafkaPort)
+    abandoned.wire = await WireClient.connect(scope, restored.kafkaPort)
     assert.deepEqual([await abandoned.end('commit'), await abandoned.init(), await abandoned.offset()], [producerFenced, 0, -1])
   })
 })

@@ -7,7 +7,7 @@ import type { ReadShape, Shape, WrittenShape } from '../../../src/protocol/kafka
 import { WireReader } from '../../../src/protocol/kafka/codec/wire-reader.ts'
 import { WireWriter } from '../../../src/protocol/kafka/codec/wire-writer.ts'
 import { FrameDecoder } from '../../../src/protocol/kafka/connection/frame-decoder.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 export class WireClient {
   readonly socket: Socket
@@ -33,7 +33,7 @@ export class WireClient {
     })
   }
 
-  static async connect(context: TestLife, port: number): Promise<WireClient> {
+  static async connect(context: TestScope, port: number): Promise<WireClient> {
     const socket = connect({ port, host: '127.0.0.1', noDelay: true })
     await once(socket, 'connect')
     context.after(() => void socket.destroy())

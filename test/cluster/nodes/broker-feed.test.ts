@@ -7,7 +7,7 @@ import { must } from '#base/assert'
 import { Client } from '../../conformance/harness/client.ts'
 import { encodePublish } from '../../conformance/harness/wire.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import type { ServerProcess, TestLife } from '../server-process.ts'
+import type { ServerProcess, TestScope } from '../server-process.ts'
 
 const ROUNDS = 100
 const ROUND_MESSAGES = 50
@@ -16,7 +16,7 @@ const PAYLOAD_BYTES = 4000
 /** All bytes that the process has read from sockets and files. Linux. */
 const bytesRead = ({ pid }: ServerProcess): number => Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1])
 
-async function connect(context: TestLife, { port }: ServerProcess, clientId: string): Promise<Client> {
+async function connect(context: TestScope, { port }: ServerProcess, clientId: string): Promise<Client> {
   const client = await Client.open(port)
   context.after(() => client.destroy())
   assert.equal((await client.connect({ clientId, cleanStart: false, properties: [['sessionExpiry', 3600]] })).reasonCode, 0)

@@ -13,7 +13,7 @@ const ALL_ROLES = 'roles=meta,broker,engine'
 /** Few, since this is about what is stored, not about load. */
 const WINDOW = 5
 const BETWEEN_STEPS = 100
-const LASTING: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
+const PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
 
 test('a node that ran alone becomes one of three under load, without a moment in which two votes need each other; then it is killed, and nothing is lost', {
   timeout: 600_000,
@@ -82,7 +82,7 @@ test('a fourth node serves clients without a vote; when it is removed, it sends 
   const publisher = new Publisher('p1', { qos: 1, window: WINDOW })
   await publisher.connect(portOf(4))
   await publisher.untilAcknowledged(BETWEEN_STEPS)
-  const { client: guest } = await RawClient.connect(portOf(4), 'guest', LASTING)
+  const { client: guest } = await RawClient.connect(portOf(4), 'guest', PERSISTENT)
   guest.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'news', qos: 1 }] })
   await guest.next('suback')
   // Of what others publish elsewhere, too.
@@ -100,7 +100,7 @@ test('a fourth node serves clients without a vote; when it is removed, it sends 
   assert.match(joiner.stderr, /node 4 was removed from the cluster/)
 
   writer.send({ cmd: 'publish', topic: 'news', payload: 'after', qos: 1, messageId: 2, dup: false, retain: false })
-  const { client: moved, connack } = await RawClient.connectPatiently(portOf(3), 'guest', LASTING)
+  const { client: moved, connack } = await RawClient.connectPatiently(portOf(3), 'guest', PERSISTENT)
   assert.equal(connack.sessionPresent, true)
   assert.equal(((await moved.next('publish')) as IPublishPacket).payload.toString(), 'after')
   await publisher.finish(portOf(2))

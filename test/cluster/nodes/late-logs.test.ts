@@ -7,12 +7,12 @@ import type { IPublishPacket } from 'mqtt-packet'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 
-const LASTING: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
+const PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
 const FILTER = 'jobs/#'
 const EACH = 5
 
 async function subscribe(port: number, clientId: string, topic: string, qos: 1 | 2, replay = false): Promise<void> {
-  const { client } = await RawClient.connect(port, clientId, LASTING)
+  const { client } = await RawClient.connect(port, clientId, PERSISTENT)
   const properties = replay ? { properties: { userProperties: { 'replay-from': 'earliest' } } } : {}
   client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }], ...properties })
   await client.next('suback')
@@ -39,7 +39,7 @@ const messagesOf = async (client: RawClient): Promise<readonly IPublishPacket[]>
 
 /** What a session is owed, with its flows completed: at least so many, and all that came with them. */
 async function collect(port: number, clientId: string, count: number): Promise<readonly string[]> {
-  const { client, connack } = await RawClient.connect(port, clientId, LASTING)
+  const { client, connack } = await RawClient.connect(port, clientId, PERSISTENT)
   assert.equal(connack.sessionPresent, true)
   const got: string[] = []
   // A PUBREL comes when the node has saved the PUBREC. After a kill before that, the message is rightly sent again.
@@ -89,11 +89,11 @@ for (const storage of ['rocksdb', 'segment'] as const) {
     await server.kill()
     server = await start()
     for (const clientId of ['reader', 'replaying', 'worker']) {
-      const { client } = await RawClient.connect(server.port, clientId, LASTING)
+      const { client } = await RawClient.connect(server.port, clientId, PERSISTENT)
       assert.deepEqual(await messagesOf(client), [], `${clientId} has had everything`)
       await client.disconnect()
     }
-    const { client } = await RawClient.connect(server.port, 'newcomer', LASTING)
+    const { client } = await RawClient.connect(server.port, 'newcomer', PERSISTENT)
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: FILTER, qos: 1 }] })
     await client.next('suback')
     const retained: string[] = []

@@ -7,17 +7,17 @@ import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { until } from '../eventually.ts'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 const NODES = [1, 2, 3]
-const LASTING: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
+const PERSISTENT: ConnectOptions = { protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 600 } }
 
 const withWill = (topic: string, willDelayInterval = 0): ConnectOptions => ({
-  ...LASTING,
+  ...PERSISTENT,
   will: { topic, payload: Buffer.from('will'), qos: 1, retain: false, properties: { willDelayInterval } },
 })
 
-async function startCluster(context: TestLife, ...more: readonly string[]): Promise<readonly ServerProcess[]> {
+async function startCluster(context: TestScope, ...more: readonly string[]): Promise<readonly ServerProcess[]> {
   const directory = temporaryDirectory(context)
   const grpc = [await freePort(), await freePort(), await freePort()]
   const addresses = `meta_addrs={${NODES.map((node, at) => `${node}=127.0.0.1:${grpc[at]}`).join(',')}}`
@@ -48,7 +48,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   const seen = await watch(first.port)
 
   const { client: before } = await RawClient.connect(first.port, 'moving', withWill('will/moved'))
-  const { connack } = await RawClient.connect(second.port, 'moving', LASTING)
+  const { connack } = await RawClient.connect(second.port, 'moving', PERSISTENT)
   assert.equal(connack.sessionPresent, true)
   const farewell = await before.next('disconnect')
   assert.equal(farewell.reasonCode, 0x8e)
@@ -60,7 +60,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   process.kill(third.pid, 'SIGCONT')
   await until(() => sleeper.closed, { what: 'a node that was taken for dead closes its connections' })
   // It takes clients again as soon as it has begun another life.
-  const again = await RawClient.connectPatiently(third.port, 'of the paused node', LASTING)
+  const again = await RawClient.connectPatiently(third.port, 'of the paused node', PERSISTENT)
   assert.deepEqual([again.connack.reasonCode, again.connack.sessionPresent], [0, true])
 
   await RawClient.connect(third.port, 'of the killed node', withWill('will/killed'))
@@ -69,7 +69,7 @@ test('Q9 Q13 clients change nodes, a node is paused and one is killed: sessions 
   publisher.send({ cmd: 'publish', topic: '$delayed/3/later', payload: 'x', qos: 1, dup: false, retain: false, messageId: 1 })
   await publisher.next('puback')
   await third.kill()
-  const moved = await RawClient.connectPatiently(second.port, 'away in time', LASTING)
+  const moved = await RawClient.connectPatiently(second.port, 'away in time', PERSISTENT)
   assert.equal(moved.connack.sessionPresent, true)
   await until(() => seen.has('will/killed') && seen.has('later'), { what: 'what the killed node owed is published by the others' })
   await pause(1_000)

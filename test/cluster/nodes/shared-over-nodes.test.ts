@@ -9,7 +9,7 @@ import mqtt, { type MqttClient } from 'mqtt'
 import { PARK_AFTER_MS } from '../../../src/messaging/share/member-parking.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 const MESSAGES = 5_000
 /** Messages that are published at the same time. */
@@ -43,7 +43,7 @@ class Account {
 }
 
 /** A client whose session outlives its connection, and which goes to the next node when its own is gone. */
-async function connect(context: TestLife, ports: readonly number[], clientId: string): Promise<MqttClient> {
+async function connect(context: TestScope, ports: readonly number[], clientId: string): Promise<MqttClient> {
   const servers = ports.map((port) => ({ host: '127.0.0.1', port, protocol: 'mqtt' as const }))
   const client = await mqtt.connectAsync({
     servers,
@@ -61,7 +61,7 @@ async function connect(context: TestLife, ports: readonly number[], clientId: st
   return client
 }
 
-async function join(context: TestLife, ports: readonly number[], name: string, qos: Qos, account: Account): Promise<void> {
+async function join(context: TestScope, ports: readonly number[], name: string, qos: Qos, account: Account): Promise<void> {
   const client = await connect(context, ports, `member at ${ports[0]} of ${name}`)
   client.on('message', (_topic, payload) => account.note(payload.toString()))
   await client.subscribeAsync(name, { qos })
@@ -82,7 +82,7 @@ async function publish(client: MqttClient, topic: string, qos: Qos, from: number
   await Promise.all(Array.from({ length: TOGETHER }, work))
 }
 
-async function start(context: TestLife) {
+async function start(context: TestScope) {
   const cluster = await MetaCluster.start(context, { settings: ['roles=meta,broker,engine'] })
   const ports = cluster.nodes.map((node) => cluster.process(node).port)
   /** Beginning with that node. */

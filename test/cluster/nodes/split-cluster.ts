@@ -2,7 +2,7 @@
 // Three meta nodes, three engines and two brokers. Only the brokers have Kafka settings, and only the others have the configuration file.
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { MetaCluster, SPLIT_LAYOUT } from '../meta-cluster.ts'
-import { freePort, type ServerProcess, type TestLife } from '../server-process.ts'
+import { freePort, type ServerProcess, type TestScope } from '../server-process.ts'
 
 export const META_NODES = [1, 2, 3] as const
 export const ENGINES = [4, 5, 6] as const
@@ -20,7 +20,7 @@ export interface SplitCluster {
   readonly brokers: readonly [SplitBroker, SplitBroker]
 }
 
-export async function startSplitCluster(context: TestLife, config = ''): Promise<SplitCluster> {
+export async function startSplitCluster(context: TestScope, config = ''): Promise<SplitCluster> {
   const settings = [`admin.password=${PASSWORD}`, 'mqtt.sys_interval=1s', 'engine.stripes=2', 'meta.data_groups=4']
   const cluster = await MetaCluster.startLayout(context, { ...SPLIT_LAYOUT, brokers: 0 }, { settings, config })
   const startBroker = async (name: string): Promise<SplitBroker> => {

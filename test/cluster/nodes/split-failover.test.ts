@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import mqtt, { type MqttClient } from 'mqtt'
 import { eventually, until } from '../eventually.ts'
 import { CONFLUENT_PROGRAM, type Line, PARTITIONS, PYTHON, SteadyClients } from '../kafka/steady-clients.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 import { ENGINES, META_NODES, type SplitBroker, startSplitCluster } from './split-cluster.ts'
 
 const withoutClients = spawnSync(PYTHON, ['-c', 'import confluent_kafka']).status !== 0 && 'python3-confluent-kafka is not installed'
@@ -15,7 +15,7 @@ const IN_FLIGHT = 20
 const PROGRESS = 300
 
 /** A persistent session that connects to the first broker and fails over to the next. */
-function connect(context: TestLife, clientId: string, brokers: readonly SplitBroker[]): MqttClient {
+function connect(context: TestScope, clientId: string, brokers: readonly SplitBroker[]): MqttClient {
   const servers = brokers.map(({ process }) => ({ host: '127.0.0.1', port: process.port }))
   const client = mqtt.connect({
     protocol: 'mqtt',

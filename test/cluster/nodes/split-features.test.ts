@@ -13,11 +13,11 @@ import type { ConnectFields } from '../../conformance/harness/wire.ts'
 import { ConnectorApi } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { startKafkaNode } from '../kafka/kafka-nodes.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { ENGINES, type SplitBroker, startSplitCluster } from './split-cluster.ts'
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 const PERSISTENT: ConnectFields = { cleanStart: false, properties: [['sessionExpiry', 3600]] }
 /** Enough keys to reach every data group. */
 const KEYS = [...'abcdefghijklmnop']
@@ -34,9 +34,9 @@ let api: ConnectorApi
 let adminKey: string
 
 before(async () => {
-  archivePath = temporaryDirectory(life)
+  archivePath = temporaryDirectory(scope)
   const archive = `[[archive]]\nname = "cold"\ntype = "directory"\npath = "${archivePath}"\n`
-  const { cluster, brokers } = await startSplitCluster(life, archive)
+  const { cluster, brokers } = await startSplitCluster(scope, archive)
   ;[first, second] = brokers
   meta = cluster.process(1)
   metaDirectory = cluster.directoryOf(1)
@@ -51,7 +51,7 @@ after(async () => {
 
 async function connect({ process }: Pick<SplitBroker, 'process'>, clientId: string, fields: ConnectFields = {}): Promise<Client> {
   const client = await Client.open(process.port)
-  life.after(() => client.destroy())
+  scope.after(() => client.destroy())
   assert.equal((await client.connect({ clientId, ...fields })).reasonCode, 0)
   return client
 }
@@ -175,7 +175,7 @@ test('the schema registry answers on every role', async () => {
 test('connectors run on brokers, and every role ingests', async () => {
   const delivered: string[] = []
   const sink = createServer((incoming, response) => void text(incoming).then((body) => response.end(() => delivered.push(body))))
-  life.after(() => void sink.close())
+  scope.after(() => void sink.close())
   await once(sink.listen(0, '127.0.0.1'), 'listening')
   await api.set('meters', { type: 'http-source' })
   await api.set('hook', { type: 'http', filter: 'meters/#', url: `http://127.0.0.1:${(sink.address() as AddressInfo).port}/` })
@@ -202,7 +202,7 @@ test('engines archive messages and write snapshots', async () => {
 test('a failing connector and a failing archive raise alarms that every role shows', async () => {
   let status = 500
   const sink = createServer((_, response) => response.writeHead(status).end())
-  life.after(() => void sink.close())
+  scope.after(() => void sink.close())
   await once(sink.listen(0, '127.0.0.1'), 'listening')
   const url = `http://127.0.0.1:${(sink.address() as AddressInfo).port}/`
   await api.set('failing', { type: 'http', filter: 'plant/#', start: 'earliest', url })

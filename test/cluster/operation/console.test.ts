@@ -159,8 +159,8 @@ describe('the pages of the admin port', () => {
   })
 
   it('shows the data of three nodes on every page', async (context) => {
-    const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
-    const away = await client(context, 'archive', 2, lasting)
+    const persistent = { clean: false, properties: { sessionExpiryInterval: 3600 } }
+    const away = await client(context, 'archive', 2, persistent)
     await away.subscribeAsync('plant/#', { qos: 1 })
     await away.endAsync()
     const worker = await client(context, 'worker', 3)

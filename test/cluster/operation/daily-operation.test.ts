@@ -15,10 +15,10 @@ import { finished } from '../../unit/roles/robustmq-process.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { freePort, type ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 after(async () => {
   for (const cleanup of cleanups) await cleanup()
 })
@@ -33,10 +33,10 @@ let directory: string
 let token: string
 
 before(async () => {
-  directory = temporaryDirectory(life)
+  directory = temporaryDirectory(scope)
   amqpPort = await freePort()
   const settings = [`admin.password=${PASSWORD}`, 'engine.stripes=2', 'meta.data_groups=2']
-  cluster = await MetaCluster.startLayout(life, { founders: ['meta'], joiners: ['engine', 'engine'] }, { settings })
+  cluster = await MetaCluster.startLayout(scope, { founders: ['meta'], joiners: ['engine', 'engine'] }, { settings })
   first = await cluster.spawnBroker('first', { settings: [...settings, `amqp.port=${amqpPort}`] })
   second = await cluster.spawnBroker('second', { settings })
   await Promise.all([first.untilReady(), second.untilReady()])
@@ -56,7 +56,7 @@ async function output(line: string): Promise<string> {
 
 async function connect(broker: ServerProcess, clientId: string, fields: ConnectFields = {}): Promise<Client> {
   const client = await Client.open(broker.port)
-  life.after(() => client.destroy())
+  scope.after(() => client.destroy())
   assert.equal((await client.connect({ clientId, ...fields })).reasonCode, 0)
   return client
 }
@@ -132,7 +132,7 @@ test('sinks get the identity of the publisher, which clients can neither forge n
       response.writeHead(payload === refused ? 422 : 204).end()
     })
   })
-  life.after(() => void sink.close())
+  scope.after(() => void sink.close())
   await once(sink.listen(0, '127.0.0.1'), 'listening')
   const id = 'zähler "7"'
   const meter = await connect(first, id, { ...METER, will: { topic: 'who/a', payload: 'will', qos: 1 } })

@@ -14,14 +14,14 @@ import { fileURLToPath } from 'node:url'
 import { Authority, type IssuedPair, readPair, withoutOpenssl } from '../certificates.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
-import { ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 const EXECUTABLE = fileURLToPath(new URL('../../../roles/robustmq.cjs', import.meta.url))
 const PROGRAMS = ['mosquitto', 'robustmq'] as const
 const skip = spawnSync('mosquitto_sub', ['--version']).error === undefined ? withoutOpenssl : 'mosquitto_sub is not installed'
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 after(async () => {
   for (const cleanup of cleanups) await cleanup()
 })
@@ -59,14 +59,14 @@ async function startTlsProxy(pair: IssuedPair, version: SecureVersion): Promise<
   const proxy = createServer({ ...readPair(pair), minVersion: version, maxVersion: version }, (socket) => {
     pipeline(socket, connect(node.port, '127.0.0.1'), socket, () => undefined)
   })
-  life.after(() => void proxy.close())
+  scope.after(() => void proxy.close())
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   return (proxy.address() as AddressInfo).port
 }
 
 describe("the options of Mosquitto's clients", { skip }, () => {
   before(async () => {
-    node = await ServerProcess.start({ directory: temporaryDirectory(life), settings: [`admin.password=${PASSWORD}`], context: life })
+    node = await ServerProcess.start({ directory: temporaryDirectory(scope), settings: [`admin.password=${PASSWORD}`], context: scope })
     api = await ConnectorApi.login(node.httpPort)
   })
 
@@ -109,11 +109,11 @@ describe("the options of Mosquitto's clients", { skip }, () => {
   })
 
   it('--capath verifies the broker, --tls-version is a minimum, and --quiet hides the failure', async () => {
-    const authority = new Authority(temporaryDirectory(life))
+    const authority = new Authority(temporaryDirectory(scope))
     const pair = authority.issue('node')
     const [older, newer] = [await startTlsProxy(pair, 'TLSv1.2'), await startTlsProxy(pair, 'TLSv1.3')]
-    const foreign = await startTlsProxy(new Authority(temporaryDirectory(life), 'foreign').issue('node'), 'TLSv1.3')
-    const trusted = temporaryDirectory(life)
+    const foreign = await startTlsProxy(new Authority(temporaryDirectory(scope), 'foreign').issue('node'), 'TLSv1.3')
+    const trusted = temporaryDirectory(scope)
     const line = `sub -t a -E --capath ${trusted}`
     assert.match((await run('robustmq', `${line} --quiet`, older)).stderr, /has no PEM certificate/)
     copyFileSync(authority.cert, join(trusted, 'ca.crt'))

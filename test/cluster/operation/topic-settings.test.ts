@@ -9,7 +9,7 @@ import { composeNode } from '../../../roles/compose/node.ts'
 import { Node } from '../../../roles/node.ts'
 import { openEarlyPorts, openPorts, storeComponent } from '../../../roles/ports.ts'
 import { RawClient } from '../raw-client.ts'
-import { freePort, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 interface RunningNode {
   readonly settings: TopicSettingsClient
@@ -18,7 +18,7 @@ interface RunningNode {
   stop(): Promise<void>
 }
 
-async function startNode(context: TestLife, directory: string): Promise<RunningNode> {
+async function startNode(context: TestScope, directory: string): Promise<RunningNode> {
   const port = await freePort()
   const outcome = loadConfig({
     settings: [`data_path=${directory}`, `mqtt.tcp_port=${port}`, 'mqtt.tls_port=0', 'mqtt.ws_port=0', 'mqtt.wss_port=0', 'http_port=0'],

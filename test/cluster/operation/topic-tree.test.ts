@@ -11,7 +11,7 @@ import { launchChromium, logIn, openPage } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { freePortsFrom } from '../free-ports.ts'
 import { type KafkaNode, startKafkaNode } from '../kafka/kafka-nodes.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 interface Entry {
   readonly topic: string
@@ -22,7 +22,7 @@ interface Entry {
 }
 
 const cleanups: (() => Promise<void> | void)[] = []
-const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
 const TOPICS = randomTopics(new SimRandom(1), 80)
 
 let node: KafkaNode
@@ -31,7 +31,7 @@ let client: MqttClient
 
 async function connect(): Promise<MqttClient> {
   const connected = await connectAsync(`mqtt://127.0.0.1:${node.process.port}`)
-  life.after(() => connected.endAsync(true))
+  scope.after(() => connected.endAsync(true))
   return connected
 }
 
@@ -48,7 +48,7 @@ async function list(prefix: string): Promise<readonly Entry[]> {
 
 // Everything here is published before the watch starts, so it can only come from the stores.
 before(async () => {
-  node = await startKafkaNode(life, {
+  node = await startKafkaNode(scope, {
     settings: [`admin.password=${PASSWORD}`, 'broker.workers=2', 'engine.stripes=2', `grpc_port=${await freePortsFrom(3)}`],
     config: '[[topic]]\nfilter = "kinds/dedicated"\nmodel = "independent"\n',
   })
@@ -125,7 +125,7 @@ test('a Kafka topic has a rate, and the last record of a compressed batch as its
 
 test('the console follows a QoS 0 topic, charts its numbers, and pages through a level', async (context) => {
   const browser = await launchChromium()
-  life.after(() => browser.close())
+  scope.after(() => browser.close())
   const page = await openPage(context, browser, `http://127.0.0.1:${node.process.httpPort}/#/topics`)
   await logIn(page, PASSWORD)
   const tree = page.getByRole('table', { name: 'Topics' })

@@ -12,7 +12,7 @@ import { Authority } from '../certificates.ts'
 import { PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
-import { freePort, type ServerOptions, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type ServerOptions, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 export const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
 const GOPATH = '/usr/share/gocode'
@@ -44,7 +44,7 @@ export interface Bridge {
 }
 
 /** Certificates, a port and the settings for a QUIC listener. */
-export async function planQuic(context: TestLife) {
+export async function planQuic(context: TestScope) {
   bridgeProgram ??= buildBridge()
   const program = bridgeProgram
   const directory = temporaryDirectory(context)
@@ -69,7 +69,7 @@ export async function planQuic(context: TestLife) {
   return { directory, authority, pair, port, settings, spawnNode, startNode, startBridge }
 }
 
-export async function startQuic(context: TestLife, settings?: readonly string[], options?: Partial<ServerOptions>) {
+export async function startQuic(context: TestScope, settings?: readonly string[], options?: Partial<ServerOptions>) {
   const plan = await planQuic(context)
   return { ...plan, server: await plan.startNode(settings, options), bridge: await plan.startBridge() }
 }

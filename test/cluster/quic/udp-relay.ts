@@ -2,9 +2,9 @@
 // A NAT for one client: forwards its datagrams to a local port, from a loopback address that the test can change.
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
-export async function bindUdp(context: TestLife, host: string, port = 0): Promise<Socket> {
+export async function bindUdp(context: TestScope, host: string, port = 0): Promise<Socket> {
   const socket = createSocket('udp4').bind(port, host)
   context.after(() => void socket.close())
   await once(socket, 'listening')
@@ -12,7 +12,7 @@ export async function bindUdp(context: TestLife, host: string, port = 0): Promis
 }
 
 /** Drops every `dropEvery`th datagram. */
-export async function startRelay(context: TestLife, serverPort: number, dropEvery = Number.POSITIVE_INFINITY) {
+export async function startRelay(context: TestScope, serverPort: number, dropEvery = Number.POSITIVE_INFINITY) {
   let outside: Socket | undefined
   let clientPort = 0
   let datagrams = 0

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { connectAsync } from 'mqtt'
 import { ConnectorApi } from '../connector-api.ts'
 import { eventually } from '../eventually.ts'
-import type { ServerProcess, TestLife } from '../server-process.ts'
+import type { ServerProcess, TestScope } from '../server-process.ts'
 import type { StoredState } from './stored-states.ts'
 
 const connectMeter = ({ port }: ServerProcess, password = 'guest') =>
@@ -28,7 +28,7 @@ const saltedUser: StoredState<ServerProcess> = {
   },
 }
 
-function publisherIdentity(life: TestLife): StoredState<ServerProcess> {
+function publisherIdentity(scope: TestScope): StoredState<ServerProcess> {
   let delivered: string[] | undefined
   const sink = createServer((request, response) => {
     const onBody = (body: string): void => {
@@ -40,7 +40,7 @@ function publisherIdentity(life: TestLife): StoredState<ServerProcess> {
   return {
     what: "a message with its publisher's identity, in a sink's backlog",
     async write(node) {
-      life.after(() => void sink.close())
+      scope.after(() => void sink.close())
       await once(sink.listen(0, '127.0.0.1'), 'listening')
       const url = `http://127.0.0.1:${(sink.address() as AddressInfo).port}/`
       const api = await ConnectorApi.login(node.httpPort)
@@ -74,8 +74,8 @@ function chartHistory(): StoredState<ServerProcess> {
 }
 
 /** The chart history is saved once a minute and at shutdown, so a node that is killed early has none. */
-export const adminStates = (life: TestLife, end: 'stopped' | 'killed'): readonly StoredState<ServerProcess>[] => [
+export const adminStates = (scope: TestScope, end: 'stopped' | 'killed'): readonly StoredState<ServerProcess>[] => [
   saltedUser,
-  publisherIdentity(life),
+  publisherIdentity(scope),
   ...(end === 'stopped' ? [chartHistory()] : []),
 ]

@@ -14,7 +14,7 @@ import { runKcat } from '../kafka/kcat.ts'
 import { WireClient } from '../kafka/wire-client.ts'
 import { WireProducer } from '../kafka/wire-producer.ts'
 import { ACK, WireShareConsumer } from '../kafka/wire-share-consumer.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 import { BACKLOG_COUNT, type StoredState } from './stored-states.ts'
 
 const STORAGES = ['segment', 'rocksdb']
@@ -37,15 +37,15 @@ export async function readViews(port: number): Promise<void> {
 }
 
 /** Written and read through the port for Kafka clients. */
-export const kafkaStates = (context: TestLife): readonly StoredState[] => [partitionWithGroup(context), idempotentProducer(context)]
+export const kafkaStates = (context: TestScope): readonly StoredState[] => [partitionWithGroup(context), idempotentProducer(context)]
 
-export const kafkaStatesOfFormat7 = (context: TestLife): readonly StoredState[] => [
+export const kafkaStatesOfFormat7 = (context: TestScope): readonly StoredState[] => [
   transactions(context),
   shareGroup(context),
   aclAndQuota(context),
 ]
 
-function partitionWithGroup(context: TestLife): StoredState {
+function partitionWithGroup(context: TestScope): StoredState {
   return {
     what: 'a Kafka topic with its partitions, compressed messages, and the offset of a group',
     async write(port) {
@@ -63,7 +63,7 @@ function partitionWithGroup(context: TestLife): StoredState {
   }
 }
 
-function idempotentProducer(context: TestLife): StoredState {
+function idempotentProducer(context: TestScope): StoredState {
   const offsetOf = async (wire: WireClient, sequence: number): Promise<number | undefined> => {
     const partitions = [{ index: 0, records: sentBatch(['one', 'two'], { producer: 7, sequence }) }]
     const { topics } = await wire.call(PRODUCE, { acks: -1, timeoutMs: 60_000, topics: [{ name: 'payments', partitions }] }, 9)
@@ -83,7 +83,7 @@ function idempotentProducer(context: TestLife): StoredState {
   }
 }
 
-function transactions(context: TestLife): StoredState {
+function transactions(context: TestScope): StoredState {
   let producer: WireProducer
   return {
     what: 'committed, aborted and open transactions, with a staged offset',
@@ -105,7 +105,7 @@ function transactions(context: TestLife): StoredState {
   }
 }
 
-function shareGroup(context: TestLife): StoredState {
+function shareGroup(context: TestScope): StoredState {
   return {
     what: 'a share group with accepted and released records',
     async write(port) {
@@ -125,7 +125,7 @@ function shareGroup(context: TestLife): StoredState {
   }
 }
 
-function aclAndQuota(context: TestLife): StoredState {
+function aclAndQuota(context: TestScope): StoredState {
   const grant = { principal: 'User:reports', host: '*', operation: 3, permission: 3 }
   const acl = { resourceType: 2, name: 'sales.', patternType: 4, ...grant }
   const entity = [{ type: 'user', name: 'reports' }]

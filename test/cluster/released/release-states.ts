@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Everything that a release can store, and the settings that a node needs for it.
 import { PASSWORD } from '../connector-api.ts'
-import { freePort, type ServerProcess, type TestLife } from '../server-process.ts'
+import { freePort, type ServerProcess, type TestScope } from '../server-process.ts'
 import { adminStates } from './admin-states.ts'
 import { AMQP_STATES } from './amqp-states.ts'
 import type { ReleasedCommit } from './commits.ts'
@@ -15,7 +15,7 @@ export const SETTINGS = ['engine.segment_bytes=1MiB', 'engine.retention.check_in
 /** How the release's process ended. */
 export type Ending = 'stopped' | 'killed'
 
-export async function statesOf(life: TestLife, release: ReleasedCommit, end: Ending) {
+export async function statesOf(scope: TestScope, release: ReleasedCommit, end: Ending) {
   const [kafkaPort, amqpPort, rocketmqPort] = [await freePort(), await freePort(), await freePort()]
   const settings = [...SETTINGS, `kafka.port=${kafkaPort}`]
   const states: StoredState<ServerProcess>[] = []
@@ -23,10 +23,10 @@ export async function statesOf(life: TestLife, release: ReleasedCommit, end: End
     for (const { what, write, read } of added)
       states.push({ what, write: (node) => write(port ?? node.port), read: (node) => read(port ?? node.port) })
   }
-  if (release.hasKafka) addOnPort(kafkaStates(life), kafkaPort)
+  if (release.hasKafka) addOnPort(kafkaStates(scope), kafkaPort)
   if (release.hasTransactions) {
     settings.push('kafka.cluster_admins=ANONYMOUS')
-    addOnPort(kafkaStatesOfFormat7(life), kafkaPort)
+    addOnPort(kafkaStatesOfFormat7(scope), kafkaPort)
   }
   if (release.hasAmqp) {
     settings.push(`amqp.port=${amqpPort}`)
@@ -34,7 +34,7 @@ export async function statesOf(life: TestLife, release: ReleasedCommit, end: End
   }
   if (release.hasRocketmq) {
     settings.push(`rocketmq.port=${rocketmqPort}`, `admin.password=${PASSWORD}`)
-    states.push(rocketmqState(life, rocketmqPort), ...adminStates(life, end))
+    states.push(rocketmqState(scope, rocketmqPort), ...adminStates(scope, end))
   }
   addOnPort(storedStates())
   return { states, settings, kafkaPort }

@@ -6,7 +6,7 @@ import { MESSAGE_TYPE, RESOLUTION, timeOf } from '../../../src/protocol/rocketmq
 import { ConnectorApi } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { messageOf, RocketmqWireClient } from '../rocketmq/wire-client.ts'
-import type { ServerProcess, TestLife } from '../server-process.ts'
+import type { ServerProcess, TestScope } from '../server-process.ts'
 import type { StoredState } from './stored-states.ts'
 
 const SUBSCRIPTION = { group: 'billing', topic: 'rocket' }
@@ -46,9 +46,9 @@ async function verifyRocketmq(client: RocketmqWireClient, api: ConnectorApi, sta
   assert.equal((await client.status('RecallMessage', recall)).message, 'OK')
 }
 
-export function rocketmqState(life: TestLife, port: number): StoredState<ServerProcess> {
+export function rocketmqState(scope: TestScope, port: number): StoredState<ServerProcess> {
   let handles: Handles
-  const connect = () => new RocketmqWireClient(life, `127.0.0.1:${port}`)
+  const connect = () => new RocketmqWireClient(scope, `127.0.0.1:${port}`)
   return {
     what: 'RocketMQ transactions, a delayed message, and a group with acknowledged, invisible and blocked messages',
     async write({ httpPort }) {

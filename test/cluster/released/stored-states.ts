@@ -18,15 +18,15 @@ const MODELS = ['shared', 'independent']
 /** Topics begin with their place. */
 const PLACES: readonly string[] = STORAGES.flatMap((storage) => MODELS.map((model) => `${storage}/${model}`))
 /** Logs in memory end with the process. Retained messages and subscriptions of such topics do not. */
-const isLasting = ({ topic }: Pick<Publish, 'topic'>): boolean => !topic.startsWith('memory/')
-const LASTING: readonly string[] = PLACES.filter((place) => isLasting({ topic: place }))
+const isPersistent = ({ topic }: Pick<Publish, 'topic'>): boolean => !topic.startsWith('memory/')
+const PERSISTENT: readonly string[] = PLACES.filter((place) => isPersistent({ topic: place }))
 
-/** Tables of a configuration file that keep the topics of each place there. `ofLasting`: more keys for those on disk. */
-export const topicTables = (ofLasting = ''): string =>
+/** Tables of a configuration file that keep the topics of each place there. `ofPersistent`: more keys for those on disk. */
+export const topicTables = (ofPersistent = ''): string =>
   STORAGES.flatMap((storage) =>
     MODELS.map((model) => {
       const table = `\n[[topic]]\nfilter = "${storage}/${model}/#"\nstorage = "${storage}"\nmodel = "${model}"\n`
-      return storage === 'memory' ? table : table + ofLasting
+      return storage === 'memory' ? table : table + ofPersistent
     }),
   ).join('')
 
@@ -44,18 +44,18 @@ export const storedStates = (): readonly StoredState[] => [
 
 // ---- clients
 
-const LASTING_SESSION: ConnectFields = { cleanStart: false, properties: [['sessionExpiry', 3600]] }
+const PERSISTENT_SESSION: ConnectFields = { cleanStart: false, properties: [['sessionExpiry', 3600]] }
 
 async function newSession(port: number, clientId: string, filter: string, options = 2, properties?: Properties): Promise<Client> {
   const client = await Client.open(port)
-  assert.equal((await client.connect({ ...LASTING_SESSION, clientId })).sessionPresent, false)
+  assert.equal((await client.connect({ ...PERSISTENT_SESSION, clientId })).sessionPresent, false)
   await client.subscribe([{ filter, options }], 0, properties)
   return client
 }
 
 async function sameSession(port: number, clientId: string): Promise<Client> {
   const client = await Client.open(port)
-  assert.equal((await client.connect({ ...LASTING_SESSION, clientId })).sessionPresent, true, `the session of ${clientId}`)
+  assert.equal((await client.connect({ ...PERSISTENT_SESSION, clientId })).sessionPresent, true, `the session of ${clientId}`)
   return client
 }
 
@@ -118,7 +118,7 @@ function backlog(): StoredState {
         await publisher.publish(`${place}/backlog`, 'today', { qos: 1 })
       })
       const messages = await receiveUntilEach(client, topicsOf(PLACES, 'backlog'), 'today')
-      for (const place of LASTING) {
+      for (const place of PERSISTENT) {
         const found = messages.filter(({ topic }) => topic === `${place}/backlog`)
         assert.deepEqual(
           found.slice(0, -1).map(({ payload, qos, properties: own }) => ({ payload: payload.slice(0, 9), qos, own: own.map(String) })),
@@ -159,8 +159,8 @@ function inFlightToSubscriber(): StoredState {
         else if (message.topic.endsWith('half')) {
           client.send(encodeAck('pubrec', message.packetId))
           await client.take('pubrel')
-          if (isLasting(message)) unfinished.push(message.packetId)
-        } else if (isLasting(message)) unacknowledged.push(idOf(message))
+          if (isPersistent(message)) unfinished.push(message.packetId)
+        } else if (isPersistent(message)) unacknowledged.push(idOf(message))
       }
       // What was acknowledged is written by the end of a connection.
       await client.disconnect()
@@ -200,13 +200,13 @@ function inFlightFromPublisher(): StoredState {
       const counter = await sameSession(port, 'counter')
       // An end in each topic: there is no order between logs, and one that is read from an archive comes later.
       const marker = await passingClient(port)
-      for (const topic of topicsOf(LASTING, 'once')) await marker.publish(topic, 'end', { qos: 1 })
-      const messages = await receiveUntilEach(counter, topicsOf(LASTING, 'once'), 'end')
+      for (const topic of topicsOf(PERSISTENT, 'once')) await marker.publish(topic, 'end', { qos: 1 })
+      const messages = await receiveUntilEach(counter, topicsOf(PERSISTENT, 'once'), 'end')
       const topics = messages
         .filter(({ payload }) => payload !== 'end')
-        .filter(isLasting)
+        .filter(isPersistent)
         .map(({ topic }) => topic)
-      assert.deepEqual(topics.toSorted(), topicsOf(LASTING, 'once').toSorted())
+      assert.deepEqual(topics.toSorted(), topicsOf(PERSISTENT, 'once').toSorted())
       for (const client of [sender, counter, marker]) await client.disconnect()
     },
   }
@@ -271,14 +271,14 @@ function sharedGroup(): StoredState {
       })
     },
     async read(port) {
-      const expected = LASTING.flatMap((place) => jobs.map((job) => `${place}/jobs job ${job}`))
+      const expected = PERSISTENT.flatMap((place) => jobs.map((job) => `${place}/jobs job ${job}`))
       const clients = await Promise.all(members.map((member) => sameSession(port, member)))
       const done: Publish[] = []
       while (done.length < expected.length) {
         for (const client of clients) {
           for (const packet of await client.drain()) {
             if (packet.type !== 'publish') continue
-            if (isLasting(packet)) done.push(packet)
+            if (isPersistent(packet)) done.push(packet)
             await client.acknowledge(packet)
           }
         }
@@ -303,8 +303,8 @@ function delayedMessages(): StoredState {
     },
     async read(port) {
       const client = await sameSession(port, 'patient')
-      const messages = await receiveUntilEach(client, topicsOf(LASTING, 'later'), 'due')
-      assert.equal(messages.filter(isLasting).length, LASTING.length)
+      const messages = await receiveUntilEach(client, topicsOf(PERSISTENT, 'later'), 'due')
+      assert.equal(messages.filter(isPersistent).length, PERSISTENT.length)
       await client.disconnect()
     },
   }
@@ -319,7 +319,7 @@ function delayedWills(): StoredState {
         const client = await Client.open(port)
         const properties: Properties = [['willDelay', DUE_SECONDS]]
         await client.connect({
-          ...LASTING_SESSION,
+          ...PERSISTENT_SESSION,
           clientId: `of ${place}`,
           will: { topic: `${place}/will`, payload: 'gone', qos: 1, properties },
         })
@@ -328,8 +328,8 @@ function delayedWills(): StoredState {
     },
     async read(port) {
       const client = await sameSession(port, 'heir')
-      const messages = await receiveUntilEach(client, topicsOf(LASTING, 'will'), 'gone')
-      assert.equal(messages.filter(isLasting).length, LASTING.length)
+      const messages = await receiveUntilEach(client, topicsOf(PERSISTENT, 'will'), 'gone')
+      assert.equal(messages.filter(isPersistent).length, PERSISTENT.length)
       await client.disconnect()
     },
   }

@@ -3,7 +3,7 @@
 import { createRequire } from 'node:module'
 import { type AmqpNode, startAmqpNode } from '../amqp/amqp-nodes.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, type ServerOptions, type ServerProcess, type TestLife } from '../server-process.ts'
+import { freePort, type ServerOptions, type ServerProcess, type TestScope } from '../server-process.ts'
 
 export interface RocketmqNode extends AmqpNode {
   /** '127.0.0.1:8081' */
@@ -11,9 +11,9 @@ export interface RocketmqNode extends AmqpNode {
 }
 
 /** The node also serves MQTT and AMQP, and keeps its ports across restarts. */
-export async function startRocketmqNode(life: TestLife, options: Partial<ServerOptions> = {}): Promise<RocketmqNode> {
+export async function startRocketmqNode(scope: TestScope, options: Partial<ServerOptions> = {}): Promise<RocketmqNode> {
   const port = await freePort()
-  const node = await startAmqpNode(life, { ...options, settings: [`rocketmq.port=${port}`, ...(options.settings ?? [])] })
+  const node = await startAmqpNode(scope, { ...options, settings: [`rocketmq.port=${port}`, ...(options.settings ?? [])] })
   return Object.assign(node, { endpoints: `127.0.0.1:${port}` })
 }
 
@@ -84,10 +84,10 @@ export const withoutClient: string | false = isInstalled() ? false : `${PACKAGE}
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 
-/** Starts a client that is shut down with `life`, which must end before the node does: the client retries a lost node forever. */
-export async function startClient<Kind extends keyof Clients>(life: TestLife, kind: Kind, options: object): Promise<Clients[Kind]> {
+/** Starts a client that is shut down with `scope`, which must end before the node does: the client retries a lost node forever. */
+export async function startClient<Kind extends keyof Clients>(scope: TestScope, kind: Kind, options: object): Promise<Clients[Kind]> {
   const client = new (require(PACKAGE) as Library)[kind]({ namespace: '', logger: SILENT, requestTimeout: 30_000, ...options })
-  life.after(() => client.shutdown())
+  scope.after(() => client.shutdown())
   await client.startup()
   return client
 }

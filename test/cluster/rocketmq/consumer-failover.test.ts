@@ -9,7 +9,7 @@ import { ConnectorApi } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { type MessageView, type SimpleConsumer, startClient, startRocketmqNode, untilDisconnected, withoutClient } from './clients.ts'
 import { ADMIN, connectMqtt, HOUR_MS, startPush, startSimple, summaryOf, take, untilLag } from './consumers.ts'
 
@@ -19,7 +19,7 @@ const BACKLOG_MAX = 10
 const topic = 'orders'
 
 /** A TCP load balancer that stays with one broker until it refuses a connection. Resolves with its address. */
-async function startBalancer(life: TestLife, ports: readonly number[]): Promise<string> {
+async function startBalancer(scope: TestScope, ports: readonly number[]): Promise<string> {
   let current = 0
   const listener = createServer({ noDelay: true }, (client) => {
     const at = current
@@ -32,7 +32,7 @@ async function startBalancer(life: TestLife, ports: readonly number[]): Promise<
     client.pipe(broker).pipe(client)
   })
   await once(listener.listen(0, '127.0.0.1'), 'listening')
-  life.after(() => void listener.close())
+  scope.after(() => void listener.close())
   return `127.0.0.1:${(listener.address() as AddressInfo).port}`
 }
 
@@ -52,14 +52,14 @@ test('acknowledgements, leases, attempts, order and settings are durable', { ski
   const node = await startRocketmqNode(context, { settings: [ADMIN] })
   const [backup, directory] = [`${temporaryDirectory(context)}/backup`, temporaryDirectory(context)]
 
-  await context.test('across a kill', async (life) => {
+  await context.test('across a kill', async (scope) => {
     const { endpoints } = node
     await ctl(node.process.httpPort, 'rocketmq-groups', 'set', topic, '--attempts-max', '7')
-    const mqtt = await connectMqtt(life, node.process)
+    const mqtt = await connectMqtt(scope, node.process)
     for (const body of ['a1', 'b1', 'c1', 'b2', 'c2'])
       await mqtt.publishAsync(topic, body, { qos: 1, properties: { userProperties: { 'rocketmq.group': body.charAt(0) } } })
     await mqtt.endAsync()
-    const consumer = await startSimple(life, { endpoints, topic })
+    const consumer = await startSimple(scope, { endpoints, topic })
     const [a1, b1 = assert.fail(), c1 = assert.fail()] = await take(consumer, 3)
     await consumer.ack(a1)
     await consumer.changeInvisibleDuration(c1, 0)
@@ -75,10 +75,10 @@ test('acknowledgements, leases, attempts, order and settings are durable', { ski
   const restore = await ServerProcess.run(['restore', backup, '--set', `data_path=${directory}`])
   assert.equal(await restore.exited, 0, restore.stderr)
   const { endpoints, process } = await startRocketmqNode(context, { directory, settings: [ADMIN] })
-  await context.test('in a restored backup', async (life) => {
+  await context.test('in a restored backup', async (scope) => {
     await untilLag(await ConnectorApi.login(process.httpPort), topic, 4, 2)
     assert.match(await ctl(process.httpPort, 'rocketmq-groups', 'show', topic), /attempts.?max\W+7/i)
-    const consumer = await startSimple(life, { endpoints, topic })
+    const consumer = await startSimple(scope, { endpoints, topic })
     const [c1] = await take(consumer)
     await consumer.ack(c1)
     assert.equal(summaryOf([c1, ...(await consumer.receive(10, HOUR_MS))]), 'c1#2 c2#1')
@@ -94,18 +94,18 @@ test('three nodes', { skip: withoutClient }, async (context) => {
   // The two addresses start at different brokers, and each moves on to the next node to be killed.
   const addresses = [await startBalancer(context, ports), await startBalancer(context, [...ports.slice(1), ...ports.slice(0, 1)])]
 
-  await context.test('nothing acknowledged is lost or reordered while each is killed', async (life) => {
+  await context.test('nothing acknowledged is lost or reordered while each is killed', async (scope) => {
     const sent = new Map(MESSAGE_GROUPS.map((group) => [group, 0]))
     const deliveries = { push: [] as MessageView[], simple: [] as MessageView[] }
     /** By offset: the number of deliveries when the message was first acknowledged. */
     const acknowledged = new Map<number, number>()
     const loops: Promise<void>[] = []
     const running = { producers: true, consumers: true }
-    life.after(async () => {
+    scope.after(async () => {
       running.producers = running.consumers = false
       await Promise.allSettled(loops)
     })
-    const producer = await startClient(life, 'Producer', { endpoints: addresses[0] })
+    const producer = await startClient(scope, 'Producer', { endpoints: addresses[0] })
     const produce = async (messageGroup: string): Promise<void> => {
       for (let number = 0; running.producers; sent.set(messageGroup, ++number)) {
         await until(
@@ -124,8 +124,8 @@ test('three nodes', { skip: withoutClient }, async (context) => {
       }
     }
     for (const endpoints of addresses) {
-      await startPush(life, { endpoints, topic, group: 'push' }, (message) => deliveries.push.push(message) > 0)
-      loops.push(consume(await startSimple(life, { endpoints, topic, group: 'simple', awaitDuration: 1000 })))
+      await startPush(scope, { endpoints, topic, group: 'push' }, (message) => deliveries.push.push(message) > 0)
+      loops.push(consume(await startSimple(scope, { endpoints, topic, group: 'simple', awaitDuration: 1000 })))
     }
     const producers = MESSAGE_GROUPS.map(produce)
     loops.push(...producers)
@@ -143,7 +143,7 @@ test('three nodes', { skip: withoutClient }, async (context) => {
       await cluster.process(id).kill()
       const killedMs = Date.now()
       await untilProgress()
-      life.diagnostic(`all message groups resumed ${Date.now() - killedMs} ms after node ${id} was killed`)
+      scope.diagnostic(`all message groups resumed ${Date.now() - killedMs} ms after node ${id} was killed`)
       await (await cluster.spawn(id)).untilReady()
     }
     running.producers = false
@@ -159,7 +159,7 @@ test('three nodes', { skip: withoutClient }, async (context) => {
     }
     const redelivered = deliveries.simple.filter(({ offset }, at) => at >= (acknowledged.get(offset) ?? Number.POSITIVE_INFINITY))
     assert.equal(summaryOf(redelivered), '', 'delivered again after the acknowledgement was answered')
-    life.diagnostic(`sent ${[...sent.values()]}`)
+    scope.diagnostic(`sent ${[...sent.values()]}`)
   })
   for (const id of [1, 2, 3]) await untilDisconnected(cluster.process(id))
 })

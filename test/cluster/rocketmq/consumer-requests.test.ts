@@ -51,9 +51,9 @@ test('consumer requests', async (context) => {
       return data.filter(({ topics }) => topics.includes(topic)).length === count
     })
 
-  await context.test("a push consumer's messages are released when it disconnects", async (life) => {
+  await context.test("a push consumer's messages are released when it disconnects", async (scope) => {
     await client.send([messageOf('push', 'x')])
-    const leaving = new RocketmqWireClient(life, endpoints)
+    const leaving = new RocketmqWireClient(scope, endpoints)
     const telemetry = leaving.open('Telemetry')
     const settings = { clientType: CLIENT_TYPE.pushConsumer, subscription: { group: { name: 'push' } } }
     telemetry.write(grpcFrame(TelemetryCommand.encode({ settings })))
@@ -63,11 +63,11 @@ test('consumer requests', async (context) => {
     assert.equal((await receive(client, pollOf('push'))).deliveryAttempt, 2)
   })
 
-  await context.test('a push consumer gets a last attempt alone, and nothing else until it has settled it', async (life) => {
+  await context.test('a push consumer gets a last attempt alone, and nothing else until it has settled it', async (scope) => {
     await api.ask('PATCH', '/rocketmq/groups/last', { attemptsMax: 1 })
     await client.send(['a', 'b'].map((messageId) => messageOf('last', 'x', { messageId })))
     const telemetry = client.open('Telemetry')
-    life.after(() => void telemetry.destroy())
+    scope.after(() => void telemetry.destroy())
     telemetry.write(
       grpcFrame(TelemetryCommand.encode({ settings: { clientType: CLIENT_TYPE.pushConsumer, subscription: { group: { name: 'last' } } } })),
     )
@@ -110,12 +110,12 @@ test('consumer requests', async (context) => {
     await untilLag(api, encodeURIComponent('%DLQ%own'), 1, 1)
   })
 
-  await context.test('polls whose responses are not read have a memory limit, and other consumers continue', async (life) => {
+  await context.test('polls whose responses are not read have a memory limit, and other consumers continue', async (scope) => {
     const polls = 120
     const counts = (): Promise<readonly number[]> =>
       metrics(process, 'robustmq_rocketmq_delivered_total', 'robustmq_rocketmq_calls_failed_total')
     const [deliveredBefore = 0, failedBefore = 0] = await counts()
-    const stalled = new RocketmqWireClient(life, endpoints)
+    const stalled = new RocketmqWireClient(scope, endpoints)
     for (let at = 0; at < polls; at++) stalled.open('ReceiveMessage').end(grpcFrame(pollOf('large', { group: { name: `group-${at}` } })))
     await untilGroups(polls, 'large')
     await client.send([messageOf('large', Buffer.alloc(4 << 20))])

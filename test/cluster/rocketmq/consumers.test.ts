@@ -6,7 +6,7 @@ import type { MqttClient } from 'mqtt'
 import { ConnectorApi } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { freePort, type TestLife } from '../server-process.ts'
+import { freePort, type TestScope } from '../server-process.ts'
 import {
   type Producer,
   type RocketmqNode,
@@ -28,7 +28,7 @@ const ALL_BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))
 type Broker = Pick<RocketmqNode, 'process' | 'endpoints'>
 
 interface Fixture {
-  readonly life: TestLife
+  readonly scope: TestScope
   readonly endpoints: string
   /** Also the name of the group. */
   readonly topic: string
@@ -45,8 +45,8 @@ async function fill(mqtt: MqttClient, topic: string, count: number, propertiesOf
 }
 
 const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
-  'each group gets all four message types': async ({ life, api, producer, send, ...source }) => {
-    const pushed = await startPush(life, { ...source, group: 'pushed' })
+  'each group gets all four message types': async ({ scope, api, producer, send, ...source }) => {
+    const pushed = await startPush(scope, { ...source, group: 'pushed' })
     const [committed, aborted] = [producer.beginTransaction(), producer.beginTransaction()]
     await producer.send({ topic: source.topic, body: Buffer.from('committed') }, committed)
     await producer.send({ topic: source.topic, body: Buffer.from('aborted') }, aborted)
@@ -55,13 +55,13 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await Promise.all([committed.commit(), aborted.rollback()])
     await send('delayed', { delay: 500 })
     const expected = 'normal#1 fifo#1 committed#1 delayed#1'
-    assert.equal(summaryOf(await take(await startSimple(life, source), 4)), expected)
+    assert.equal(summaryOf(await take(await startSimple(scope, source), 4)), expected)
     await eventually(() => assert.equal(summaryOf(pushed), expected))
     await untilLag(api, 'pushed', 0, 0)
     await untilLag(api, source.topic, 4, 4)
   },
-  'a waiting poll gets a large message exactly': async ({ life, producer, endpoints, topic }) => {
-    const received = (await startSimple(life, { endpoints, topic, awaitDuration: 60_000 })).receive(10, HOUR_MS)
+  'a waiting poll gets a large message exactly': async ({ scope, producer, endpoints, topic }) => {
+    const received = (await startSimple(scope, { endpoints, topic, awaitDuration: 60_000 })).receive(10, HOUR_MS)
     const fields = { topic, tag: 'paid', keys: ['a b', 'c'], messageGroup: 'é', properties: new Map([['città', '東京']]) }
     const body = Buffer.alloc(4_000_000, ALL_BYTES)
     const { messageId, offset } = await producer.send({ ...fields, body })
@@ -69,8 +69,8 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     assert.ok(message?.body.equals(body) && !message.corrupted)
     assertFields(message, { ...fields, messageId, offset })
   },
-  'MQTT messages arrive exactly, at any QoS and behind a wildcard': async ({ life, mqtt, endpoints }) => {
-    const consumer = await startSimple(life, { endpoints, topic: 'plant', filter: 'hot' })
+  'MQTT messages arrive exactly, at any QoS and behind a wildcard': async ({ scope, mqtt, endpoints }) => {
+    const consumer = await startSimple(scope, { endpoints, topic: 'plant', filter: 'hot' })
     for (const qos of [0, 1, 2] as const) {
       const properties = { contentType: 'a/b', userProperties: { 'rocketmq.tag': 'hot', id: '9007199254740993' } }
       await mqtt.publishAsync(`plant/${qos}`, ALL_BYTES, { qos, properties })
@@ -82,8 +82,8 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
       await consumer.ack(message)
     }
   },
-  'an MQTT message that expires in flight unblocks its message group': async ({ life, mqtt, send, ...source }) => {
-    const consumer = await startSimple(life, source)
+  'an MQTT message that expires in flight unblocks its message group': async ({ scope, mqtt, send, ...source }) => {
+    const consumer = await startSimple(scope, source)
     const properties = { messageExpiryInterval: 2, userProperties: { 'rocketmq.group': 'g' } }
     await mqtt.publishAsync(source.topic, 'expiring', { qos: 1, properties })
     await send('next', { messageGroup: 'g' })
@@ -91,8 +91,8 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     // On a slow machine, the first message expires before it is delivered.
     assert.match(deliveries, /^(expiring#1 next#1|next#1 next#2)$/)
   },
-  'a message reappears after its invisible duration, which can be changed': async ({ life, api, send, ...source }) => {
-    const consumer = await startSimple(life, source)
+  'a message reappears after its invisible duration, which can be changed': async ({ scope, api, send, ...source }) => {
+    const consumer = await startSimple(scope, source)
     await send('extended')
     await send('expiring')
     const startMs = Date.now()
@@ -109,7 +109,7 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await untilLag(api, source.topic, 0, 0)
   },
   'a failing message is retried with backoff, and blocks its message group until it is a dead letter': async ({
-    life,
+    scope,
     api,
     send,
     ...source
@@ -119,42 +119,42 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await send('next', { messageGroup: 'a' })
     await send('other', { messageGroup: 'b' })
     const times: number[] = []
-    const deliveries = await startPush(life, source, ({ body }) => {
+    const deliveries = await startPush(scope, source, ({ body }) => {
       times.push(Date.now())
       return String(body) !== 'bad'
     })
     await eventually(() => assert.equal(summaryOf(deliveries), 'bad#1 other#1 bad#2 bad#3 next#1'))
     assert.ok(Math.max(...times) - Math.min(...times) >= 400 + 800)
-    const [letter] = await take(await startSimple(life, { ...source, topic: `%DLQ%${source.topic}`, group: 'inspector' }))
+    const [letter] = await take(await startSimple(scope, { ...source, topic: `%DLQ%${source.topic}`, group: 'inspector' }))
     assert.deepEqual([summaryOf([letter]), letter.messageId, letter.tag], ['bad#1', messageId, 'tag'])
   },
-  'a message that keeps timing out becomes a dead letter, even with the longest group name': async ({ life, api, send, ...source }) => {
+  'a message that keeps timing out becomes a dead letter, even with the longest group name': async ({ scope, api, send, ...source }) => {
     const group = 'g'.repeat(255)
     await api.ask('PATCH', `/rocketmq/groups/${group}`, { attemptsMax: 2 })
-    const consumer = await startSimple(life, { ...source, group })
+    const consumer = await startSimple(scope, { ...source, group })
     await send('slow', { messageGroup: 'a' })
     await send('next', { messageGroup: 'a' })
     assert.equal(summaryOf(await take(consumer, 3, 10)), 'slow#1 slow#2 next#1')
-    assert.equal(summaryOf(await take(await startSimple(life, { ...source, topic: `%DLQ%${group}`, group: 'inspector' }))), 'slow#1')
+    assert.equal(summaryOf(await take(await startSimple(scope, { ...source, topic: `%DLQ%${group}`, group: 'inspector' }))), 'slow#1')
   },
-  "a message beyond the client's own size limit becomes a dead letter": async ({ life, api, send, ...source }) => {
+  "a message beyond the client's own size limit becomes a dead letter": async ({ scope, api, send, ...source }) => {
     await api.ask('PATCH', `/rocketmq/groups/${source.topic}`, { attemptsMax: 2 })
     await send('x'.repeat(4 << 20))
     await send('next')
-    const deliveries = await startPush(life, source)
+    const deliveries = await startPush(scope, source)
     await eventually(() => assert.equal(summaryOf(deliveries), 'next#1'))
     await api.ask('POST', '/rocketmq/groups/oversized/reset', { to: 'earliest', topic: `%DLQ%${source.topic}` })
     await untilLag(api, 'oversized', 1, 0)
   },
-  'a stuck listener loses its message after the consume timeout': async ({ life, api, send, ...source }) => {
+  'a stuck listener loses its message after the consume timeout': async ({ scope, api, send, ...source }) => {
     await api.ask('PATCH', `/rocketmq/groups/${source.topic}`, { consumeTimeout: '2s' })
     await send('a')
     let calls = 0
-    const deliveries = await startPush(life, source, () => ++calls > 1 || until(() => calls > 1))
+    const deliveries = await startPush(scope, source, () => ++calls > 1 || until(() => calls > 1))
     await eventually(() => assert.equal(summaryOf(deliveries.slice(0, 2)), 'a#1 a#2'))
     await untilLag(api, source.topic, 0, 0)
   },
-  'refusals have their status code and cause': async ({ life, ...source }) => {
+  'refusals have their status code and cause': async ({ scope, ...source }) => {
     const cases = [
       [{ filter: 'a > 1', type: FILTER_SQL }, /50500.*SQL92/],
       [{ filter: 'a | b' }, /40010.*separated by/],
@@ -172,18 +172,18 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
       }
       Promise.all(${JSON.stringify(cases)}.map(start)).then((errors) => process.stdout.write(JSON.stringify(errors), () => process.exit()))`)
     for (const [at, [, expected]] of cases.entries()) assert.match(JSON.parse(output)[at], expected)
-    await assert.rejects((await startSimple(life, source)).receive(1, 13 * HOUR_MS), /40011.*12h/)
+    await assert.rejects((await startSimple(scope, source)).receive(1, 13 * HOUR_MS), /40011.*12h/)
   },
-  'a tag filter finds the few matches in a large backlog': async ({ life, api, mqtt, ...source }) => {
+  'a tag filter finds the few matches in a large backlog': async ({ scope, api, mqtt, ...source }) => {
     const tags: Readonly<Record<number, string>> = { 7: 'a', 30000: 'b', 30001: 'ab', 49000: 'a' }
     await fill(mqtt, source.topic, 50_000, (at) => ({ 'rocketmq.tag': tags[at] ?? 'other' }))
-    const deliveries = await startPush(life, { ...source, filter: ' a || b' })
+    const deliveries = await startPush(scope, { ...source, filter: ' a || b' })
     await eventually(() => assert.equal(summaryOf(deliveries), '7#1 30000#1 49000#1'))
     await untilLag(api, source.topic, 0, 0)
   },
-  'a blocked message group does not hold up others': async ({ life, api, mqtt, ...source }) => {
+  'a blocked message group does not hold up others': async ({ scope, api, mqtt, ...source }) => {
     await fill(mqtt, source.topic, 11_000, (at) => ({ 'rocketmq.group': at === 9000 || at === 10_001 ? 'free' : 'blocked' }))
-    const consumer = await startSimple(life, source)
+    const consumer = await startSimple(scope, source)
     const [head, free = assert.fail()] = await take(consumer, 2)
     assert.equal(summaryOf([head, free]), '0#1 9000#1')
     await consumer.ack(free)
@@ -198,12 +198,12 @@ const CHECKS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
 async function runChecks(context: TestContext, sender: Broker, { endpoints, process }: Broker): Promise<void> {
   const api = await ConnectorApi.login(sender.process.httpPort)
   const mqtt = await connectMqtt(context, sender.process)
-  const run = async (life: TestLife, topic: string, check: (fixture: Fixture) => Promise<void>): Promise<void> => {
-    const producer = await startClient(life, 'Producer', { endpoints: sender.endpoints, topic, checker: { check: async () => 0 } })
+  const run = async (scope: TestScope, topic: string, check: (fixture: Fixture) => Promise<void>): Promise<void> => {
+    const producer = await startClient(scope, 'Producer', { endpoints: sender.endpoints, topic, checker: { check: async () => 0 } })
     const send: Fixture['send'] = (body, fields) => producer.send({ topic, body: Buffer.from(body), ...fields })
-    await check({ life, endpoints, topic, producer, mqtt, api, send })
+    await check({ scope, endpoints, topic, producer, mqtt, api, send })
   }
-  await Promise.all(Object.entries(CHECKS).map(([name, check], at) => context.test(name, (life) => run(life, `topic-${at}`, check))))
+  await Promise.all(Object.entries(CHECKS).map(([name, check], at) => context.test(name, (scope) => run(scope, `topic-${at}`, check))))
   await Promise.all([sender.process, process].map(untilDisconnected))
 }
 

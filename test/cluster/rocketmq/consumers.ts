@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { connectAsync, type MqttClient } from 'mqtt'
 import { type ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { eventually, until } from '../eventually.ts'
-import type { ServerProcess, TestLife } from '../server-process.ts'
+import type { ServerProcess, TestScope } from '../server-process.ts'
 import { type MessageView, type SimpleConsumer, startClient } from './clients.ts'
 
 export const ADMIN = `admin.password=${PASSWORD}`
@@ -41,12 +41,12 @@ const clientOptions = ({ endpoints, topic, group = topic, filter = '*', awaitDur
   subscriptions: new Map([[topic, filter]]),
 })
 
-export const startSimple = (life: TestLife, options: ConsumerOptions): Promise<SimpleConsumer> =>
-  startClient(life, 'SimpleConsumer', clientOptions(options))
+export const startSimple = (scope: TestScope, options: ConsumerOptions): Promise<SimpleConsumer> =>
+  startClient(scope, 'SimpleConsumer', clientOptions(options))
 
 /** Resolves with the growing list of deliveries. `listener` returns whether it has processed the message. */
 export async function startPush(
-  life: TestLife,
+  scope: TestScope,
   options: ConsumerOptions,
   listener: (message: MessageView) => boolean | Promise<boolean> = () => true,
 ): Promise<readonly MessageView[]> {
@@ -58,7 +58,7 @@ export async function startPush(
     deliveries.push(message)
     return (await listener(message)) ? SUCCESS : FAILURE
   }
-  await startClient(life, 'PushConsumer', { ...clientOptions(options), messageListener: { consume } })
+  await startClient(scope, 'PushConsumer', { ...clientOptions(options), messageListener: { consume } })
   return deliveries
 }
 
@@ -82,8 +82,8 @@ export function assertFields(actual: unknown, expected: object): void {
 export const untilLag = (api: ConnectorApi, group: string, lag: number, inFlight: number): Promise<void> =>
   eventually(async () => assertFields(await api.ask('GET', `/rocketmq/groups/${group}`), { lag, inFlight }))
 
-export async function connectMqtt(life: TestLife, { port }: ServerProcess): Promise<MqttClient> {
+export async function connectMqtt(scope: TestScope, { port }: ServerProcess): Promise<MqttClient> {
   const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 0 })
-  life.after(() => client.endAsync(true))
+  scope.after(() => client.endAsync(true))
   return client
 }

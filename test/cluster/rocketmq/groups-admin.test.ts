@@ -30,8 +30,8 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     await assert.rejects(groups('reset billing newest --topic orders'), /earliest/)
   })
 
-  await context.test('while a consumer runs', async (life) => {
-    const consumer = await startSimple(life, { endpoints, topic: 'orders', group: 'live' })
+  await context.test('while a consumer runs', async (scope) => {
+    const consumer = await startSimple(scope, { endpoints, topic: 'orders', group: 'live' })
     await consumer.ack((await take(consumer, 2))[0])
     assert.match(await groups('list'), /live +1 +2 +1 +orders/)
     const series = ['consumers', 'delivered_total', 'acknowledged_total'].map((name) => `robustmq_rocketmq_${name}`)
@@ -47,12 +47,12 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     assert.equal(summaryOf(await take(consumer, 4)), 'a#1 b#1 c#1 d#1')
   })
 
-  await context.test('in the browser', async (life) => {
+  await context.test('in the browser', async (scope) => {
     const group = '%a|b'
-    await take(await startSimple(life, { endpoints, topic: 'orders', group }))
+    await take(await startSimple(scope, { endpoints, topic: 'orders', group }))
     const browser = await launchChromium()
-    life.after(() => browser.close())
-    const page = await openPage(life, browser, `http://127.0.0.1:${process.httpPort}/`)
+    scope.after(() => browser.close())
+    const page = await openPage(scope, browser, `http://127.0.0.1:${process.httpPort}/`)
     await logIn(page, PASSWORD)
     const dialog = page.getByRole('dialog')
     const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
@@ -78,7 +78,7 @@ test('groups are administered', { skip: withoutClient }, async (context) => {
     await page.getByRole('button', { name: 'Delete' }).click()
     await dialog.getByRole('button', { name: 'Delete' }).click()
     await page.getByText('There is no RocketMQ group with this name.').waitFor()
-    await startSimple(life, { endpoints, topic: 'orders', group: 'live' })
+    await startSimple(scope, { endpoints, topic: 'orders', group: 'live' })
     await untilLag(api, 'live', 4, 0)
   })
 

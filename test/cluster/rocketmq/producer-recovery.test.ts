@@ -23,20 +23,20 @@ const topic = 'orders'
 
 /** `fail` resolves with the broker that serves afterwards. */
 async function assertRecovery(context: TestContext, first: Broker, fail: () => Promise<Broker>): Promise<void> {
-  await context.test('a producer leaves a delayed message and two open transactions', async (life) => {
+  await context.test('a producer leaves a delayed message and two open transactions', async (scope) => {
     const observer = await connectAsync(`mqtt://127.0.0.1:${first.process.port}`, SESSION)
     await observer.subscribeAsync(topic, { qos: 1 }).finally(() => observer.endAsync())
-    const producer = await startClient(life, 'Producer', { endpoints: first.endpoints, topic, checker: { check: async () => UNDECIDED } })
+    const producer = await startClient(scope, 'Producer', { endpoints: first.endpoints, topic, checker: { check: async () => UNDECIDED } })
     for (const tag of ['commit', 'rollback']) await producer.send({ topic, tag, body: BODY }, producer.beginTransaction())
     await untilMetric(first.process, OPEN, (count) => count === 2)
     await producer.send({ topic, tag: 'delayed', body: BODY, delay: 5000 })
   })
   await untilDisconnected(first.process)
   const { process, endpoints } = await fail()
-  await context.test('a new producer decides the transactions, and the messages arrive', async (life) => {
+  await context.test('a new producer decides the transactions, and the messages arrive', async (scope) => {
     const [asked, received] = [new Set<unknown>(), new Set<unknown>()]
     const observer = connect(`mqtt://127.0.0.1:${process.port}`, { ...SESSION, reconnectOnConnackError: true }).on('error', () => {})
-    life.after(() => observer.endAsync(true))
+    scope.after(() => observer.endAsync(true))
     observer.on('message', (_topic, body, { properties }) =>
       received.add(BODY.equals(body) && properties?.userProperties?.['rocketmq.tag']),
     )
@@ -44,7 +44,7 @@ async function assertRecovery(context: TestContext, first: Broker, fail: () => P
       asked.add(BODY.equals(body) && corrupted !== true && tag)
       return tag === 'commit' ? RESOLUTION.commit : RESOLUTION.rollback
     }
-    const producer = await startClient(life, 'Producer', { endpoints, topic, checker: { check } })
+    const producer = await startClient(scope, 'Producer', { endpoints, topic, checker: { check } })
     await eventually(() => assert.deepEqual(asked, new Set(['commit', 'rollback'])))
     await untilMetric(process, OPEN, (count) => count === 0)
     await producer.send({ topic, tag: 'last', body: BODY })
@@ -84,11 +84,11 @@ test('the leader of three nodes is killed', OPTIONS, async (context) => {
     settingsOf: (id) => [...SETTINGS, 'roles=meta,broker,engine', `rocketmq.port=${base + id}`],
   })
   const broker = (id: number): Broker => ({ process: cluster.process(id), endpoints: `127.0.0.1:${base + id}` })
-  await context.test('the sender is asked repeatedly, although other brokers have producers without a checker', async (life) => {
-    for (const id of [2, 3]) await startClient(life, 'Producer', { endpoints: broker(id).endpoints, topic })
+  await context.test('the sender is asked repeatedly, although other brokers have producers without a checker', async (scope) => {
+    for (const id of [2, 3]) await startClient(scope, 'Producer', { endpoints: broker(id).endpoints, topic })
     let checks = 0
     const check = async (): Promise<number> => (++checks < 3 ? UNDECIDED : RESOLUTION.rollback)
-    const sender = await startClient(life, 'Producer', { endpoints: broker(1).endpoints, topic, checker: { check } })
+    const sender = await startClient(scope, 'Producer', { endpoints: broker(1).endpoints, topic, checker: { check } })
     await sender.send({ topic, body: BODY }, sender.beginTransaction())
     await until(() => checks >= 3)
     await untilMetric(cluster.process(1), OPEN, (count) => count === 0)

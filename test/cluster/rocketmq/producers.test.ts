@@ -8,7 +8,7 @@ import { CODE } from '../../../src/protocol/rocketmq/status.ts'
 import { MESSAGE_TYPE, RESOLUTION } from '../../../src/protocol/rocketmq/wire.ts'
 import { eventually, until } from '../eventually.ts'
 import { untilMetric } from '../process-figures.ts'
-import type { ServerProcess, TestLife } from '../server-process.ts'
+import type { ServerProcess, TestScope } from '../server-process.ts'
 import { type Producer, type RocketmqNode, startClient, startRocketmqNode, withoutClient } from './clients.ts'
 import { messageOf, RocketmqWireClient } from './wire-client.ts'
 
@@ -17,10 +17,10 @@ const OPEN = 'robustmq_rocketmq_transactions_open'
 const LARGEST = Buffer.alloc(4 << 20, 'a body that spans chunks')
 const UNDECIDED = { check: async () => 0 }
 
-async function subscribe(life: TestLife, { port }: ServerProcess, topic: string): Promise<readonly IPublishPacket[]> {
+async function subscribe(scope: TestScope, { port }: ServerProcess, topic: string): Promise<readonly IPublishPacket[]> {
   const packets: IPublishPacket[] = []
   const client = await connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion: 5, reconnectPeriod: 0 })
-  life.after(() => client.endAsync(true))
+  scope.after(() => client.endAsync(true))
   await client.on('message', (_topic, _payload, packet) => packets.push(packet)).subscribeAsync(topic, { qos: 1 })
   return packets
 }
@@ -94,16 +94,16 @@ test('one node', { skip: withoutClient }, async (context) => {
   const node = await startRocketmqNode(context, { settings: [CHECK_INTERVAL], config: users })
   const { endpoints } = node
   for (const [index, [name, check]] of Object.entries(CHECKS).entries()) {
-    await context.test(name, async (life) => {
+    await context.test(name, async (scope) => {
       const topic = `topic-${index}`
       const sessionCredentials = { accessKey: 'shop', accessSecret: 'sécret' }
-      const producer = await startClient(life, 'Producer', { endpoints, topic, sessionCredentials, checker: UNDECIDED })
-      await check({ node, topic, producer, packets: await subscribe(life, node.process, topic) })
+      const producer = await startClient(scope, 'Producer', { endpoints, topic, sessionCredentials, checker: UNDECIDED })
+      await check({ node, topic, producer, packets: await subscribe(scope, node.process, topic) })
     })
   }
-  await context.test('open transactions are limited, and expire', async (life) => {
+  await context.test('open transactions are limited, and expire', async (scope) => {
     await node.process.reload(`${users}rocketmq.transactions_max = 1\nrocketmq.transaction_timeout = "1s"`)
-    const client = new RocketmqWireClient(life, endpoints)
+    const client = new RocketmqWireClient(scope, endpoints)
     const half = messageOf('expiring', 'x', { messageType: MESSAGE_TYPE.transaction })
     const { status, entries } = await client.send([half, half])
     assert.deepEqual([status.code, ...entries.map((entry) => entry.status.code)], [CODE.MULTIPLE_RESULTS, CODE.OK, CODE.TOO_MANY_REQUESTS])

@@ -15,7 +15,7 @@ import { Authority, withoutOpenssl } from '../certificates.ts'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { untilMetric } from '../process-figures.ts'
-import { freePort, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type TestScope, temporaryDirectory } from '../server-process.ts'
 import { type RocketmqNode, startClient, startRocketmqNode, withoutClient } from './clients.ts'
 import { grpcFrame, messageOf, RocketmqWireClient, signed, withToken } from './wire-client.ts'
 
@@ -84,7 +84,7 @@ const LOGINS: readonly (readonly [RegExp, Readonly<Record<string, string>>])[] =
   [/^50500 namespaces/, { ...SHOP, 'x-mq-namespace': 'tenant' }],
 ]
 
-const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: RocketmqNode, life: TestLife) => Promise<void>>> = {
+const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: RocketmqNode, scope: TestScope) => Promise<void>>> = {
   'each call of a connection is authenticated': async (client) => {
     for (const [expected, headers] of LOGINS) {
       const { code, message } = await client.status('Heartbeat', EMPTY, headers)
@@ -113,8 +113,8 @@ const CHECKS: Readonly<Record<string, (client: RocketmqWireClient, node: Rocketm
     socket.resume().write('\0\0\0\x22\0\0\0\x1e{"code":105,"language":"JAVA"}')
     await until(() => socket.closed, { timeoutMs: 20_000 })
   },
-  'incomplete requests have a memory limit, and other clients continue': async (client, node, life) => {
-    const stalled = new RocketmqWireClient(life, node.endpoints)
+  'incomplete requests have a memory limit, and other clients continue': async (client, node, scope) => {
+    const stalled = new RocketmqWireClient(scope, node.endpoints)
     const incomplete = grpcFrame(Buffer.alloc(16 << 20)).subarray(0, -1)
     const streams = Array.from({ length: 17 }, () => stalled.open('SendMessage', SHOP).resume())
     for (const stream of streams) stream.write(incomplete)
@@ -190,7 +190,7 @@ test('requests over TLS', { skip: withoutOpenssl }, async (context) => {
   await api.ask('POST', '/users', { username: 'hashed', password: PASSWORD })
   await api.ask('POST', '/schemas/number', { type: 'json', schema: '{"type": "number"}' })
   const tls = { ca: readFileSync(authority.cert), servername: 'localhost' }
-  await context.test('the official client reports each refusal', { skip: withoutClient }, async (life) => {
+  await context.test('the official client reports each refusal', { skip: withoutClient }, async (scope) => {
     // The client's only way to trust another authority. Its copy of grpc-js reads the variable when it is loaded.
     process.env['GRPC_DEFAULT_SSL_ROOTS_FILE_PATH'] = authority.cert
     const options = { endpoints: `localhost:${port}`, sslEnabled: true }
@@ -199,14 +199,14 @@ test('requests over TLS', { skip: withoutOpenssl }, async (context) => {
       { accessKey: 'shop', accessSecret: 'secret' },
       { accessKey: 'hashed', accessSecret: PASSWORD, securityToken: PASSWORD },
     ]) {
-      const producer = await startClient(life, 'Producer', { ...options, topic: 't', sessionCredentials })
+      const producer = await startClient(scope, 'Producer', { ...options, topic: 't', sessionCredentials })
       for (const [code, change] of REFUSED_SENDS) await assert.rejects(producer.send({ ...message, ...change }), { code: CODE[code] })
       await assert.rejects(producer.send({ ...message, body: OVERSIZED }), /max size=4194304/)
       await producer.send(message)
     }
-    const stranger = await startClient(life, 'Producer', { ...options, sessionCredentials: { accessKey: 'shop', accessSecret: 'wrong' } })
+    const stranger = await startClient(scope, 'Producer', { ...options, sessionCredentials: { accessKey: 'shop', accessSecret: 'wrong' } })
     await assert.rejects(stranger.send(message), { code: CODE.UNAUTHORIZED })
   })
   for (const [name, check] of Object.entries(CHECKS))
-    await context.test(name, (life) => check(new RocketmqWireClient(life, `127.0.0.1:${port}`, tls), node, life))
+    await context.test(name, (scope) => check(new RocketmqWireClient(scope, `127.0.0.1:${port}`, tls), node, scope))
 })

@@ -16,7 +16,7 @@ import {
 import type { MessageInit } from '#contract/proto/message-codec'
 import { CODE } from '../../../src/protocol/rocketmq/status.ts'
 import { timeOf } from '../../../src/protocol/rocketmq/wire.ts'
-import type { TestLife } from '../server-process.ts'
+import type { TestScope } from '../server-process.ts'
 
 type Headers = Readonly<Record<string, string>>
 
@@ -58,9 +58,9 @@ export const messageOf = (
 export class RocketmqWireClient {
   readonly session: ClientHttp2Session
 
-  constructor(life: TestLife, endpoints: string, tls?: SecureClientSessionOptions) {
+  constructor(scope: TestScope, endpoints: string, tls?: SecureClientSessionOptions) {
     this.session = connect(`${tls ? 'https' : 'http'}://${endpoints}`, { maxSessionMemory: 1000, ...tls }).on('error', () => {})
-    life.after(() => this.session.destroy())
+    scope.after(() => this.session.destroy())
   }
 
   open(method: string, headers: Headers = {}): ClientHttp2Stream {

@@ -8,7 +8,7 @@ import { connectAsync } from 'mqtt'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
 import { until } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
-import { freePort, type TestLife } from '../server-process.ts'
+import { freePort, type TestScope } from '../server-process.ts'
 
 const TOPICS = 20
 /** At each stage of the test. */
@@ -59,7 +59,7 @@ class Hook {
   }
 }
 
-async function openHook(context: TestLife): Promise<{ readonly hook: Hook; readonly url: string }> {
+async function openHook(context: TestScope): Promise<{ readonly hook: Hook; readonly url: string }> {
   const port = await freePort()
   const hook = new Hook(port)
   await hook.open()

@@ -104,13 +104,13 @@ sources = ["devices"]
     const hung = Array.from({ length: 8 }, (_, at) => connect(server.port, `hung${at}`, { userName: `eve${at}`, password: 'any' }))
     const expirySeconds = Math.ceil(Date.now() / 1000) + 4
     const rights = { publish: ['of/%u'] }
-    const [brief, lasting, refused, wrongWay] = await Promise.all([
+    const [brief, persistent, refused, wrongWay] = await Promise.all([
       connect(port, 'brief', { password: tokenOf({ sub: 'meter', exp: expirySeconds, mqtt: rights }) }),
       connect(port, 'lasting', { userName: 'x', password: tokenOf({ sub: 'meter' }), version: 4 }),
       connect(port, 'root2', { userName: 'root', password: "root's own" }),
       connect(server.port, 'root3', { userName: 'root', password: "root's own" }),
     ])
-    assert.deepEqual([brief.code, lasting.code, refused.code, wrongWay.code], [0, 0, 0x86, 0])
+    assert.deepEqual([brief.code, persistent.code, refused.code, wrongWay.code], [0, 0, 0x86, 0])
     assert.deepEqual(
       [await brief.client.publish('of/meter', '', { qos: 1 }), await brief.client.publish('of/x', '', { qos: 1 })],
       [0, 0x87],
@@ -123,7 +123,7 @@ sources = ["devices"]
     )
 
     await server.reload(config('another secret of the issuer'))
-    await lasting.client.untilClosed()
+    await persistent.client.untilClosed()
     assert.equal((await connect(port, 'old', { password: tokenOf({ sub: 'meter' }) })).code, 0x86)
     assert.equal((await connect(port, 'new', { password: tokenOf({ sub: 'meter' }, 'another secret of the issuer') })).code, 0)
 

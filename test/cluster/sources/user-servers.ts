@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { until } from '../eventually.ts'
 import { isListenedOn } from '../free-ports.ts'
-import { freePort, type TestLife, temporaryDirectory } from '../server-process.ts'
+import { freePort, type TestScope, temporaryDirectory } from '../server-process.ts'
 
 export interface UserServer {
   readonly port: number
@@ -38,7 +38,7 @@ export function owned(context: TestContext, user: string): { readonly directory:
 }
 
 export async function launch(
-  context: TestLife,
+  context: TestScope,
   directory: string,
   port: number,
   command: readonly string[],

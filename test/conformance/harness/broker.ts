@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
 import { must } from '#base/assert'
-import type { ServerProcess, TestLife } from '../../cluster/server-process.ts'
+import type { ServerProcess, TestScope } from '../../cluster/server-process.ts'
 import { Client } from './client.ts'
 import type { Connack } from './decode.ts'
 import { startNodes } from './nodes.ts'
@@ -26,9 +26,9 @@ export class Broker {
   constructor(version: Version, settings: readonly string[] = [], config?: string) {
     this.#version = version
     const cleanups: (() => Promise<void> | void)[] = []
-    const life: TestLife = { after: (cleanup) => void cleanups.unshift(cleanup) }
+    const scope: TestScope = { after: (cleanup) => void cleanups.unshift(cleanup) }
     before(async () => {
-      this.#nodes = await startNodes(life, { settings, ...(config === undefined ? {} : { config }) })
+      this.#nodes = await startNodes(scope, { settings, ...(config === undefined ? {} : { config }) })
     })
     after(async () => {
       for (const client of this.#clients) client.destroy()

@@ -3,7 +3,7 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { must } from '#base/assert'
-import { freePort, ServerProcess, type TestLife, temporaryDirectory } from '../../cluster/server-process.ts'
+import { freePort, ServerProcess, type TestScope, temporaryDirectory } from '../../cluster/server-process.ts'
 
 /** TEST_NODES=3 runs the tests against three nodes with all roles, TEST_NODES=split against three meta nodes, three engines and two brokers. */
 const NODES = process.env['TEST_NODES'] ?? '1'
@@ -16,7 +16,7 @@ export interface NodesOptions {
 }
 
 /** All nodes, the one that the tests talk to first. Resolves when all are ready. */
-export async function startNodes(context: TestLife, { settings, ...rest }: NodesOptions): Promise<readonly ServerProcess[]> {
+export async function startNodes(context: TestScope, { settings, ...rest }: NodesOptions): Promise<readonly ServerProcess[]> {
   if (NODES === 'split') {
     // Loaded on demand: it imports most of the server.
     const { MetaCluster, SPLIT_LAYOUT } = await import('../../cluster/meta-cluster.ts')

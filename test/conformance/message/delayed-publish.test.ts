@@ -40,8 +40,8 @@ suite('delays', { concurrency: true }, () => {
     const publisher = await broker.client()
     await publisher.publish(`$delayed/4/${topic}`, 'p', { qos: 1, properties: [...PROPERTIES, ['messageExpiry', 3]] })
     const message = await watcher.receive()
-    const life = propertyOf(message, 'messageExpiry') as number
-    assert.ok(life >= 1 && life <= 3, `${life} of 3 seconds are left`)
+    const remainingExpiry = propertyOf(message, 'messageExpiry') as number
+    assert.ok(remainingExpiry >= 1 && remainingExpiry <= 3, `${remainingExpiry} of 3 seconds are left`)
     assert.deepEqual(
       message.properties.filter(([name]) => name !== 'messageExpiry'),
       PROPERTIES,

@@ -267,13 +267,13 @@ suite('topic aliases', () => {
 
 suite('message expiry', { concurrency: true }, () => {
   test('MQTT-3.3.2-6 a message that is passed on at once keeps its whole life', async () => {
-    const life = propertyOf(await relayed('hello', [['messageExpiry', 1000]]), 'messageExpiry') as number
-    assert.ok(life >= 999 && life <= 1000, `${life}`)
+    const remainingExpiry = propertyOf(await relayed('hello', [['messageExpiry', 1000]]), 'messageExpiry') as number
+    assert.ok(remainingExpiry >= 999 && remainingExpiry <= 1000, `${remainingExpiry}`)
   })
 
   test('MQTT-3.3.2-6 the longest life is not mistaken for none', async () => {
-    const life = propertyOf(await relayed('hello', [['messageExpiry', 0xffffffff]]), 'messageExpiry') as number
-    assert.ok(life >= 0xfffffffe, `${life}`)
+    const remainingExpiry = propertyOf(await relayed('hello', [['messageExpiry', 0xffffffff]]), 'messageExpiry') as number
+    assert.ok(remainingExpiry >= 0xfffffffe, `${remainingExpiry}`)
   })
 
   for (const qos of [1, 2] as const) {
@@ -295,8 +295,8 @@ suite('message expiry', { concurrency: true }, () => {
         ['long-lived', 'for ever'],
       )
       const [longLived, forEver] = messages as [Publish, Publish]
-      const life = propertyOf(longLived, 'messageExpiry') as number
-      assert.ok(life <= 98 && life >= 70, `2 seconds or a little more have passed of 100: ${life}`)
+      const remainingExpiry = propertyOf(longLived, 'messageExpiry') as number
+      assert.ok(remainingExpiry <= 98 && remainingExpiry >= 70, `2 seconds or a little more have passed of 100: ${remainingExpiry}`)
       assert.equal(propertyOf(forEver, 'messageExpiry'), undefined)
     })
   }

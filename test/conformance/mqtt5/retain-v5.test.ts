@@ -359,7 +359,7 @@ suite('retained message expiry', { concurrency: true }, () => {
     await broker.secondsPass(2)
     const subscriber = await broker.client()
     await subscriber.subscribe(topic, 1)
-    const life = propertyOf(await subscriber.receive(), 'messageExpiry') as number
-    assert.ok(life <= 98 && life >= 70, `2 seconds or a little more have passed of 100: ${life}`)
+    const remainingExpiry = propertyOf(await subscriber.receive(), 'messageExpiry') as number
+    assert.ok(remainingExpiry <= 98 && remainingExpiry >= 70, `2 seconds or a little more have passed of 100: ${remainingExpiry}`)
   })
 })

@@ -9,14 +9,14 @@ import { encodeAck, encodePublish, PINGREQ, type Properties } from '../harness/w
 
 const broker = new Broker(5)
 
-const lasting = (seconds: number): Properties => [['sessionExpiry', seconds]]
+const persistent = (seconds: number): Properties => [['sessionExpiry', seconds]]
 const isPresent = async (clientId: string): Promise<boolean> =>
-  (await broker.connect({ clientId, cleanStart: false, properties: lasting(600) })).connack.sessionPresent
+  (await broker.connect({ clientId, cleanStart: false, properties: persistent(600) })).connack.sessionPresent
 const facts = ({ payload, qos, packetId, dup }: Publish) => ({ payload, qos, packetId, dup })
 
 suite('expiry', { concurrency: true }, () => {
   test('MQTT-4.1.0-2 a session without expiry ends with its connection', async () => {
-    for (const properties of [[], lasting(0)]) {
+    for (const properties of [[], persistent(0)]) {
       const { client, clientId } = await broker.connect({ cleanStart: false, properties })
       await client.disconnect()
       assert.equal(await isPresent(clientId), false)
@@ -24,26 +24,26 @@ suite('expiry', { concurrency: true }, () => {
   })
 
   test('MQTT-3.1.2-23 a session with expiry is kept after DISCONNECT and after a lost socket', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(600) })
+    const { client, clientId } = await broker.connect({ properties: persistent(600) })
     await client.disconnect()
-    const second = await broker.connect({ clientId, cleanStart: false, properties: lasting(600) })
+    const second = await broker.connect({ clientId, cleanStart: false, properties: persistent(600) })
     assert.equal(second.connack.sessionPresent, true)
     second.client.destroy()
     assert.equal(await isPresent(clientId), true)
   })
 
   test('MQTT-4.1.0-2 a session ends when its expiry has passed', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(1) })
+    const { client, clientId } = await broker.connect({ properties: persistent(1) })
     await client.subscribe(clientId, 1)
     await client.disconnect()
     await broker.secondsPass(2)
-    const again = await broker.connect({ clientId, cleanStart: false, properties: lasting(600) })
+    const again = await broker.connect({ clientId, cleanStart: false, properties: persistent(600) })
     assert.equal(again.connack.sessionPresent, false)
     assert.deepEqual(await again.client.unsubscribe(clientId), [0x11])
   })
 
   test('MQTT-4.1.0-1 a session does not end while its client is connected', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(3) })
+    const { client, clientId } = await broker.connect({ properties: persistent(3) })
     await client.subscribe(clientId, 1)
     await broker.secondsPass(4)
     await client.publish(clientId, 'here', { qos: 1 })
@@ -53,14 +53,14 @@ suite('expiry', { concurrency: true }, () => {
   })
 
   test('3.1.2.11.2 an expiry of 0xFFFFFFFF is for ever', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(0xffffffff) })
+    const { client, clientId } = await broker.connect({ properties: persistent(0xffffffff) })
     await client.disconnect()
     await broker.secondsPass(1)
     assert.equal(await isPresent(clientId), true)
   })
 
   test('3.1.2.11.2 each CONNECT gives the expiry anew', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(600) })
+    const { client, clientId } = await broker.connect({ properties: persistent(600) })
     await client.disconnect()
     const second = await broker.connect({ clientId, cleanStart: false })
     assert.equal(second.connack.sessionPresent, true)
@@ -69,21 +69,21 @@ suite('expiry', { concurrency: true }, () => {
   })
 
   test('3.14.2.2.2 DISCONNECT can end the session at once', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(600) })
-    await client.disconnect(0, lasting(0))
+    const { client, clientId } = await broker.connect({ properties: persistent(600) })
+    await client.disconnect(0, persistent(0))
     assert.equal(await isPresent(clientId), false)
   })
 
   test('3.14.2.2.2 DISCONNECT can shorten the life of the session', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(600) })
-    await client.disconnect(0, lasting(1))
+    const { client, clientId } = await broker.connect({ properties: persistent(600) })
+    await client.disconnect(0, persistent(1))
     await broker.secondsPass(2)
     assert.equal(await isPresent(clientId), false)
   })
 
   test('3.14.2.2.2 DISCONNECT can prolong the life of the session', async () => {
-    const { client, clientId } = await broker.connect({ properties: lasting(1) })
-    await client.disconnect(0, lasting(600))
+    const { client, clientId } = await broker.connect({ properties: persistent(1) })
+    await client.disconnect(0, persistent(600))
     await broker.secondsPass(2)
     assert.equal(await isPresent(clientId), true)
   })
@@ -114,7 +114,7 @@ suite('takeover', () => {
       const client = await broker.open()
       clients.push(client)
     }
-    const connecting = clients.map((client) => client.connect({ clientId, cleanStart: false, properties: lasting(600) }))
+    const connecting = clients.map((client) => client.connect({ clientId, cleanStart: false, properties: persistent(600) }))
     const connacks = await Promise.all(connecting)
     assert.equal(connacks.filter(({ reasonCode }) => reasonCode === 0).length, 8)
     assert.equal(connacks.filter(({ sessionPresent }) => !sessionPresent).length, 1, 'one of them began the session')

@@ -9,7 +9,7 @@ import { encodeAck, OPTION, type Properties } from '../harness/wire.ts'
 
 const broker = new Broker(5, ['mqtt.shared_redelivery_after=never'])
 
-const LASTING: Properties = [['sessionExpiry', 600]]
+const PERSISTENT: Properties = [['sessionExpiry', 600]]
 
 const payloads = (packets: readonly Packet[]): readonly string[] =>
   packets.filter((packet): packet is Publish => packet.type === 'publish').map(({ payload }) => payload)
@@ -196,14 +196,14 @@ suite('settings', { concurrency: true }, () => {
   test('mqtt.shared_redelivery_after: QoS 1 messages of a client that stays away go to others after that time', async () => {
     const topic = sticky.name()
     const name = `$share/g/${topic}`
-    const { client, clientId } = await sticky.connect({ properties: LASTING })
+    const { client, clientId } = await sticky.connect({ properties: PERSISTENT })
     await client.subscribe(name, 1)
     const other = await member(name, 1, sticky)
     await (await sticky.client()).publish(topic, 'waits', { qos: 1 })
     await client.take('publish')
     client.destroy()
     assert.equal((await other.receive()).payload, 'waits')
-    const late = await sticky.connect({ clientId, cleanStart: false, properties: LASTING })
+    const late = await sticky.connect({ clientId, cleanStart: false, properties: PERSISTENT })
     assert.deepEqual(payloads(await late.client.drain()), [])
   })
 })
@@ -236,13 +236,13 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
   test('4.8.2 QoS 1 messages of a session that goes on wait for its client', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
-    const { client, clientId } = await broker.connect({ properties: LASTING })
+    const { client, clientId } = await broker.connect({ properties: PERSISTENT })
     await client.subscribe(name, 1)
     const other = await member(name, 1)
     await (await broker.client()).publish(topic, 'mine', { qos: 1 })
     const { packetId } = await client.take('publish')
     client.destroy()
-    const again = await broker.connect({ clientId, cleanStart: false, properties: LASTING })
+    const again = await broker.connect({ clientId, cleanStart: false, properties: PERSISTENT })
     const repeated = await again.client.receive()
     assert.deepEqual([repeated.payload, repeated.packetId, repeated.dup], ['mine', packetId, true])
     assert.deepEqual(payloads(await other.drain()), [])
@@ -251,7 +251,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
   test('4.8.2 they go to another when that client asks for a clean start instead', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
-    const { client, clientId } = await broker.connect({ properties: LASTING })
+    const { client, clientId } = await broker.connect({ properties: PERSISTENT })
     await client.subscribe(name, 1)
     await (await broker.client()).publish(topic, 'free', { qos: 1 })
     await client.take('publish')
@@ -264,21 +264,21 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
   test('4.8.2 they go to another at once when there is to be no waiting', async () => {
     const topic = impatient.name()
     const name = `$share/g/${topic}`
-    const { client, clientId } = await impatient.connect({ properties: LASTING })
+    const { client, clientId } = await impatient.connect({ properties: PERSISTENT })
     await client.subscribe(name, 1)
     await (await impatient.client()).publish(topic, 'moves', { qos: 1 })
     await client.take('publish')
     const other = await member(name, 1, impatient)
     client.destroy()
     assert.equal((await other.receive()).payload, 'moves')
-    const again = await impatient.connect({ clientId, cleanStart: false, properties: LASTING })
+    const again = await impatient.connect({ clientId, cleanStart: false, properties: PERSISTENT })
     assert.deepEqual(payloads(await again.client.drain()), [])
   })
 
   test('MQTT-4.8.2-4 a QoS 2 message under way is completed to its client, whatever becomes of the connection', async () => {
     const topic = impatient.name()
     const name = `$share/g/${topic}`
-    const { client, clientId } = await impatient.connect({ properties: LASTING })
+    const { client, clientId } = await impatient.connect({ properties: PERSISTENT })
     await client.subscribe(name, 2)
     const publisher = await impatient.client()
     await publishAll(publisher, topic, 2, 2)
@@ -289,7 +289,7 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
     client.destroy()
     await publisher.publish(topic, 'other', { qos: 2 })
     assert.equal((await other.receive()).payload, 'other')
-    const again = await impatient.connect({ clientId, cleanStart: false, properties: LASTING })
+    const again = await impatient.connect({ clientId, cleanStart: false, properties: PERSISTENT })
     assert.equal((await again.client.next('pubrel')).packetId, first.packetId)
     const repeated = await again.client.next('publish')
     assert.deepEqual([repeated.payload, repeated.packetId, repeated.dup], ['m1', second.packetId, true])
@@ -352,11 +352,11 @@ suite('who gets it when a member goes', { concurrency: true }, () => {
   test('4.8.2 what is published while every member with a session is away waits for one to return', async () => {
     const topic = broker.name()
     const name = `$share/g/${topic}`
-    const { client, clientId } = await broker.connect({ properties: LASTING })
+    const { client, clientId } = await broker.connect({ properties: PERSISTENT })
     await client.subscribe(name, 1)
     await client.disconnect()
     const sent = await publishAll(await broker.client(), topic, 10)
-    const again = await broker.connect({ clientId, cleanStart: false, properties: LASTING })
+    const again = await broker.connect({ clientId, cleanStart: false, properties: PERSISTENT })
     assert.equal(again.connack.sessionPresent, true)
     const got: string[] = []
     for (const _ of sent) got.push((await again.client.receive()).payload)

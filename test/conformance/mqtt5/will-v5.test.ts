@@ -110,8 +110,8 @@ test('MQTT-3.1.3-10 a will brings its properties, user properties in order', asy
   const client = await broker.client(withWill(topic, { properties: [['messageExpiry', 100], ...properties] }))
   client.destroy()
   const message = await watcher.receive()
-  const life = propertyOf(message, 'messageExpiry') as number
-  assert.ok(life >= 90 && life <= 100, `the life of the message begins when it is published: ${life}`)
+  const remainingExpiry = propertyOf(message, 'messageExpiry') as number
+  assert.ok(remainingExpiry >= 90 && remainingExpiry <= 100, `the life of the message begins when it is published: ${remainingExpiry}`)
   assert.deepEqual(
     message.properties.filter(([name]) => name !== 'messageExpiry'),
     properties,

@@ -15,7 +15,7 @@ import { EPOCH_MS } from '../port/clock.ts'
 import { LogCollector } from '../port/logger.ts'
 import { SimNetwork } from '../port/network.ts'
 import { SimProbe } from '../port/probe.ts'
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import { SimFailure, type World } from '../world/world.ts'
 import type { ArchiveConfiguration } from './archive-configuration.ts'
 import { type BackendObserver, calmBackend, SimBackend } from './backend.ts'
@@ -60,16 +60,19 @@ export class ArchiveCluster {
     this.network = new SimNetwork(world, world.random.stream('network'), configuration.cluster.network)
     this.probe = new StepProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     const observer: BackendObserver = {
-      onCall: (call, life) => {
+      onCall: (call, incarnation) => {
         if (call === 'put') this.packs.noteLogs()
-        return this.onCall(call, life)
+        return this.onCall(call, incarnation)
       },
       onRemove: (names) => this.packs.checkRemoval(names),
       reached: (name) => this.probe.reached(name),
     }
     const calm = calmBackend(configuration.backend)
     this.backends = new Map(ARCHIVE_NAMES.map((name) => [name, new SimBackend(world, world.random.stream(name), calm, observer)]))
-    const archiving = { archivesOf: (life: Life) => this.#archivesOf(life), adjust: (config: Config) => this.#adjust(config) }
+    const archiving = {
+      archivesOf: (incarnation: Incarnation) => this.#archivesOf(incarnation),
+      adjust: (config: Config) => this.#adjust(config),
+    }
     this.nodes = new BrokerCluster(world, { ...configuration.cluster, ...archiving }, this.network, this.log, this.probe)
     this.packs = new PackChecker(world, () => this.nodes.nodes(), [...this.backends.values()], this.probe)
     this.#diskBytes = configuration.sizes.diskBytes
@@ -121,11 +124,11 @@ export class ArchiveCluster {
     this.world.schedule('check', undefined, MEASURE_MS, () => this.#limitDisks())
   }
 
-  #archivesOf(life: Life): NodeArchives {
+  #archivesOf(incarnation: Incarnation): NodeArchives {
     const { packBytes, packAgeMs, deleteAfterMs } = this.configuration.sizes
     const never = Number.POSITIVE_INFINITY
     const limits = { packBytes, packAgeMs, deleteAfterMs, maxAgeMs: never, snapshotIntervalMs: never }
-    const all = [...this.backends].map(([name, backend]) => ({ name, store: backend.storeFor(life), ...limits }) satisfies Archive)
+    const all = [...this.backends].map(([name, backend]) => ({ name, store: backend.storeFor(incarnation), ...limits }) satisfies Archive)
     return {
       name: 'archives',
       start: async () => {},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The faults that archives bring: spells of a backend, a node that dies at a step of archiving, and a leader that is cut off while its pack is on its way.
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { ArchiveCluster } from './archive-cluster.ts'
 import type { BackendCall } from './backend.ts'
@@ -18,8 +18,8 @@ export class ArchiveFaults {
   constructor(cluster: ArchiveCluster, random: SimRandom) {
     this.#cluster = cluster
     this.#random = random
-    cluster.onCall = (call, life) => this.#onCall(call, life)
-    cluster.probe.onStep = () => this.#mayDie(cluster.world.eventLife, 2)
+    cluster.onCall = (call, incarnation) => this.#onCall(call, incarnation)
+    cluster.probe.onStep = () => this.#mayDie(cluster.world.eventIncarnation, 2)
     this.#spellLater()
   }
 
@@ -28,13 +28,13 @@ export class ArchiveFaults {
     this.#isStopped = true
   }
 
-  #onCall(call: BackendCall, life: Life): number {
+  #onCall(call: BackendCall, incarnation: Incarnation): number {
     const { backend, faults, cluster } = this.#cluster.configuration
-    if (call !== 'read' || this.#random.chance(0.1)) this.#mayDie(life, 2 * backend.delayMs)
+    if (call !== 'read' || this.#random.chance(0.1)) this.#mayDie(incarnation, 2 * backend.delayMs)
     if (call !== 'put' || this.#hasRival || this.#isStopped || cluster.voters === 1 || !this.#random.chance(faults.rivalRatio)) return 0
     const { peers } = this.#cluster.nodes
-    const others = this.#cluster.nodes.nodes().filter(({ id }) => id !== life.node)
-    const ways = others.flatMap(({ id }) => [[id, life.node] as const, [life.node, id] as const])
+    const others = this.#cluster.nodes.nodes().filter(({ id }) => id !== incarnation.node)
+    const ways = others.flatMap(({ id }) => [[id, incarnation.node] as const, [incarnation.node, id] as const])
     this.#hasRival = true
     this.#cluster.probe.reached('fault.rival')
     for (const [from, to] of ways) peers.cut(from, to)
@@ -47,11 +47,11 @@ export class ArchiveFaults {
   }
 
   /** `withinMs`: about as long as the step takes. */
-  #mayDie(life: Life | undefined, withinMs: number): void {
-    if (life === undefined || this.#isStopped || !this.#random.chance(this.#cluster.configuration.faults.deathRatio)) return
+  #mayDie(incarnation: Incarnation | undefined, withinMs: number): void {
+    if (incarnation === undefined || this.#isStopped || !this.#random.chance(this.#cluster.configuration.faults.deathRatio)) return
     const ending = this.#random.pick(['crash', 'crash', 'kill', 'stop'] as const)
     this.#later(this.#random.delayMs(withinMs), () => {
-      const node = this.#cluster.nodes.nodes().find((one) => one.life === life)
+      const node = this.#cluster.nodes.nodes().find((one) => one.incarnation === incarnation)
       this.#cluster.probe.reached(`fault.step-${ending}`)
       node?.[ending]()
     })

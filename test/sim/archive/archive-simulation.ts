@@ -6,7 +6,7 @@ import { compareReplicas } from '../cluster/broker/replica-checker.ts'
 import { ClusterFaults } from '../cluster/cluster-faults.ts'
 import { LastLook } from '../last-look.ts'
 import type { LogCollector } from '../port/logger.ts'
-import { Crowd } from '../workload/crowd.ts'
+import { ClientPool } from '../workload/crowd.ts'
 import { World } from '../world/world.ts'
 import { ArchiveCluster } from './archive-cluster.ts'
 import { type ArchiveConfiguration, drawArchiveConfiguration, isPressed } from './archive-configuration.ts'
@@ -74,12 +74,12 @@ export class ArchiveSimulation {
   }
 
   /** MQTT clients, with the checkers that they have in any other run. */
-  #createSessions(): { readonly crowd: Crowd; readonly oracle: DeliveryOracle; readonly end: LastLook } {
+  #createSessions(): { readonly crowd: ClientPool; readonly oracle: DeliveryOracle; readonly end: LastLook } {
     const { world } = this
     const { nodes, network, probe } = this.#cluster
     const { workload } = this.configuration.cluster
     const oracle = new DeliveryOracle(nodes, () => world.nowMs)
-    const crowd = new Crowd({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
+    const crowd = new ClientPool({ world, workload, network, oracle, server: nodes, portOf: (client) => nodes.portFor(client) })
     crowd.createClients(world.random.stream('clients'))
     crowd.createWorkers(world.random.stream('workers'), false)
     probe.reached('run.sessions')

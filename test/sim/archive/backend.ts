@@ -4,7 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { ByteRange, PackStore, StoredObject } from '#contract/client/pack-store'
-import { type Life, never } from '../world/life.ts'
+import { type Incarnation, never } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { ArchiveViolation } from './violation.ts'
@@ -23,7 +23,7 @@ export interface BackendConditions {
 
 export interface BackendObserver {
   /** A process begins a call. Returns how much longer than usual the call is on its way. */
-  onCall(call: BackendCall, life: Life): number
+  onCall(call: BackendCall, incarnation: Incarnation): number
   /** A process asks that these be deleted. */
   onRemove(names: readonly string[]): void
   reached(name: string): void
@@ -68,15 +68,15 @@ export class SimBackend {
   }
 
   /** The store as one process has it. A call that the process has begun goes on when it dies. */
-  storeFor(life: Life): PackStore & { close(): void } {
+  storeFor(incarnation: Incarnation): PackStore & { close(): void } {
     const waiting = new Set<(error: unknown) => void>()
     let isClosed = false
     const call = <Result>(kind: BackendCall, work: () => Result): Promise<Result> => {
-      if (!life.alive) return never()
+      if (!incarnation.alive) return never()
       if (isClosed) return Promise.reject(unreachable('is closed'))
       return new Promise<Result>((resolve, reject) => {
         waiting.add(reject)
-        this.#carry(kind, life, work, (outcome) => {
+        this.#carry(kind, incarnation, work, (outcome) => {
           waiting.delete(reject)
           if ('result' in outcome) resolve(outcome.result)
           else reject(outcome.error)
@@ -91,7 +91,7 @@ export class SimBackend {
       read: (name, ranges) => call('read', () => this.#read(name, ranges)),
       list: (prefix, after = '') => call('list', () => this.#list(prefix, after)),
       remove: (names) => {
-        if (life.alive) this.#observer.onRemove(names)
+        if (incarnation.alive) this.#observer.onRemove(names)
         return call('remove', () => this.#remove(names))
       },
       close: () => {
@@ -103,15 +103,15 @@ export class SimBackend {
 
   #carry<Result>(
     call: BackendCall,
-    life: Life,
+    incarnation: Incarnation,
     work: () => Result,
     answer: (outcome: { readonly result: Result } | { readonly error: PlatformError }) => void,
   ): void {
     const reply = (outcome: Parameters<typeof answer>[0]): void =>
-      void this.#world.schedule('network', life, this.#wayMs(), () => answer(outcome))
-    this.#world.schedule('network', undefined, this.#wayMs() + this.#observer.onCall(call, life), () => {
+      void this.#world.schedule('network', incarnation, this.#wayMs(), () => answer(outcome))
+    this.#world.schedule('network', undefined, this.#wayMs() + this.#observer.onCall(call, incarnation), () => {
       try {
-        this.#admit(call, life.node)
+        this.#admit(call, incarnation.node)
         const result = work()
         if (!this.#random.chance(this.conditions.lossRatio)) return reply({ result })
         this.#observer.reached('backend.answer-lost')

@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { BrokerNode } from '../cluster/broker/broker-cluster.ts'
 import type { BrokerProgram } from '../cluster/broker/broker-program.ts'
 import type { SimProbe } from '../port/probe.ts'
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { ArchiveViolation } from './violation.ts'
@@ -20,7 +20,7 @@ interface CalledCluster {
 
 export class Calls {
   readonly #cluster: CalledCluster
-  readonly #underWay = new Set<{ readonly life: Life; readonly what: string }>()
+  readonly #underWay = new Set<{ readonly incarnation: Incarnation; readonly what: string }>()
   #isStopped = false
 
   constructor(cluster: CalledCluster) {
@@ -29,8 +29,8 @@ export class Calls {
 
   /** Calls that wait in processes that run. */
   get waiting(): readonly string[] {
-    for (const call of this.#underWay) if (!call.life.alive) this.#underWay.delete(call)
-    return [...this.#underWay].map(({ life, what }) => `node ${life.node}: ${what}`)
+    for (const call of this.#underWay) if (!call.incarnation.alive) this.#underWay.delete(call)
+    return [...this.#underWay].map(({ incarnation, what }) => `node ${incarnation.node}: ${what}`)
   }
 
   /** Makes calls on any node that serves, until `stop`. No more than `atOnce` of them wait in one process. */
@@ -39,7 +39,7 @@ export class Calls {
       if (this.#isStopped) return
       const serving = this.#cluster.serving()
       const node = serving.length === 0 ? undefined : random.pick(serving)
-      const waiting = [...this.#underWay].filter((call) => call.what === what && call.life === node?.life)
+      const waiting = [...this.#underWay].filter((call) => call.what === what && call.incarnation === node?.incarnation)
       if (node !== undefined && waiting.length < atOnce) this.make(what, node, work)
       this.#cluster.world.schedule('client', undefined, random.delayMs(everyMs), next)
     }
@@ -50,14 +50,14 @@ export class Calls {
     this.#isStopped = true
   }
 
-  make(what: string, { life, program, id }: BrokerNode, work: Work): void {
+  make(what: string, { incarnation, program, id }: BrokerNode, work: Work): void {
     if (program === undefined) return
-    const call = { life, what }
+    const call = { incarnation, what }
     this.#underWay.add(call)
-    this.#cluster.world.schedule('client', life, 0, () => {
+    this.#cluster.world.schedule('client', incarnation, 0, () => {
       void work(program, `node ${id}`)
         .catch((error: unknown) => {
-          if (life.alive) this.#refused(`node ${id}: ${what}`, error)
+          if (incarnation.alive) this.#refused(`node ${id}: ${what}`, error)
         })
         .finally(() => this.#underWay.delete(call))
     })

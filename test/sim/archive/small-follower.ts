@@ -65,13 +65,13 @@ export class SmallFollower {
   }
 
   /** Throws what went wrong. In the end every node has every record, on its disk or in the archive. */
-  async #play(story: () => Promise<void>): Promise<void> {
+  async #play(scenario: () => Promise<void>): Promise<void> {
     await this.#cluster.allServe()
     this.#calls.repeat('an append', this.#world.random.stream('workload'), { everyMs: APPEND_MS, atOnce: 2 }, async ({ engine }) => {
       const records = [this.#ledger.send(TOPIC, RECORD_BYTES)]
       if (await append(engine, this.#ledger, engine.logOf('segment', TOPIC), records)) this.#acknowledgedBytes += RECORD_BYTES
     })
-    await story()
+    await scenario()
     this.#calls.stop()
     await this.#cluster.until('all calls end', () => this.#calls.waiting)
     await this.#cluster.until('all replicas catch up', () => this.#behind())

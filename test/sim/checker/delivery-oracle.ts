@@ -13,7 +13,7 @@ import { HistoryChecker } from './history-checker.ts'
 import { Lifetimes } from './lifetimes.ts'
 import { RetainedChecker } from './retained-checker.ts'
 import type { ShareChecker } from './share-checker.ts'
-import { type SubscriptionLife, SubscriptionModel, within } from './subscription-model.ts'
+import { type SubscriptionLifetime, SubscriptionModel, within } from './subscription-model.ts'
 import { WillChecker } from './will-checker.ts'
 
 interface Tracked extends OrderedPublish {
@@ -21,7 +21,7 @@ interface Tracked extends OrderedPublish {
   outcome: 'unknown' | 'acknowledged' | 'refused'
   repeats: number
   /** Who must get it, if it is acknowledged and the subscription lasts. */
-  wanted: readonly SubscriptionLife[]
+  wanted: readonly SubscriptionLifetime[]
   /** Of a delayed message: it must not come before. */
   readonly dueMs: number | undefined
 }
@@ -223,11 +223,11 @@ export class DeliveryOracle implements ClientObserver {
     return [...sentences, ...this.shares.flatMap((share) => share.missing(countMax - sentences.length))]
   }
 
-  #eachMissing(visit: (message: TestMessage, life: SubscriptionLife) => void): void {
+  #eachMissing(visit: (message: TestMessage, lifetime: SubscriptionLifetime) => void): void {
     for (const { message, outcome, wanted } of this.#messages.values()) {
       if (outcome !== 'acknowledged' || this.#lifetimes.mayBeOver(message, this.#nowMs())) continue
-      for (const life of wanted) {
-        if (!life.ended && life.qosMin > 0 && !this.#arrived.get(life.client)?.has(message.payload)) visit(message, life)
+      for (const lifetime of wanted) {
+        if (!lifetime.ended && lifetime.qosMin > 0 && !this.#arrived.get(lifetime.client)?.has(message.payload)) visit(message, lifetime)
       }
     }
   }
@@ -238,7 +238,7 @@ export class DeliveryOracle implements ClientObserver {
   }
 
   /** `isSentOnce`: the next connection does not send it again. */
-  #track(message: TestMessage, wanted: readonly SubscriptionLife[], isSentOnce: boolean): void {
+  #track(message: TestMessage, wanted: readonly SubscriptionLifetime[], isSentOnce: boolean): void {
     if (this.#messages.has(message.payload)) throw new SimFailure(`the workload sent ${message.payload} twice as a new message`)
     const dueMs = message.delaySeconds === undefined ? undefined : this.#nowMs() + message.delaySeconds * 1000 - CLOCK_MS
     this.#noteDue(message)
@@ -294,11 +294,11 @@ export class DeliveryOracle implements ClientObserver {
   #checkOrder(client: string, delivered: DeliveredMessage, tracked: Tracked): void {
     const { message, repeats, wanted } = tracked
     if (message.delaySeconds !== undefined) return
-    const wasWanted = wanted.some((life) => life.client === client && !life.ended)
+    const wasWanted = wanted.some((lifetime) => lifetime.client === client && !lifetime.ended)
     if (repeats > 0 && (!wasWanted || this.#lifetimes.mayBeOver(message, this.#nowMs()))) return
     // What nobody stores may still be under way from a node that its publisher has left.
-    const life = message.qos === 0 ? this.#server.deaths : 0
-    const flow = `${message.publisher} ${message.topic} ${message.qos} ${delivered.qos} ${life}`
+    const lifetime = message.qos === 0 ? this.#server.deaths : 0
+    const flow = `${message.publisher} ${message.topic} ${message.qos} ${delivered.qos} ${lifetime}`
     const overtaker = within(this.#orders, client, () => new FlowOrder()).note(flow, tracked)
     if (overtaker !== undefined) this.#violated(client, delivered, `it came after sequence ${overtaker} of the same flow (Q18)`)
   }

@@ -4,7 +4,7 @@
 import type { DeliveredMessage, TestMessage } from '../client/client-observer.ts'
 
 interface Lifetime {
-  readonly lifeMs: number
+  readonly lifetimeMs: number
   readonly sentMs: number
   /** Infinity while it is not known to be with the server. */
   acknowledgedMs: number
@@ -20,7 +20,7 @@ export class Lifetimes {
 
   began({ payload, expirySeconds }: TestMessage, nowMs: number): void {
     if (expirySeconds === undefined) return
-    this.#lifetimes.set(payload, { lifeMs: expirySeconds * UNIT_MS, sentMs: nowMs, acknowledgedMs: Number.POSITIVE_INFINITY })
+    this.#lifetimes.set(payload, { lifetimeMs: expirySeconds * UNIT_MS, sentMs: nowMs, acknowledgedMs: Number.POSITIVE_INFINITY })
   }
 
   acknowledged({ payload }: TestMessage, nowMs: number): void {
@@ -31,13 +31,13 @@ export class Lifetimes {
   /** Nobody needs to get it any more. */
   mayBeOver({ payload }: TestMessage, nowMs: number): boolean {
     const lifetime = this.#lifetimes.get(payload)
-    return lifetime !== undefined && nowMs >= lifetime.sentMs + lifetime.lifeMs - CLOCK_MS
+    return lifetime !== undefined && nowMs >= lifetime.sentMs + lifetime.lifetimeMs - CLOCK_MS
   }
 
   /** Whoever begins to read at `nowMs` must not get it. */
   isOver({ payload }: TestMessage, nowMs: number): boolean {
     const lifetime = this.#lifetimes.get(payload)
-    return lifetime !== undefined && nowMs > lifetime.acknowledgedMs + lifetime.lifeMs + CLOCK_MS
+    return lifetime !== undefined && nowMs > lifetime.acknowledgedMs + lifetime.lifetimeMs + CLOCK_MS
   }
 
   /** Which rule a delivery breaks, if any. What had been sent before its end may be sent again after it. */
@@ -48,11 +48,12 @@ export class Lifetimes {
     if (!duplicate && this.isOver(message, connectingSinceMs)) return 'it had expired before its receiver connected [MQTT-3.3.2-5]'
     if (!tellsLifetime) return undefined
     if (lifetimeSeconds === undefined) return 'what is left of its lifetime is not told [MQTT-3.3.2-6]'
-    const { lifeMs, sentMs, acknowledgedMs } = lifetime
+    const { lifetimeMs, sentMs, acknowledgedMs } = lifetime
     const waitedMsMin = Math.max(0, connectingSinceMs - acknowledgedMs)
     const leftMs = lifetimeSeconds * UNIT_MS
-    if (!duplicate && leftMs > lifeMs - waitedMsMin + UNIT_MS) return `${lifetimeSeconds} s are more than what is left of ${lifeMs} ms`
-    if (leftMs < lifeMs - (nowMs - sentMs) - UNIT_MS) return `${lifetimeSeconds} s are less than what is left of ${lifeMs} ms`
+    if (!duplicate && leftMs > lifetimeMs - waitedMsMin + UNIT_MS)
+      return `${lifetimeSeconds} s are more than what is left of ${lifetimeMs} ms`
+    if (leftMs < lifetimeMs - (nowMs - sentMs) - UNIT_MS) return `${lifetimeSeconds} s are less than what is left of ${lifetimeMs} ms`
     return undefined
   }
 }

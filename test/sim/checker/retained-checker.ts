@@ -91,8 +91,8 @@ function supersedes(later: RetainedPublish, earlier: RetainedPublish): boolean {
 /** A server counts in whole milliseconds. */
 const CLOCK_MS = 1
 
-const lifeMs = ({ message }: RetainedPublish): number =>
+const lifetimeMs = ({ message }: RetainedPublish): number =>
   message.expirySeconds === undefined ? Number.POSITIVE_INFINITY : message.expirySeconds * 1000
 
-const hasExpired = (publish: RetainedPublish, atMs: number): boolean => atMs > publish.acknowledgedMs + lifeMs(publish) + CLOCK_MS
-const mayHaveExpired = (publish: RetainedPublish, atMs: number): boolean => atMs >= publish.beganMs + lifeMs(publish) - CLOCK_MS
+const hasExpired = (publish: RetainedPublish, atMs: number): boolean => atMs > publish.acknowledgedMs + lifetimeMs(publish) + CLOCK_MS
+const mayHaveExpired = (publish: RetainedPublish, atMs: number): boolean => atMs >= publish.beganMs + lifetimeMs(publish) - CLOCK_MS

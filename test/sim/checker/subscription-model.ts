@@ -4,7 +4,7 @@ import { matches } from '#base/topic-filter'
 import type { Qos } from '../client/client-observer.ts'
 
 /** One uninterrupted life of a subscription. A second SUBSCRIBE of its filter goes on with it. */
-export interface SubscriptionLife {
+export interface SubscriptionLifetime {
   readonly client: string
   readonly filter: string
   /** SUBACK was seen: a publish that begins from now on is for it (Q16). */
@@ -18,45 +18,45 @@ export interface SubscriptionLife {
 
 export class SubscriptionModel {
   /** By client, then by filter. */
-  readonly #active = new Map<string, Map<string, SubscriptionLife>>()
+  readonly #active = new Map<string, Map<string, SubscriptionLifetime>>()
   /** Every filter a client has ever asked for: what may be delivered. */
   readonly #everAsked = new Map<string, Set<string>>()
 
   sent(client: string, filter: string, qos: Qos): void {
     within(this.#everAsked, client, () => new Set<string>()).add(filter)
-    const lives = within(this.#active, client, () => new Map<string, SubscriptionLife>())
-    const life = lives.get(filter)
-    if (life === undefined) lives.set(filter, { client, filter, effective: false, qosMin: qos, qosMax: qos, ended: false })
+    const lifetimes = within(this.#active, client, () => new Map<string, SubscriptionLifetime>())
+    const lifetime = lifetimes.get(filter)
+    if (lifetime === undefined) lifetimes.set(filter, { client, filter, effective: false, qosMin: qos, qosMax: qos, ended: false })
     else {
-      life.qosMin = qos < life.qosMin ? qos : life.qosMin
-      life.qosMax = qos > life.qosMax ? qos : life.qosMax
+      lifetime.qosMin = qos < lifetime.qosMin ? qos : lifetime.qosMin
+      lifetime.qosMax = qos > lifetime.qosMax ? qos : lifetime.qosMax
     }
   }
 
   granted(client: string, filter: string): void {
-    const life = this.#active.get(client)?.get(filter)
-    if (life !== undefined) life.effective = true
+    const lifetime = this.#active.get(client)?.get(filter)
+    if (lifetime !== undefined) lifetime.effective = true
   }
 
   unsubscribed(client: string, filter: string): void {
-    const lives = this.#active.get(client)
-    const life = lives?.get(filter)
-    if (life === undefined) return
-    life.ended = true
-    lives?.delete(filter)
+    const lifetimes = this.#active.get(client)
+    const lifetime = lifetimes?.get(filter)
+    if (lifetime === undefined) return
+    lifetime.ended = true
+    lifetimes?.delete(filter)
   }
 
   sessionEnded(client: string): void {
-    for (const life of this.#active.get(client)?.values() ?? []) life.ended = true
+    for (const lifetime of this.#active.get(client)?.values() ?? []) lifetime.ended = true
     this.#active.delete(client)
   }
 
   /** The subscriptions that a message published from now on must reach, while they last. */
-  effectiveFor(topic: string, qos: Qos): readonly SubscriptionLife[] {
-    const found: SubscriptionLife[] = []
-    for (const lives of this.#active.values()) {
-      for (const life of lives.values())
-        if (life.effective && Math.min(qos, life.qosMin) > 0 && matches(life.filter, topic)) found.push(life)
+  effectiveFor(topic: string, qos: Qos): readonly SubscriptionLifetime[] {
+    const found: SubscriptionLifetime[] = []
+    for (const lifetimes of this.#active.values()) {
+      for (const lifetime of lifetimes.values())
+        if (lifetime.effective && Math.min(qos, lifetime.qosMin) > 0 && matches(lifetime.filter, topic)) found.push(lifetime)
     }
     return found
   }

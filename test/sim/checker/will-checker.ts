@@ -55,7 +55,7 @@ export class WillChecker {
 
   armed(message: TestMessage): void {
     const will = this.#wills.get(message.payload)
-    if (will !== undefined) will.armed = this.#server.lives
+    if (will !== undefined) will.armed = this.#server.incarnations
   }
 
   /** The connection is over. True when the will must be published now. */
@@ -84,7 +84,8 @@ export class WillChecker {
     const will = this.#wills.get(message.payload)
     if (will === undefined) return undefined
     // A server may see the end of a connection before its client does, so an early will without a delay is no violation.
-    if (will.released === 'farewell' && will.armed === this.#server.lives) return 'the will of a client that said goodbye [MQTT-3.14.4-3]'
+    if (will.released === 'farewell' && will.armed === this.#server.incarnations)
+      return 'the will of a client that said goodbye [MQTT-3.14.4-3]'
     if (will.cancelled) return 'the will of a client that was back before its delay had passed [MQTT-3.1.3-9]'
     const alone = this.#connectsOf(will.client) === will.connects
     if (alone && this.#nowMs() < will.sentMs + will.delayMs - CLOCK_MS) return 'a will before its delay has passed [MQTT-3.1.3-9]'

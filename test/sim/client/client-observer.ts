@@ -35,7 +35,7 @@ export interface DeliveredMessage {
 /** What a client may forgive depends on what has happened to the server. */
 export interface ServerHistory {
   /** Processes that have run so far. */
-  readonly lives: number
+  readonly incarnations: number
   /** How many of them ended without a stop. */
   readonly deaths: number
   /** A node may serve a client while its replica of a log that has no leader lacks what the client got elsewhere. */

@@ -5,7 +5,7 @@ import { explain, failureOf, kindOf, messageOf } from '../failure.ts'
 import { addReached, type Reached, reachedLine } from '../reached.ts'
 import { type ClusterOptions, type ClusterResult, ClusterSimulation } from './cluster-simulation.ts'
 import { kindsOf, minimized, type Reduction } from './minimize.ts'
-import { STORIES } from './stories.ts'
+import { SCENARIOS } from './scenarios.ts'
 import { TOPOLOGIES } from './topologies.ts'
 
 export interface ClusterArguments {
@@ -69,16 +69,16 @@ export async function runClusters(given: ClusterArguments): Promise<number> {
 /** Runs of each topology that lasts for ever (T11), and of each story. The seed varies the rest. */
 export async function runTopologies({ from, count, brief }: ClusterArguments): Promise<number> {
   for (let seed = from; seed < from + count; seed++) {
-    for (const part of [...TOPOLOGIES.map((topology) => ({ topology })), ...STORIES.map((story) => ({ story }))]) {
+    for (const part of [...TOPOLOGIES.map((topology) => ({ topology })), ...SCENARIOS.map((scenario) => ({ scenario }))]) {
       const failure = await failureOf(new ClusterSimulation({ seed, ...part }))
       if (failure === undefined) continue
-      const { name } = 'story' in part ? part.story : part.topology
+      const { name } = 'scenario' in part ? part.scenario : part.topology
       if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}\n`)
       else process.stderr.write(`${inspect(failure)}\n--- with seed ${seed}: ${name}\n`)
       return 1
     }
   }
-  process.stdout.write(`all ${TOPOLOGIES.length} topologies and ${STORIES.length} stories passed with ${count} seeds\n`)
+  process.stdout.write(`all ${TOPOLOGIES.length} topologies and ${SCENARIOS.length} stories passed with ${count} seeds\n`)
   return 0
 }
 

@@ -21,7 +21,7 @@ import { NO_SOURCES } from '../port/no-sources.ts'
 import type { SimProbe } from '../port/probe.ts'
 import { SortedMap } from '../port/sorted-map.ts'
 import { type DiskStall, stallDelayMs } from '../port/stall.ts'
-import { Life } from '../world/life.ts'
+import { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import { SimFailure, type World } from '../world/world.ts'
 import type { PeerNetwork } from './network/peer-network.ts'
@@ -83,7 +83,7 @@ export class ClusterNode<P extends Program> {
   readonly #compose: ComposeProgram<P>
   readonly #kv: SimKvStore
   #disk = new SimDisk()
-  #life: Life
+  #incarnation: Incarnation
   #process: Node | undefined
   #program: P | undefined
   #serving = false
@@ -111,30 +111,30 @@ export class ClusterNode<P extends Program> {
       stallMs: (isSync: boolean) => this.#stallMs('store', isSync),
     }
     this.#kv = new SimKvStore(surroundings.world, this.#random.stream('kv'), kv)
-    this.#life = new Life(id, 0)
-    this.#life.end()
+    this.#incarnation = new Incarnation(id, 0)
+    this.#incarnation.end()
   }
 
-  get life(): Life {
-    return this.#life
+  get incarnation(): Incarnation {
+    return this.#incarnation
   }
 
   get alive(): boolean {
-    return this.#life.alive
+    return this.#incarnation.alive
   }
 
   get paused(): boolean {
-    return this.#life.pausedUntilUs > this.#surroundings.world.nowUs
+    return this.#incarnation.pausedUntilUs > this.#surroundings.world.nowUs
   }
 
   /** Its process has started, and does not stand still. */
   get serving(): boolean {
-    return this.#serving && this.#life.alive && !this.paused
+    return this.#serving && this.#incarnation.alive && !this.paused
   }
 
   /** Of the process that runs now. */
   get program(): P | undefined {
-    return this.#life.alive ? this.#program : undefined
+    return this.#incarnation.alive ? this.#program : undefined
   }
 
   /** What its key-value store shows to a reader, whether a process runs or not. */
@@ -167,17 +167,17 @@ export class ClusterNode<P extends Program> {
   }
 
   start(): void {
-    const life = new Life(this.id, this.#life.incarnation + 1)
-    this.#life = life
+    const incarnation = new Incarnation(this.id, this.#incarnation.number + 1)
+    this.#incarnation = incarnation
     this.#serving = false
-    this.#disk = this.#disk.kill({ delay: this.#diskDelay(life) })
+    this.#disk = this.#disk.kill({ delay: this.#diskDelay(incarnation) })
     this.note('start')
-    const ports = this.#ports(life)
+    const ports = this.#ports(incarnation)
     const process = new Node(ports.clock, ports.logger)
-    const program = this.#compose(this.id, ports, this.#surroundings.peers.forLife(life))
+    const program = this.#compose(this.id, ports, this.#surroundings.peers.forIncarnation(incarnation))
     this.#process = process
     this.#program = program
-    this.#run(life, async () => {
+    this.#run(incarnation, async () => {
       const outcome = await process.start(program.components)
       this.#serving = outcome === 'running'
       if (this.#serving) this.note('serving')
@@ -185,14 +185,14 @@ export class ClusterNode<P extends Program> {
   }
 
   stop(): void {
-    const life = this.#life
+    const incarnation = this.#incarnation
     const process = this.#process
-    if (!life.alive || process === undefined) return
+    if (!incarnation.alive || process === undefined) return
     this.#serving = false
     this.note('stop')
-    this.#run(life, async () => {
+    this.#run(incarnation, async () => {
       const outcome = await process.stop()
-      if (!life.alive) return
+      if (!incarnation.alive) return
       // Without a majority it may have to give up what it owes.
       if (outcome.kind === 'unclean') this.note(`stopped unclean: ${outcome.problems.join('; ')}`)
       this.#end('stop')
@@ -213,12 +213,12 @@ export class ClusterNode<P extends Program> {
   pause(durationMs: number): void {
     if (!this.alive) return
     this.note(`pause ${durationMs.toFixed(0)} ms`)
-    this.#life.pauseUntil(this.#surroundings.world.nowUs + Math.ceil(durationMs * 1000))
+    this.#incarnation.pauseUntil(this.#surroundings.world.nowUs + Math.ceil(durationMs * 1000))
   }
 
   /** Ends a pause that has no end of its own. */
   resume(): void {
-    if (this.#life.pausedUntilUs === Number.POSITIVE_INFINITY) this.#surroundings.world.resume(this.#life)
+    if (this.#incarnation.pausedUntilUs === Number.POSITIVE_INFINITY) this.#surroundings.world.resume(this.#incarnation)
   }
 
   /** The next sync of a file fails; the process must end itself (R48). */
@@ -306,17 +306,18 @@ export class ClusterNode<P extends Program> {
 
   note(text: string): void {
     const { world } = this.#surroundings
-    if (world.trace.recording) world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#life.incarnation}: ${text}`)
+    if (world.trace.recording)
+      world.trace.line(`${world.nowMs.toFixed(3).padStart(12)} node ${this.id}.${this.#incarnation.number}: ${text}`)
   }
 
   #end(ending: NodeEnding): void {
-    if (!this.#life.alive) return
+    if (!this.#incarnation.alive) return
     this.note(ending)
-    this.#life.end()
+    this.#incarnation.end()
     this.#serving = false
     this.#program = undefined
-    this.#surroundings.peers.end(this.#life, ending === 'crash')
-    this.#surroundings.network.end(this.#life, ending === 'crash')
+    this.#surroundings.peers.end(this.#incarnation, ending === 'crash')
+    this.#surroundings.network.end(this.#incarnation, ending === 'crash')
     if (ending === 'crash') {
       this.#kv.crash()
       this.#disk = this.#disk.crash(this.#random.stream('power loss'))
@@ -326,9 +327,9 @@ export class ClusterNode<P extends Program> {
     }
   }
 
-  #run(life: Life, work: () => Promise<void>): void {
+  #run(incarnation: Incarnation, work: () => Promise<void>): void {
     work().catch((error: unknown) => {
-      if (life.alive) this.#failed(error)
+      if (incarnation.alive) this.#failed(error)
     })
   }
 
@@ -342,36 +343,36 @@ export class ClusterNode<P extends Program> {
     else this.#surroundings.world.fail(new SimFailure(`node ${this.id} ended itself: ${messageOf(error)}`, { cause: error }))
   }
 
-  #ports(life: Life): Ports {
+  #ports(incarnation: Incarnation): Ports {
     const { world, network, log, probe } = this.#surroundings
     const random = this.#random.stream('process')
-    const clock: Clock = this.time.clock(world, life, random.stream('turns'))
+    const clock: Clock = this.time.clock(world, incarnation, random.stream('turns'))
     return {
       clock,
       random,
-      hashing: new SimHashing(world, life, random.stream('hashing')),
+      hashing: new SimHashing(world, incarnation, random.stream('hashing')),
       compression: new NodeCompression(),
       memory: ENOUGH_MEMORY,
       disk: this.#disk,
       files: NO_FILES,
-      kv: this.#kv.open(life),
-      network: network.forLife(life),
+      kv: this.#kv.open(incarnation),
+      network: network.forIncarnation(incarnation),
       sources: NO_SOURCES,
-      logger: log.forLife(life),
+      logger: log.forIncarnation(incarnation),
       metrics: new SimMetrics(),
       probe,
-      crash: (reason) => this.#exit(life, reason),
+      crash: (reason) => this.#exit(incarnation, reason),
     }
   }
 
-  #exit(life: Life, reason: Error): void {
+  #exit(incarnation: Incarnation, reason: Error): void {
     const { world } = this.#surroundings
-    if (life.alive) this.#failed(reason)
+    if (incarnation.alive) this.#failed(reason)
     world.processEnded()
     throw reason
   }
 
-  #diskDelay(life: Life): (operation: DiskOperation) => Promise<void> {
+  #diskDelay(incarnation: Incarnation): (operation: DiskOperation) => Promise<void> {
     const { world } = this.#surroundings
     const random = this.#random.stream('disk')
     const { delayMs, syncDelayMs } = this.#conditions.disk
@@ -379,7 +380,7 @@ export class ClusterNode<P extends Program> {
       new Promise((resolve) => {
         const isSync = operation === 'sync' || operation === 'syncDirectory'
         const usualMs = Math.min(random.delayMs((isSync ? syncDelayMs : delayMs) * this.#slowness), OPERATION_MS_MAX)
-        world.schedule('disk', life, usualMs + this.#stallMs('files', isSync), resolve)
+        world.schedule('disk', incarnation, usualMs + this.#stallMs('files', isSync), resolve)
       })
   }
 

@@ -17,7 +17,7 @@ import type { Reduction } from './minimize.ts'
 import { calm } from './network/conditions.ts'
 import { reduced } from './reduced.ts'
 import { RegisterClient, RegisterHistory } from './register/register-client.ts'
-import type { Story } from './stories.ts'
+import type { Scenario } from './scenarios.ts'
 import { SMALL_LOG, type Topology } from './topologies.ts'
 
 /** Calls of each client that must be answered. */
@@ -29,7 +29,7 @@ export interface ClusterOptions extends Partial<Reduction> {
   /** In place of random faults. */
   readonly topology?: Topology
   /** Likewise. */
-  readonly story?: Story
+  readonly scenario?: Scenario
 }
 
 export interface ClusterResult {
@@ -57,13 +57,13 @@ export class ClusterSimulation {
   #core: ReadonlySet<NodeId> | undefined
 
   constructor(options: ClusterOptions) {
-    const { seed, recording = false, without = new Set<FaultKind>(), topology, story } = options
+    const { seed, recording = false, without = new Set<FaultKind>(), topology, scenario } = options
     this.#options = options
     this.world = new World({ seed, recording })
     const random = this.world.random.stream('cluster configuration')
     const drawn = drawClusterConfiguration(random)
     if (topology !== undefined) this.configuration = calmConfiguration(drawn, topology)
-    else this.configuration = story === undefined ? reduced(drawn, without) : storyConfiguration(drawn, story)
+    else this.configuration = scenario === undefined ? reduced(drawn, without) : scenarioConfiguration(drawn, scenario)
     this.log = new LogCollector(this.world)
     this.#probe = new SimProbe(this.world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new Cluster(this.world, this.configuration, this.log, this.#probe)
@@ -85,9 +85,9 @@ export class ClusterSimulation {
     injected.stop()
     operator.settle()
     this.#cluster.peers.conditions = calm(configuration.peers)
-    const { topology, story } = this.#options
+    const { topology, scenario } = this.#options
     if (topology !== undefined) await this.#proveTopology(topology)
-    else if (story !== undefined) await this.#play(story, operator)
+    else if (scenario !== undefined) await this.#play(scenario, operator)
     else await this.#prove(operator, random.stream('frozen'))
     await this.#agree()
     checkRegisters(this.#history.operations)
@@ -165,9 +165,9 @@ export class ClusterSimulation {
   }
 
   /** Nobody repairs what the story breaks. */
-  async #play(story: Story, operator: MembershipActor): Promise<void> {
+  async #play(scenario: Scenario, operator: MembershipActor): Promise<void> {
     operator.stop()
-    await story.play({
+    await scenario.play({
       cluster: this.#cluster,
       electionMs: this.#electionMs,
       runFor: (durationMs) => this.world.runFor(durationMs),
@@ -239,12 +239,12 @@ function calmConfiguration(drawn: ClusterConfiguration, { voters, settings }: Pi
 }
 
 /** What is told step by step keeps its own time: a start takes a small part of an election. */
-function storyConfiguration(drawn: ClusterConfiguration, story: Story): ClusterConfiguration {
-  const calmed = calmConfiguration(drawn, story)
+function scenarioConfiguration(drawn: ClusterConfiguration, scenario: Scenario): ClusterConfiguration {
+  const calmed = calmConfiguration(drawn, scenario)
   const times = { delayMs: 0.1, syncDelayMs: 1 }
   return {
     ...calmed,
-    identified: story.identified,
+    identified: scenario.identified,
     guardsVotes: true,
     host: { ...drawn.host, ...SMALL_LOG, tickMs: 100, timing: { electionTicks: 10, heartbeatTicks: 1 } },
     machine: { kv: times, disk: times },

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { ClusterSimulation } from './cluster-simulation.ts'
-import { STORIES } from './stories.ts'
+import { SCENARIOS } from './scenarios.ts'
 import { TOPOLOGIES } from './topologies.ts'
 
 const FIRST_SEED = 100
@@ -32,9 +32,9 @@ for (const topology of TOPOLOGIES) {
   })
 }
 
-for (const story of STORIES) {
-  it(`R46: ${story.name}: nothing that was acknowledged is lost`, async () => {
-    await new ClusterSimulation({ seed: 1, story }).run()
+for (const scenario of SCENARIOS) {
+  it(`R46: ${scenario.name}: nothing that was acknowledged is lost`, async () => {
+    await new ClusterSimulation({ seed: 1, scenario }).run()
   })
 }
 

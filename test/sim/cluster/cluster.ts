@@ -228,12 +228,12 @@ export class Cluster {
 
   /** Only the process whose event it was can have changed. */
   #look(): void {
-    const life = this.world.eventLife
-    const node = life === undefined ? undefined : this.#nodes.get(life.node)
-    if (node === undefined || node.life !== life) return
+    const incarnation = this.world.eventIncarnation
+    const node = incarnation === undefined ? undefined : this.#nodes.get(incarnation.node)
+    if (node === undefined || node.incarnation !== incarnation) return
     if (node.ruined) this.checker.lost(node.id)
     const status = this.statusOf(node)
-    if (status !== undefined) this.checker.status(node.id, node.life.incarnation, status)
+    if (status !== undefined) this.checker.status(node.id, node.incarnation.number, status)
   }
 
   /** Starts again, some time later, what is down and should not be. */
@@ -241,7 +241,7 @@ export class Cluster {
     for (const node of this.nodes()) {
       if (node.alive || node.ruined || this.#retired.has(node.id) || this.#frozen.has(node.id) || this.#restarting.has(node.id)) continue
       this.#restarting.add(node.id)
-      const delayMs = node.life.incarnation === 0 ? this.#random.fraction() * 500 : this.#random.delayMs(RESTART_MS_MEAN)
+      const delayMs = node.incarnation.number === 0 ? this.#random.fraction() * 500 : this.#random.delayMs(RESTART_MS_MEAN)
       this.world.schedule('fault', undefined, delayMs, () => {
         this.#restarting.delete(node.id)
         if (!node.alive && !node.ruined && !this.#retired.has(node.id) && !this.#frozen.has(node.id)) node.start()

@@ -95,7 +95,7 @@ export class MembershipActor {
   }
 
   #transfer(leader: RegisterNode, to: NodeId): void {
-    this.#cluster.world.schedule('client', leader.life, 0, () => {
+    this.#cluster.world.schedule('client', leader.incarnation, 0, () => {
       leader.note(`is asked to hand over to node ${to}`)
       leader.program?.group.transferLeadership(to).catch(() => {})
     })
@@ -184,7 +184,7 @@ export class MembershipActor {
       if (this.#calls === 0) this.#cluster.closeMembership()
     }
     world.schedule('fault', undefined, 10_000, end)
-    world.schedule('client', leader.life, 0, () => {
+    world.schedule('client', leader.incarnation, 0, () => {
       leader.note(`is asked for ${change.map(({ kind, node }) => `${kind} ${node}`).join(', ')}`)
       const program = must(leader.program, 'its process runs')
       program.group.changeMembers(change).then(() => {

@@ -2,7 +2,7 @@
 // The clocks of one machine: how fast they run, and how far the wall clock is off. Every incarnation has its own port to them.
 import type { Timer } from '#base/port/clock'
 import { SimClock } from '../port/clock.ts'
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 
@@ -23,16 +23,16 @@ export class NodeTime {
     this.realtimeOffsetMs += byMs
   }
 
-  clock(world: World, life: Life, random: SimRandom): SimClock {
-    return new DriftingClock(world, life, random, this)
+  clock(world: World, incarnation: Incarnation, random: SimRandom): SimClock {
+    return new DriftingClock(world, incarnation, random, this)
   }
 }
 
 class DriftingClock extends SimClock {
   readonly #rate: number
 
-  constructor(world: World, life: Life, random: SimRandom, time: NodeTime) {
-    super(world, life, random, time)
+  constructor(world: World, incarnation: Incarnation, random: SimRandom, time: NodeTime) {
+    super(world, incarnation, random, time)
     this.#rate = time.rate
   }
 

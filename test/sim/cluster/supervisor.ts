@@ -29,7 +29,7 @@ export class Supervisor {
     for (const node of this.#nodes()) {
       if (node.alive || !this.#mayRun(node) || this.#restarting.has(node)) continue
       this.#restarting.add(node)
-      const delayMs = node.life.incarnation === 0 ? this.#random.fraction() * FIRST_START_MS_MAX : this.#random.delayMs(RESTART_MS_MEAN)
+      const delayMs = node.incarnation.number === 0 ? this.#random.fraction() * FIRST_START_MS_MAX : this.#random.delayMs(RESTART_MS_MEAN)
       this.#world.schedule('fault', undefined, delayMs, () => {
         this.#restarting.delete(node)
         if (!node.alive && this.#mayRun(node)) node.start()

@@ -55,7 +55,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'does not know yet',
+    scenario: 'does not know yet',
     name: 'what-a-client-got-elsewhere-comes-again',
     rule: 'Q6',
     file: 'src/protocol/mqtt/session/session-cursors.js',
@@ -64,7 +64,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'does not know yet',
+    scenario: 'does not know yet',
     name: 'what-is-not-here-yet-counts-as-gone',
     rule: 'Q8',
     file: 'src/engine/service/log-reader.js',
@@ -73,7 +73,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'only the followers have',
+    scenario: 'only the followers have',
     name: 'a-released-sequence-is-known-to-a-slow-leader',
     rule: 'Q5',
     file: 'src/engine/log/stripe.js',
@@ -82,7 +82,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'does not know yet',
+    scenario: 'does not know yet',
     name: 'live-records-before-the-place-of-a-session-are-not-dropped',
     rule: 'Q15',
     file: 'src/messaging/consumer/consumer.js',
@@ -91,7 +91,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'and the node comes back',
+    scenario: 'and the node comes back',
     name: 'a-broker-that-does-not-answer-is-asked-once',
     rule: 'Q9',
     file: 'src/messaging/nodes/session-takeovers.js',
@@ -102,7 +102,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'cannot reach the previous owner',
+    scenario: 'cannot reach the previous owner',
     name: 'session-index-keeps-no-takeover-notices',
     rule: 'Q9',
     file: 'src/meta/machine/apply/data-index.js',
@@ -111,7 +111,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'all wall clocks are set',
+    scenario: 'all wall clocks are set',
     name: 'session-index-timers-follow-the-wall-clock',
     rule: 'Q13',
     file: 'src/meta/controller/clock/steady-clock.js',
@@ -120,7 +120,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'is cut off until it is fenced',
+    scenario: 'is cut off until it is fenced',
     name: 'session-index-omits-the-owner',
     rule: 'Q13',
     file: 'src/meta/machine/apply/data-index.js',
@@ -129,7 +129,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'logs of their own while a client is away',
+    scenario: 'logs of their own while a client is away',
     name: 'a-log-that-is-new-to-a-session-is-followed-from-its-end',
     rule: 'Q16',
     file: 'src/protocol/mqtt/session/session-cursors.js',
@@ -138,7 +138,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'the node of a device stands still until',
+    scenario: 'the node of a device stands still until',
     name: 'a-will-is-stored-before-the-fence',
     rule: 'Q13',
     file: 'src/engine/cluster/append-lanes.js',
@@ -147,7 +147,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'has left it',
+    scenario: 'has left it',
     name: 'a-log-forgets-a-will-without-the-fence',
     rule: 'Q13',
     file: 'src/engine/cluster/engine-cluster.js',
@@ -156,7 +156,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'published by a takeover',
+    scenario: 'published by a takeover',
     name: 'a-message-follows-the-will-of-its-connection',
     rule: 'Q13',
     file: 'src/engine/log/stripe.js',
@@ -165,7 +165,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'three workers are a month ahead',
+    scenario: 'three workers are a month ahead',
     name: 'a-wrong-clock-counts',
     seedFirst: 3,
     rule: 'Q19',
@@ -175,7 +175,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'three workers are a month ahead',
+    scenario: 'three workers are a month ahead',
     name: 'workers-vote-on-the-clock',
     rule: 'Q19',
     file: 'src/meta/controller/clock/clock-sync.js',
@@ -184,7 +184,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'the whole cluster jumps a month ahead',
+    scenario: 'the whole cluster jumps a month ahead',
     name: 'retention-follows-a-clock-jump-at-once',
     rule: 'Q19',
     file: 'src/engine/service/engine-service.js',
@@ -193,7 +193,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'a standalone node starts a month ahead',
+    scenario: 'a standalone node starts a month ahead',
     name: 'a-start-ignores-the-clock-checkpoint',
     rule: 'Q19',
     file: 'src/meta/controller/clock/clock-checkpoints.js',
@@ -202,7 +202,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'as soon as SUBACK',
+    scenario: 'as soon as SUBACK',
     name: 'suback-leaves-before-other-nodes-know-the-filter',
     rule: 'Q15',
     file: 'src/engine/cluster/engine-cluster.js',
@@ -211,7 +211,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'the first stored ones of its topic wait',
+    scenario: 'the first stored ones of its topic wait',
     name: 'stored-messages-do-not-wait-for-passed-ones',
     rule: 'Q18',
     file: 'src/engine/cluster/append-lane.js',
@@ -220,7 +220,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'after the first stored ones of its topic',
+    scenario: 'after the first stored ones of its topic',
     name: 'overtaken-messages-are-delivered',
     rule: 'Q18',
     file: 'src/engine/cluster/forwarding.js',
@@ -229,7 +229,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'moves from node to node',
+    scenario: 'moves from node to node',
     seedFirst: 2,
     name: 'a-session-is-yielded-before-it-is-saved',
     rule: 'Q9',
@@ -266,7 +266,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'the release of a packet id is late',
+    scenario: 'the release of a packet id is late',
     name: 'a-release-has-no-epoch',
     rule: 'Q5',
     file: 'src/engine/log/stripe.js',
@@ -275,7 +275,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'a will is late',
+    scenario: 'a will is late',
     name: 'the-sequence-of-a-will-is-released-at-once',
     rule: 'Q13',
     file: 'src/messaging/nodes/deferred-releases.js',
@@ -284,7 +284,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'type rocksdb begins anew',
+    scenario: 'type rocksdb begins anew',
     name: 'a-snapshot-lacks-the-numbers-of-batches',
     rule: 'Q3',
     file: 'src/engine/log/replica/log-snapshot.js',
@@ -293,7 +293,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'type segment begins anew',
+    scenario: 'type segment begins anew',
     name: 'replicas-compare-numbers-when-they-apply',
     rule: 'Q1',
     file: 'src/engine/log/stripe-machine.js',
@@ -305,7 +305,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'batches wait for room',
+    scenario: 'batches wait for room',
     expected: ['second history'],
     name: 'a-batch-is-proposed-in-a-later-term',
     rule: 'L11',
@@ -316,7 +316,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'cannot save what it gives',
+    scenario: 'cannot save what it gives',
     name: 'a-shared-message-leaves-before-its-group-has-saved',
     rule: 'Q17',
     file: 'src/messaging/consumer/cursor-saver.js',
@@ -325,7 +325,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'one link is cut, and its relay dies',
+    scenario: 'one link is cut, and its relay dies',
     name: 'a-relay-is-kept-after-it-has-died',
     rule: 'D-080',
     file: 'src/server/grpc/relay/relay-router.js',
@@ -334,7 +334,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'the client of an isolated node fails over',
+    scenario: 'the client of an isolated node fails over',
     name: 'a-minority-counts-as-a-reachable-quorum',
     rule: 'D-081',
     file: 'src/meta/controller/quorum-watch.js',
@@ -343,7 +343,7 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
   },
   {
     ...told,
-    story: 'answers the next one',
+    scenario: 'answers the next one',
     seedFirst: 10,
     seedsMax: 40,
     name: 'a-shared-message-is-withdrawn-that-its-session-has-saved',

@@ -10,7 +10,7 @@ const SUBSCRIBE_DURING_FAILOVER = 'while a feed fails over'
 export const FEED_MUTANTS: readonly Mutant[] = [
   {
     ...common,
-    story: SOURCE_FAILS,
+    scenario: SOURCE_FAILS,
     name: 'feed-resumes-at-the-end-of-the-next-source',
     file: 'src/engine/cluster/feed/feed-server.js',
     from: 'this.#interest.size === 0 ?',
@@ -18,7 +18,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   },
   {
     ...common,
-    story: SOURCE_FAILS,
+    scenario: SOURCE_FAILS,
     name: 'feed-repeats-records-after-failover',
     rule: 'Q15',
     file: 'src/engine/cluster/feed/feed-client.js',
@@ -28,7 +28,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   },
   {
     ...common,
-    story: SOURCE_FAILS,
+    scenario: SOURCE_FAILS,
     name: 'feed-stays-with-a-leaderless-source',
     file: 'src/engine/cluster/feed/feed-client.js',
     from: '(source === undefined || remote.leader === NO_LEADER)',
@@ -36,7 +36,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   },
   {
     ...common,
-    story: SUBSCRIBE_DURING_FAILOVER,
+    scenario: SUBSCRIBE_DURING_FAILOVER,
     name: 'feed-sends-new-filters-only-to-its-source',
     file: 'src/engine/cluster/feed/feed-client.js',
     from: 'connection.sendFilters(kind, filters);',
@@ -44,7 +44,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   },
   {
     ...common,
-    story: SUBSCRIBE_DURING_FAILOVER,
+    scenario: SUBSCRIBE_DURING_FAILOVER,
     name: 'feed-has-no-subscription-barrier',
     file: 'src/engine/cluster/engine-cluster.js',
     from: 'this.feed.catchUp(remote)',
@@ -52,7 +52,7 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   },
   {
     ...common,
-    story: 'a feed falls behind',
+    scenario: 'a feed falls behind',
     name: 'feed-hides-skipped-records',
     file: 'src/engine/cluster/feed/feed-server.js',
     from: 'advanceOf(cursor, true)',

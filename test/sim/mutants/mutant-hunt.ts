@@ -131,10 +131,10 @@ async function hunt(mutant: Mutant): Promise<Outcome> {
   }
 }
 
-function run({ hunt: kind, story }: Mutant, main: string, from: number, count: number): Promise<Outcome> {
+function run({ hunt: kind, scenario }: Mutant, main: string, from: number, count: number): Promise<Outcome> {
   return new Promise((resolve) => {
     const seeds = ['--from', String(from), '--seeds', String(count)]
-    const child = spawn(process.execPath, [main, ...(story === undefined ? FLAGS[kind] : ['--story', story]), ...seeds, '--brief'], {
+    const child = spawn(process.execPath, [main, ...(scenario === undefined ? FLAGS[kind] : ['--story', scenario]), ...seeds, '--brief'], {
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     let output = ''

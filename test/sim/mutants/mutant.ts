@@ -35,7 +35,7 @@ export interface Mutant extends Replacement {
   readonly also?: Replacement | readonly Replacement[]
   readonly hunt: Hunt
   /** The hunt goes through the stories of clusters with this in their names, and nothing else. */
-  readonly story?: string
+  readonly scenario?: string
   /** The checkers that may find it first. 'assertion' is one of the product itself. */
   readonly expected: readonly string[]
   /** A seed that is known to find it. The hunt begins there, and goes on when the simulation has changed since. */

@@ -412,7 +412,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     from: 'this.#validator.validate(message) ?? this.#checkAcknowledged(message)',
     to: 'undefined',
     hunt: 'brokers',
-    story: 'form a second history',
+    scenario: 'form a second history',
     expected: [...SAFETY, 'story'],
     seedFirst: 1,
     seedsMax: 10,

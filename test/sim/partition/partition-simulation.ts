@@ -99,7 +99,7 @@ export class PartitionSimulation {
 
   #dieSoon(): void {
     const { nodes } = this.#cluster
-    const node = nodes.nodes().find(({ life }) => life === this.world.eventLife)
+    const node = nodes.nodes().find(({ incarnation }) => incarnation === this.world.eventIncarnation)
     if (!this.#random.chance(0.5 / this.configuration.cluster.voters)) return
     const ending = this.#random.pick(['crash', 'crash', 'kill', 'stop'] as const)
     const delayMs = this.#random.fraction() * MOVE_SYNCS * this.configuration.cluster.machine.disk.syncDelayMs

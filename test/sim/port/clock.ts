@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import { IdleFastPath } from '#base/async/idle-fast-path'
 import type { Clock, Timer } from '#base/port/clock'
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 
@@ -21,16 +21,16 @@ export class SimClock implements Clock {
   /** The loop has slept whenever time has passed outside of a turn. */
   readonly fastPath = new IdleFastPath(() => this.#sleptMs())
   readonly #world: World
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   readonly #random: SimRandom
   readonly #options: ClockOptions
   readonly #turnEnd: (() => void)[] = []
   #ending = false
   #wokeMs = 0
 
-  constructor(world: World, life: Life, random: SimRandom, options: ClockOptions) {
+  constructor(world: World, incarnation: Incarnation, random: SimRandom, options: ClockOptions) {
     this.#world = world
-    this.#life = life
+    this.#incarnation = incarnation
     this.#random = random
     this.#options = options
   }
@@ -44,7 +44,7 @@ export class SimClock implements Clock {
   }
 
   after(delayMs: number, fire: () => void): Timer {
-    const event = this.#world.schedule('timer', this.#life, Math.max(0, delayMs), fire)
+    const event = this.#world.schedule('timer', this.#incarnation, Math.max(0, delayMs), fire)
     return {
       cancel: () => {
         event.run = undefined
@@ -69,14 +69,14 @@ export class SimClock implements Clock {
 
   #scheduleEnd(): void {
     const delayMs = this.#random.chance(0.5) ? 0 : this.#random.fraction() * this.#options.turnMsMax
-    this.#world.schedule('turn', this.#life, delayMs, () => this.#endTurn(this.#turnEnd.length), 1)
+    this.#world.schedule('turn', this.#incarnation, delayMs, () => this.#endTurn(this.#turnEnd.length), 1)
   }
 
   /** Runs the callbacks that were registered when the turn ended. What they register belongs to the next turn. */
   #endTurn(left: number): void {
     const fire = must(this.#turnEnd.shift(), 'a turn ends only when a callback waits for it')
     this.#ending = left > 1
-    if (left > 1) this.#world.schedule('turn', this.#life, 0, () => this.#endTurn(left - 1), 1)
+    if (left > 1) this.#world.schedule('turn', this.#incarnation, 0, () => this.#endTurn(left - 1), 1)
     else if (this.#turnEnd.length > 0) this.#scheduleEnd()
     fire()
   }

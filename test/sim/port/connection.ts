@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // One TCP-like connection: two pipes of bytes that delay, split, join, stall, push back, reset, or fall silent.
 import type { Channel, ChannelHandler } from '#base/port/network'
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { ByteQueue } from './byte-queue.ts'
@@ -22,21 +22,28 @@ export interface ConnectionConditions {
 const HALF_OPEN_MS_MAX = 30_000
 
 export class SimConnection {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly client: Endpoint
   readonly server: Endpoint
   readonly #world: World
   readonly #random: SimRandom
   readonly #forget: () => void
 
-  constructor(world: World, random: SimRandom, conditions: ConnectionConditions, life: Life, remote: string, forget: () => void) {
-    this.life = life
+  constructor(
+    world: World,
+    random: SimRandom,
+    conditions: ConnectionConditions,
+    incarnation: Incarnation,
+    remote: string,
+    forget: () => void,
+  ) {
+    this.incarnation = incarnation
     this.#world = world
     this.#random = random
     this.#forget = forget
     const closed = (): void => this.#endpointClosed()
     this.client = new Endpoint(world, random, conditions, undefined, 'server', closed)
-    this.server = new Endpoint(world, random, conditions, life, remote, closed)
+    this.server = new Endpoint(world, random, conditions, incarnation, remote, closed)
     this.client.peer = this.server
     this.server.peer = this.client
   }
@@ -64,7 +71,7 @@ export class Endpoint implements Channel {
   readonly #world: World
   readonly #random: SimRandom
   readonly #conditions: ConnectionConditions
-  readonly #life: Life | undefined
+  readonly #incarnation: Incarnation | undefined
   readonly #onClosed: () => void
   readonly #queued = new ByteQueue()
   readonly #transit = new ByteQueue()
@@ -81,14 +88,14 @@ export class Endpoint implements Channel {
     world: World,
     random: SimRandom,
     conditions: ConnectionConditions,
-    life: Life | undefined,
+    incarnation: Incarnation | undefined,
     remote: string,
     onClosed: () => void,
   ) {
     this.#world = world
     this.#random = random
     this.#conditions = conditions
-    this.#life = life
+    this.#incarnation = incarnation
     this.remote = remote
     this.#onClosed = onClosed
   }
@@ -98,8 +105,8 @@ export class Endpoint implements Channel {
   }
 
   /** The process at this end still takes part: it has the connection, and has not begun to end it. */
-  get holder(): Life | undefined {
-    return this.#inert() || this.#ending || this.#handler === undefined ? undefined : this.#life
+  get holder(): Incarnation | undefined {
+    return this.#inert() || this.#ending || this.#handler === undefined ? undefined : this.#incarnation
   }
 
   /** From here on the owner is told what happens; what has arrived by then comes first. */
@@ -132,7 +139,7 @@ export class Endpoint implements Channel {
     if (this.#inert() || this.#ending) return
     this.#ending = true
     this.resume()
-    this.#world.schedule('network', this.#life, graceMs, () => this.destroy())
+    this.#world.schedule('network', this.#incarnation, graceMs, () => this.destroy())
     this.#scheduleDelivery()
   }
 
@@ -142,7 +149,7 @@ export class Endpoint implements Channel {
     this.#shut()
     if (this.#random.chance(0.5)) this.#transit.clear()
     this.#deliverAllThenReset()
-    this.#world.schedule('network', this.#life, 0, () => this.#handler?.onClose(undefined))
+    this.#world.schedule('network', this.#incarnation, 0, () => this.#handler?.onClose(undefined))
   }
 
   /** This side is gone without a word: nothing is told to either side. */
@@ -159,11 +166,11 @@ export class Endpoint implements Channel {
     this.#shut()
     this.#transit.clear()
     this.#onClosed()
-    if (this.#life === undefined || this.#life.alive) this.#handler?.onClose(error)
+    if (this.#incarnation === undefined || this.#incarnation.alive) this.#handler?.onClose(error)
   }
 
   #inert(): boolean {
-    return this.#closed || (this.#life !== undefined && !this.#life.alive)
+    return this.#closed || (this.#incarnation !== undefined && !this.#incarnation.alive)
   }
 
   #shut(): void {
@@ -179,7 +186,7 @@ export class Endpoint implements Channel {
     if (this.#queued.length > 0) this.#drainOwed = true
     else if (this.#drainOwed) {
       this.#drainOwed = false
-      this.#world.schedule('network', this.#life, 0, () => {
+      this.#world.schedule('network', this.#incarnation, 0, () => {
         if (!this.#closed && !this.#ending && this.#queued.length === 0) this.#handler?.onDrain()
       })
     }
@@ -191,7 +198,7 @@ export class Endpoint implements Channel {
     const { delayMs, stallRatio, stallMsMax } = this.#conditions
     const stallMs = this.#random.chance(stallRatio) ? this.#random.fraction() * stallMsMax : 0
     this.#deliveryScheduled = true
-    this.#world.schedule('network', this.peer.#life, this.#random.delayMs(delayMs) + stallMs, () => {
+    this.#world.schedule('network', this.peer.#incarnation, this.#random.delayMs(delayMs) + stallMs, () => {
       this.#deliveryScheduled = false
       this.#deliver()
     })
@@ -219,7 +226,7 @@ export class Endpoint implements Channel {
   }
 
   #deliverAllThenReset(): void {
-    this.#world.schedule('network', this.peer.#life, this.#random.delayMs(this.#conditions.delayMs), () => {
+    this.#world.schedule('network', this.peer.#incarnation, this.#random.delayMs(this.#conditions.delayMs), () => {
       if (this.peer.#reads() && this.#transit.length > 0) this.peer.#handler?.onData(this.#transit.take(this.#transit.length))
       this.#transit.clear()
       this.#onClosed()

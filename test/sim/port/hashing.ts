@@ -3,7 +3,7 @@
 // stands for them.
 import { createHash, createHmac } from 'node:crypto'
 import type { ForeignHash, HashDigest, Hashing, LegacyDigest, ScryptCost } from '#base/port/hashing'
-import { type Life, never } from '../world/life.ts'
+import { type Incarnation, never } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 
@@ -12,12 +12,12 @@ const DERIVATION_MS = 60
 
 export class SimHashing implements Hashing {
   readonly #world: World
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   readonly #random: SimRandom
 
-  constructor(world: World, life: Life, random: SimRandom) {
+  constructor(world: World, incarnation: Incarnation, random: SimRandom) {
     this.#world = world
-    this.#life = life
+    this.#incarnation = incarnation
     this.#random = random
   }
 
@@ -46,12 +46,12 @@ export class SimHashing implements Hashing {
   }
 
   #derive(password: Buffer, salt: Buffer, parameters: string, length: number): Promise<Buffer> {
-    if (!this.#life.alive) return never()
+    if (!this.#incarnation.alive) return never()
     const key = createHash('shake256', { outputLength: length })
       .update(createHmac('sha256', salt).update(password).digest())
       .update(parameters)
     return new Promise((resolve) => {
-      this.#world.schedule('hash', this.#life, this.#random.delayMs(DERIVATION_MS), () => resolve(key.digest()))
+      this.#world.schedule('hash', this.#incarnation, this.#random.delayMs(DERIVATION_MS), () => resolve(key.digest()))
     })
   }
 }

@@ -3,7 +3,7 @@
 // power loss keeps a prefix of them that reaches at least to the last synced one.
 import { assert } from '#base/assert'
 import type { Kv, KvIterator, KvOperation, KvPair, KvRange, KvVerification } from '#base/port/kv'
-import { type Life, never } from '../world/life.ts'
+import { type Incarnation, never } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { SortedMap } from './sorted-map.ts'
@@ -49,8 +49,8 @@ export class SimKvStore {
   }
 
   /** The port as one incarnation sees it. */
-  open(life: Life): Kv {
-    return new SimKv(this, life)
+  open(incarnation: Incarnation): Kv {
+    return new SimKv(this, incarnation)
   }
 
   /** The process is gone, its life has ended: each of the writes under way had reached the store by then or had not. */
@@ -81,21 +81,21 @@ export class SimKvStore {
   }
 
   /** Runs a read at the end of its delay. */
-  read<T>(life: Life, read: (map: SortedMap) => T): Promise<T> {
-    if (!life.alive) return never()
+  read<T>(incarnation: Incarnation, read: (map: SortedMap) => T): Promise<T> {
+    if (!incarnation.alive) return never()
     return new Promise((resolve) => {
-      this.#world.schedule('kv', life, this.#random.delayMs(this.#conditions.delayMs), () => resolve(read(this.#current)))
+      this.#world.schedule('kv', incarnation, this.#random.delayMs(this.#conditions.delayMs), () => resolve(read(this.#current)))
     })
   }
 
   /** Writes that are under way at once reach the store in any order: the threads of the real one race each other too. */
-  write(life: Life, batch: readonly KvOperation[], sync: boolean): Promise<void> {
-    if (!life.alive) return never()
+  write(incarnation: Incarnation, batch: readonly KvOperation[], sync: boolean): Promise<void> {
+    if (!incarnation.alive) return never()
     const write: PendingWrite = { batch: batch.map(({ key, value }) => ({ key: Buffer.from(key), value: copyOf(value) })), sync }
     this.#pending.add(write)
     const delayMs = this.#random.delayMs(this.#conditions.delayMs) + (sync ? this.#random.delayMs(this.#conditions.syncDelayMs) : 0)
     return new Promise((resolve) => {
-      this.#world.schedule('kv', life, delayMs + (this.#conditions.stallMs?.(sync) ?? 0), () => {
+      this.#world.schedule('kv', incarnation, delayMs + (this.#conditions.stallMs?.(sync) ?? 0), () => {
         this.#pending.delete(write)
         this.#apply(write)
         resolve()
@@ -121,32 +121,32 @@ export class SimKvStore {
 
 class SimKv implements Kv {
   readonly #store: SimKvStore
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   #closed = false
 
-  constructor(store: SimKvStore, life: Life) {
+  constructor(store: SimKvStore, incarnation: Incarnation) {
     this.#store = store
-    this.#life = life
+    this.#incarnation = incarnation
   }
 
   async get(key: Buffer): Promise<Buffer | undefined> {
     this.#assertOpen()
-    return this.#store.read(this.#life, (map) => copyOf(map.get(text(key))))
+    return this.#store.read(this.#incarnation, (map) => copyOf(map.get(text(key))))
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     this.#assertOpen()
-    return this.#store.read(this.#life, (map) => keys.map((key) => copyOf(map.get(text(key)))))
+    return this.#store.read(this.#incarnation, (map) => keys.map((key) => copyOf(map.get(text(key)))))
   }
 
   async write(batch: readonly KvOperation[], options: { readonly sync: boolean }): Promise<void> {
     this.#assertOpen()
-    return this.#store.write(this.#life, batch, options.sync)
+    return this.#store.write(this.#incarnation, batch, options.sync)
   }
 
   async scan(range: KvRange): Promise<readonly KvPair[]> {
     this.#assertOpen()
-    return this.#store.read(this.#life, (map) => collect(map, range, range.limit ?? SCAN_PAIRS_DEFAULT))
+    return this.#store.read(this.#incarnation, (map) => collect(map, range, range.limit ?? SCAN_PAIRS_DEFAULT))
   }
 
   /** Nothing in it is ever damaged. */
@@ -160,22 +160,22 @@ class SimKv implements Kv {
 
   iterate(range: KvRange): KvIterator {
     this.#assertOpen()
-    return new SimKvIterator(this.#store, this.#life, this.#store.view().fork(), range)
+    return new SimKvIterator(this.#store, this.#incarnation, this.#store.view().fork(), range)
   }
 
   async close(): Promise<void> {
     this.#closed = true
-    return this.#store.read(this.#life, () => undefined)
+    return this.#store.read(this.#incarnation, () => undefined)
   }
 
   #assertOpen(): void {
-    assert(!this.#closed || !this.#life.alive, 'a closed key-value store is not used')
+    assert(!this.#closed || !this.#incarnation.alive, 'a closed key-value store is not used')
   }
 }
 
 class SimKvIterator implements KvIterator {
   readonly #store: SimKvStore
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   readonly #snapshot: SortedMap
   /** What is left to read. */
   #range: KvRange
@@ -183,9 +183,9 @@ class SimKvIterator implements KvIterator {
   #busy = false
   #closed = false
 
-  constructor(store: SimKvStore, life: Life, snapshot: SortedMap, range: KvRange) {
+  constructor(store: SimKvStore, incarnation: Incarnation, snapshot: SortedMap, range: KvRange) {
     this.#store = store
-    this.#life = life
+    this.#incarnation = incarnation
     this.#snapshot = snapshot
     this.#range = range
     this.#left = range.limit ?? Number.POSITIVE_INFINITY
@@ -195,7 +195,7 @@ class SimKvIterator implements KvIterator {
     assert(!this.#closed, 'a closed iterator is not read')
     assert(!this.#busy, 'an iterator serves one call at a time')
     this.#busy = true
-    return this.#store.read(this.#life, () => {
+    return this.#store.read(this.#incarnation, () => {
       this.#busy = false
       return this.#take(count)
     })
@@ -203,7 +203,7 @@ class SimKvIterator implements KvIterator {
 
   async close(): Promise<void> {
     this.#closed = true
-    return this.#store.read(this.#life, () => undefined)
+    return this.#store.read(this.#incarnation, () => undefined)
   }
 
   #take(count: number): readonly KvPair[] {

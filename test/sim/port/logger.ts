@@ -2,7 +2,7 @@
 // Keeps the last log lines of all nodes for the report of a failure. Text is built only when somebody reads it.
 import type { LogFields, Logger, LogLevel } from '#base/port/logger'
 import { REJECTION_LINE } from '../../../src/raft/peer/rejection-report.ts'
-import type { Life } from '../world/life.ts'
+import type { Incarnation } from '../world/incarnation.ts'
 import { SimFailure, type World } from '../world/world.ts'
 
 const LINES_MAX = 300
@@ -32,8 +32,8 @@ export class LogCollector {
     this.#world = world
   }
 
-  forLife(life: Life): Logger {
-    return this.#scoped(life, '')
+  forIncarnation(incarnation: Incarnation): Logger {
+    return this.#scoped(incarnation, '')
   }
 
   /** The last lines, oldest first. */
@@ -45,17 +45,17 @@ export class LogCollector {
     })
   }
 
-  #scoped(life: Life, scope: string): Logger {
+  #scoped(incarnation: Incarnation, scope: string): Logger {
     return {
       log: (level, message, fields) => {
-        if (!life.alive) return
-        const { node, incarnation } = life
-        this.#lines.push({ timeMs: this.#world.nowMs, node, incarnation, level, scope, message, fields })
+        if (!incarnation.alive) return
+        const { node, number } = incarnation
+        this.#lines.push({ timeMs: this.#world.nowMs, node, incarnation: number, level, scope, message, fields })
         if (message === REJECTION_LINE && !this.allowsSecondHistory)
           this.#world.fail(new SecondHistory(`node ${node}: ${fields?.['problem']}`))
         if (this.#lines.length > 2 * LINES_MAX) this.#lines.splice(0, LINES_MAX)
       },
-      scope: (name) => this.#scoped(life, scope === '' ? name : `${scope}.${name}`),
+      scope: (name) => this.#scoped(incarnation, scope === '' ? name : `${scope}.${name}`),
     }
   }
 }

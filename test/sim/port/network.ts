@@ -4,7 +4,7 @@ import { assert } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Channel, ChannelHandler, Listener, ListenOptions, Network } from '#base/port/network'
-import { type Life, never } from '../world/life.ts'
+import { type Incarnation, never } from '../world/incarnation.ts'
 import type { SimRandom } from '../world/random.ts'
 import type { World } from '../world/world.ts'
 import { type ConnectionConditions, type Endpoint, SimConnection } from './connection.ts'
@@ -22,7 +22,7 @@ export interface ConnectCallbacks {
 }
 
 interface Binding {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly accept: (channel: Channel) => ChannelHandler
 }
 
@@ -46,8 +46,8 @@ export class SimNetwork {
   }
 
   /** The port as one incarnation of a node sees it. */
-  forLife(life: Life): Network {
-    return { channelsMax: Number.POSITIVE_INFINITY, listener: (options) => new SimListener(this, life, options) }
+  forIncarnation(incarnation: Incarnation): Network {
+    return { channelsMax: Number.POSITIVE_INFINITY, listener: (options) => new SimListener(this, incarnation, options) }
   }
 
   connect(port: number, callbacks: ConnectCallbacks): void {
@@ -55,10 +55,10 @@ export class SimNetwork {
   }
 
   /** The node's process is gone: its peers are reset, or, after a power loss, may hear nothing for long. */
-  end(life: Life, powerLost: boolean): void {
-    for (const [port, binding] of this.#bindings) if (binding.life === life) this.#bindings.delete(port)
+  end(incarnation: Incarnation, powerLost: boolean): void {
+    for (const [port, binding] of this.#bindings) if (binding.incarnation === incarnation) this.#bindings.delete(port)
     for (const connection of this.#connections) {
-      if (connection.life === life) connection.serverLost(powerLost && this.#random.chance(this.#conditions.halfOpenRatio))
+      if (connection.incarnation === incarnation) connection.serverLost(powerLost && this.#random.chance(this.#conditions.halfOpenRatio))
     }
   }
 
@@ -69,8 +69,8 @@ export class SimNetwork {
     return true
   }
 
-  unbind(port: number, life: Life): void {
-    if (this.#bindings.get(port)?.life === life) this.#bindings.delete(port)
+  unbind(port: number, incarnation: Incarnation): void {
+    if (this.#bindings.get(port)?.incarnation === incarnation) this.#bindings.delete(port)
   }
 
   #arrive(port: number, callbacks: ConnectCallbacks): void {
@@ -84,11 +84,11 @@ export class SimNetwork {
     const forget = (): void => {
       this.#connections.delete(connection)
     }
-    const connection: SimConnection = new SimConnection(this.#world, this.#random, this.#conditions, binding.life, remote, forget)
+    const connection: SimConnection = new SimConnection(this.#world, this.#random, this.#conditions, binding.incarnation, remote, forget)
     this.#connections.add(connection)
     connection.client.accept(callbacks.opened(connection.client))
     // The system completes the connection; the process sees it when its turn comes.
-    this.#world.schedule('network', binding.life, 0, () => {
+    this.#world.schedule('network', binding.incarnation, 0, () => {
       if (!connection.server.closed) connection.server.accept(binding.accept(connection.server))
     })
   }
@@ -97,26 +97,26 @@ export class SimNetwork {
 class SimListener implements Listener {
   readonly address: string
   readonly #network: SimNetwork
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   readonly #port: number
 
-  constructor(network: SimNetwork, life: Life, options: ListenOptions) {
+  constructor(network: SimNetwork, incarnation: Incarnation, options: ListenOptions) {
     this.#network = network
-    this.#life = life
+    this.#incarnation = incarnation
     assert(options.transport === 'tcp', 'the simulated network carries bare bytes only')
     this.#port = options.port
     this.address = `${options.host}:${options.port}`
   }
 
   start(accept: (channel: Channel) => ChannelHandler): Promise<void> {
-    if (!this.#life.alive) return never()
-    if (this.#network.bind(this.#port, { life: this.#life, accept })) return Promise.resolve()
+    if (!this.#incarnation.alive) return never()
+    if (this.#network.bind(this.#port, { incarnation: this.#incarnation, accept })) return Promise.resolve()
     return Promise.reject(new PlatformError(ERROR_CODES.addressInUse, `listen on ${this.address}: another listener has it`))
   }
 
   stop(): Promise<void> {
-    if (!this.#life.alive) return never()
-    this.#network.unbind(this.#port, this.#life)
+    if (!this.#incarnation.alive) return never()
+    this.#network.unbind(this.#port, this.#incarnation)
     return Promise.resolve()
   }
 

@@ -72,7 +72,7 @@ export class ReturnSimulation {
 
   /** The node whose event is running. */
   get #currentNode(): BrokerNode | undefined {
-    return this.#cluster.nodes.nodes().find(({ life }) => life === this.world.eventLife)
+    return this.#cluster.nodes.nodes().find(({ incarnation }) => incarnation === this.world.eventIncarnation)
   }
 
   /** Drains a node, and then instead the node that is receiving a slow snapshot from it. */

@@ -13,7 +13,7 @@ import { drawFilter, MessageSource, WILL_FILTER } from './message-source.ts'
 import { WorkerActor } from './worker-actor.ts'
 
 /** What clients have in common. */
-export interface CrowdSurroundings {
+export interface ClientPoolDependencies {
   readonly world: World
   readonly network: SimNetwork
   readonly workload: WorkloadConfiguration
@@ -23,11 +23,11 @@ export interface CrowdSurroundings {
   readonly portOf: (client: string) => number
 }
 
-export class Crowd {
-  readonly #surroundings: CrowdSurroundings
+export class ClientPool {
+  readonly #surroundings: ClientPoolDependencies
   readonly #actors: (ClientActor | WorkerActor)[] = []
 
-  constructor(surroundings: CrowdSurroundings) {
+  constructor(surroundings: ClientPoolDependencies) {
     this.#surroundings = surroundings
   }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The future of a world: a binary heap of events by virtual time.
 import { must } from '#base/assert'
-import type { Life } from './life.ts'
+import type { Incarnation } from './incarnation.ts'
 
 /** What an event is; its name enters the trace. */
 export type EventKind = 'timer' | 'turn' | 'kv' | 'disk' | 'hash' | 'network' | 'client' | 'fault' | 'check'
@@ -18,7 +18,7 @@ export interface WorldEvent {
   readonly sequence: number
   readonly kind: EventKind
   /** The event is dropped once this incarnation has ended. Undefined for the world's own events. */
-  readonly life: Life | undefined
+  readonly incarnation: Incarnation | undefined
   /** Undefined once cancelled. */
   run: (() => void) | undefined
 }

@@ -5,7 +5,7 @@
 // chains of promises are (T2).
 import { assert } from '#base/assert'
 import { type EventKind, EventQueue, type EventRank, type WorldEvent } from './event-queue.ts'
-import type { Life } from './life.ts'
+import type { Incarnation } from './incarnation.ts'
 import { Poison } from './poison.ts'
 import { SimRandom } from './random.ts'
 import { Trace } from './trace.ts'
@@ -33,13 +33,13 @@ export class World {
   readonly #ties: SimRandom
   readonly #checkers: (() => void)[] = []
   /** What was due for processes that stand still without an end in sight, in order. */
-  readonly #parked = new Map<Life, WorldEvent[]>()
+  readonly #parked = new Map<Incarnation, WorldEvent[]>()
   readonly #selfRunning: boolean
   readonly #setImmediate = globalThis.setImmediate
   #nowUs = 0
   #sequence = 0
   #events = 0
-  #eventLife: Life | undefined
+  #eventIncarnation: Incarnation | undefined
   #running = false
   #failure: unknown
   #endedDuringEvent = false
@@ -64,8 +64,8 @@ export class World {
   }
 
   /** Whose the last event was: only this process can have changed by it. Undefined when it was the world's own. */
-  get eventLife(): Life | undefined {
-    return this.#eventLife
+  get eventIncarnation(): Incarnation | undefined {
+    return this.#eventIncarnation
   }
 
   /** Events run so far. */
@@ -73,24 +73,24 @@ export class World {
     return this.#events
   }
 
-  /** Puts `run` `delayMs` into the future. It is dropped if `life` has ended by then, and waits while `life` is paused. */
-  schedule(kind: EventKind, life: Life | undefined, delayMs: number, run: () => void, rank: EventRank = 0): WorldEvent {
+  /** Puts `run` `delayMs` into the future. It is dropped if `incarnation` has ended by then, and waits while `incarnation` is paused. */
+  schedule(kind: EventKind, incarnation: Incarnation | undefined, delayMs: number, run: () => void, rank: EventRank = 0): WorldEvent {
     assert(delayMs >= 0, 'nothing is scheduled in the past')
     const timeUs = this.#nowUs + Math.ceil(delayMs * 1000)
-    const event: WorldEvent = { timeUs, rank, tie: this.#ties.uint32(), sequence: this.#sequence++, kind, life, run }
+    const event: WorldEvent = { timeUs, rank, tie: this.#ties.uint32(), sequence: this.#sequence++, kind, incarnation, run }
     this.#queue.push(event)
     if (this.#selfRunning && !this.#running) this.#startRunning()
     return event
   }
 
   /** A process that stood still without an end in sight goes on, with what it has missed. */
-  resume(life: Life): void {
-    life.pauseUntil(0)
-    for (const event of this.#parked.get(life) ?? []) {
+  resume(incarnation: Incarnation): void {
+    incarnation.pauseUntil(0)
+    for (const event of this.#parked.get(incarnation) ?? []) {
       event.timeUs = this.#nowUs
       this.#queue.push(event)
     }
-    this.#parked.delete(life)
+    this.#parked.delete(incarnation)
   }
 
   /** Runs after every event; throws when an invariant is broken. Must be cheap. */
@@ -198,25 +198,25 @@ export class World {
   /** False when there was nothing to run. */
   #runEvent(event: WorldEvent): boolean {
     const run = event.run
-    const life = event.life
-    if (run === undefined || (life !== undefined && !life.alive)) return false
-    if (life?.pausedUntilUs === Number.POSITIVE_INFINITY) {
-      this.#park(life, event)
+    const incarnation = event.incarnation
+    if (run === undefined || (incarnation !== undefined && !incarnation.alive)) return false
+    if (incarnation?.pausedUntilUs === Number.POSITIVE_INFINITY) {
+      this.#park(incarnation, event)
       return false
     }
-    if (life !== undefined && life.pausedUntilUs > event.timeUs) {
-      event.timeUs = life.pausedUntilUs
+    if (incarnation !== undefined && incarnation.pausedUntilUs > event.timeUs) {
+      event.timeUs = incarnation.pausedUntilUs
       this.#queue.push(event)
       return false
     }
     assert(event.timeUs >= this.#nowUs, 'virtual time never goes back')
     this.#nowUs = event.timeUs
     event.run = undefined
-    this.#eventLife = life
+    this.#eventIncarnation = incarnation
     this.#events++
     this.#endedDuringEvent = false
     this.trace.mix(event.timeUs)
-    this.trace.mix(event.kind.charCodeAt(0) * 256 + event.kind.length + (life?.node ?? 0) * 65_536)
+    this.trace.mix(event.kind.charCodeAt(0) * 256 + event.kind.length + (incarnation?.node ?? 0) * 65_536)
     try {
       run()
     } catch (error) {
@@ -225,9 +225,9 @@ export class World {
     return true
   }
 
-  #park(life: Life, event: WorldEvent): void {
-    const parked = this.#parked.get(life)
-    if (parked === undefined) this.#parked.set(life, [event])
+  #park(incarnation: Incarnation, event: WorldEvent): void {
+    const parked = this.#parked.get(incarnation)
+    if (parked === undefined) this.#parked.set(incarnation, [event])
     else parked.push(event)
   }
 

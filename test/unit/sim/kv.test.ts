@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Kv } from '#base/port/kv'
 import { SimKvStore } from '../../sim/port/kv.ts'
-import { Life } from '../../sim/world/life.ts'
+import { Incarnation } from '../../sim/world/incarnation.ts'
 import { World } from '../../sim/world/world.ts'
 import { kvSuite } from '../../suite/kv.ts'
 
@@ -19,8 +19,8 @@ kvSuite('simulated', async () => {
   const world = new World({ seed: 1, selfRunning: true })
   const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
   return {
-    kv: store.open(new Life(1, 1)),
-    reopen: async () => store.open(new Life(1, 2)),
+    kv: store.open(new Incarnation(1, 1)),
+    reopen: async () => store.open(new Incarnation(1, 2)),
     dispose: async () => {},
   }
 })
@@ -28,12 +28,12 @@ kvSuite('simulated', async () => {
 it('process death keeps every batch that was confirmed, synced or not', async () => {
   const world = new World({ seed: 1 })
   const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
-  const life = new Life(1, 1)
+  const life = new Incarnation(1, 1)
   const kv = store.open(life)
   for (const name of ['a', 'b', 'c']) await world.runUntil(kv.write([put(name, '1')], { sync: false }))
   life.end()
   store.kill()
-  assert.equal(await world.runUntil(everything(store.open(new Life(1, 2)))), 'a=1 b=1 c=1')
+  assert.equal(await world.runUntil(everything(store.open(new Incarnation(1, 2)))), 'a=1 b=1 c=1')
 })
 
 it('R8: a power loss keeps a prefix of the batches, whole ones, at least up to the last synced one', async () => {
@@ -41,7 +41,7 @@ it('R8: a power loss keeps a prefix of the batches, whole ones, at least up to t
   for (let seed = 1; seed <= 60; seed++) {
     const world = new World({ seed })
     const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
-    const life = new Life(1, 1)
+    const life = new Incarnation(1, 1)
     const kv = store.open(life)
     await world.runUntil(kv.write([put('a', '1'), put('A', '1')], { sync: false }))
     await world.runUntil(kv.write([put('b', '1'), put('B', '1')], { sync: true }))
@@ -49,7 +49,7 @@ it('R8: a power loss keeps a prefix of the batches, whole ones, at least up to t
     await world.runUntil(kv.write([put('d', '1'), put('D', '1')], { sync: false }))
     life.end()
     store.crash()
-    outcomes.add(await world.runUntil(everything(store.open(new Life(1, 2)))))
+    outcomes.add(await world.runUntil(everything(store.open(new Incarnation(1, 2)))))
   }
   const upToB = 'A=1 B=1 a=1 b=1'
   assert.deepEqual([...outcomes].sort(), [upToB, 'A=1 B=1 C=1 D=1 a=1 b=1 c=1 d=1', 'A=1 B=1 C=1 a=1 b=1 c=1'].sort())
@@ -60,7 +60,7 @@ it('an unconfirmed write of a dead process may or may not be there, and its prom
   for (let seed = 1; seed <= 20; seed++) {
     const world = new World({ seed })
     const store = new SimKvStore(world, world.random.stream('kv'), CONDITIONS)
-    const life = new Life(1, 1)
+    const life = new Incarnation(1, 1)
     let settled = false
     void store
       .open(life)
@@ -70,7 +70,7 @@ it('an unconfirmed write of a dead process may or may not be there, and its prom
       })
     life.end()
     store.kill()
-    outcomes.add(await world.runUntil(everything(store.open(new Life(1, 2)))))
+    outcomes.add(await world.runUntil(everything(store.open(new Incarnation(1, 2)))))
     assert.equal(settled, false)
   }
   assert.deepEqual([...outcomes].sort(), ['', 'a=1'])
@@ -78,7 +78,7 @@ it('an unconfirmed write of a dead process may or may not be there, and its prom
 
 it('an iterator keeps its view over a hundred thousand keys while writes go on', async () => {
   const world = new World({ seed: 1 })
-  const kv = new SimKvStore(world, world.random.stream('kv'), CONDITIONS).open(new Life(1, 1))
+  const kv = new SimKvStore(world, world.random.stream('kv'), CONDITIONS).open(new Incarnation(1, 1))
   const name = (at: number): string => `k${String(at).padStart(6, '0')}`
   const count = 100_000
   const order = Array.from({ length: count }, (_, at) => (at * 7919) % count)

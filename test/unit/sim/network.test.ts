@@ -5,7 +5,7 @@ import { it } from 'node:test'
 import type { Channel } from '#base/port/network'
 import type { Endpoint } from '../../sim/port/connection.ts'
 import { type NetworkConditions, SimNetwork } from '../../sim/port/network.ts'
-import { Life } from '../../sim/world/life.ts'
+import { Incarnation } from '../../sim/world/incarnation.ts'
 import { World } from '../../sim/world/world.ts'
 
 const CONDITIONS: NetworkConditions = { delayMs: 2, splitRatio: 0.5, stallRatio: 0.02, stallMsMax: 50, windowBytes: 500, halfOpenRatio: 0 }
@@ -37,14 +37,14 @@ const recorder = (into: Side) => ({
 /** A listening node and one connection to it. */
 async function connected(seed: number, conditions: NetworkConditions = CONDITIONS) {
   const world = new World({ seed })
-  const life = new Life(1, 1)
+  const life = new Incarnation(1, 1)
   const network = new SimNetwork(world, world.random.stream('network'), conditions)
   const server = side()
   const client = side()
   let serverChannel: Channel | undefined
   let clientEnd: Endpoint | undefined
   await network
-    .forLife(life)
+    .forIncarnation(life)
     .listener({ transport: 'tcp', host: '127.0.0.1', port: 1883 })
     .start((channel) => {
       serverChannel = channel
@@ -136,7 +136,7 @@ it('a port that nobody listens on refuses, and one port has one listener', async
   network.connect(1884, { opened: () => assert.fail('nobody listens'), refused: () => (refused = true) })
   await world.runFor(100)
   assert.equal(refused, true)
-  const second = network.forLife(life).listener({ transport: 'tcp', host: '127.0.0.1', port: 1883 })
+  const second = network.forIncarnation(life).listener({ transport: 'tcp', host: '127.0.0.1', port: 1883 })
   await assert.rejects(
     second.start(() => assert.fail('not bound')),
     /another listener/,

@@ -17,7 +17,7 @@ const messageOf = (sequence: number): TestMessage => ({
 
 /** The first session sends 0 to 3, and gets PUBCOMP for 0, PUBREC for 1, nothing for 2 and 3. The second session sends 4 and 5, and gets PUBCOMP for 5. */
 function twoSessions(isCluster: boolean): DeliveryOracle {
-  const oracle = new DeliveryOracle({ lives: 1, deaths: 0, mayLag: isCluster }, () => 0)
+  const oracle = new DeliveryOracle({ incarnations: 1, deaths: 0, mayLag: isCluster }, () => 0)
   const outbound = new ClientOutbound('source', { window: 10, reuseIds: false })
   const send = (sequence: number): number => {
     const message = messageOf(sequence)
@@ -79,7 +79,7 @@ for (const [name, check] of [
 
 /** Two connections of one session send 0 and 1, and 2, at QoS 0. */
 function twoConnections(isCluster: boolean): DeliveryOracle {
-  const oracle = new DeliveryOracle({ lives: 1, deaths: 0, mayLag: isCluster }, () => 0)
+  const oracle = new DeliveryOracle({ incarnations: 1, deaths: 0, mayLag: isCluster }, () => 0)
   for (const sequences of [[0, 1], [2]]) {
     oracle.connectSent('source')
     for (const sequence of sequences) oracle.publishBegan({ ...messageOf(sequence), qos: 0 })
@@ -95,7 +95,7 @@ it('only in a cluster may a message of QoS 0 come late, and only after those of 
 
 it('a will may come after that of a later connection only if its CONNECT had no answer', () => {
   const check = (isAnswered: boolean): void => {
-    const oracle = new DeliveryOracle({ lives: 1, deaths: 0, mayLag: true }, () => 0)
+    const oracle = new DeliveryOracle({ incarnations: 1, deaths: 0, mayLag: true }, () => 0)
     for (const sequence of [0, 1]) {
       oracle.connectSent('source')
       oracle.willSent('source', messageOf(sequence), 0)

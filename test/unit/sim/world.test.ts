@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { SimClock } from '../../sim/port/clock.ts'
-import { Life } from '../../sim/world/life.ts'
+import { Incarnation } from '../../sim/world/incarnation.ts'
 import { NondeterminismError } from '../../sim/world/poison.ts'
 import { SimFailure, World } from '../../sim/world/world.ts'
 
-const clockOf = (world: World, life: Life): SimClock =>
+const clockOf = (world: World, life: Incarnation): SimClock =>
   new SimClock(world, life, world.random.stream('turns'), { realtimeOffsetMs: 0, turnMsMax: 1 })
 
 it('T2: all promise jobs of an event run before the next event, however long their chain is', async () => {
@@ -26,7 +26,7 @@ it('T2: all promise jobs of an event run before the next event, however long the
 
 it('an hour of virtual time passes at once, and timers fire in order of time', async () => {
   const world = new World({ seed: 1 })
-  const clock = clockOf(world, new Life(1, 1))
+  const clock = clockOf(world, new Incarnation(1, 1))
   const fired: number[] = []
   for (const delayMs of [3_600_000, 5, 70_000]) clock.after(delayMs, () => fired.push(clock.monotonic()))
   const cancelled = clock.after(6, () => fired.push(-1))
@@ -49,7 +49,7 @@ it('T2: events of one instant come in an order that the seed decides', async () 
 
 it('the end of a turn comes after the input of the same instant, and what it registers belongs to the next turn', async () => {
   const world = new World({ seed: 2 })
-  const clock = new SimClock(world, new Life(1, 1), world.random.stream('turns'), { realtimeOffsetMs: 0, turnMsMax: 0 })
+  const clock = new SimClock(world, new Incarnation(1, 1), world.random.stream('turns'), { realtimeOffsetMs: 0, turnMsMax: 0 })
   const order: string[] = []
   world.schedule('timer', undefined, 1, () => {
     clock.endOfTurn(() => {
@@ -65,7 +65,7 @@ it('the end of a turn comes after the input of the same instant, and what it reg
 
 it('a dead incarnation never acts again: its timers do not fire, its promises do not settle', async () => {
   const world = new World({ seed: 3 })
-  const life = new Life(1, 1)
+  const life = new Incarnation(1, 1)
   const acts: string[] = []
   clockOf(world, life).after(5, () => acts.push('timer'))
   const operation = new Promise<void>((resolve) => world.schedule('disk', undefined, 5, resolve))
@@ -77,7 +77,7 @@ it('a dead incarnation never acts again: its timers do not fire, its promises do
 
 it('a paused process stands still and goes on with all that has come meanwhile', async () => {
   const world = new World({ seed: 3 })
-  const life = new Life(1, 1)
+  const life = new Incarnation(1, 1)
   const clock = clockOf(world, life)
   const fired: number[] = []
   for (const delayMs of [1, 4, 20]) clock.after(delayMs, () => fired.push(world.nowMs))

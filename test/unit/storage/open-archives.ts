@@ -9,7 +9,7 @@ import type { Logger } from '#base/port/logger'
 import type { PackStore } from '#contract/client/pack-store'
 import { CryptoRandom, NodeBackends, NodeClock, NodeFileReader, NodeHashing } from '#runtime'
 import { type ArchivePorts, ConfiguredArchives } from '#storage'
-import type { TestLife } from '../../cluster/server-process.ts'
+import type { TestScope } from '../../cluster/server-process.ts'
 
 /** The keys of an [[archive]] table. Its name is 'cold' unless it says otherwise. */
 export type Table = Readonly<Record<string, string>>
@@ -20,7 +20,7 @@ export function configOf(tables: readonly Table[], ...settings: readonly string[
   return outcome.config
 }
 
-export function openArchives(context: TestLife, table: Table, ports: Partial<ArchivePorts> = {}): ConfiguredArchives {
+export function openArchives(context: TestScope, table: Table, ports: Partial<ArchivePorts> = {}): ConfiguredArchives {
   const logger: Logger = { log: () => {}, scope: () => logger }
   const real = { clock: new NodeClock(), random: new CryptoRandom(), hashing: new NodeHashing(1), files: new NodeFileReader() }
   const archives = new ConfiguredArchives({ ...real, logger, backends: new NodeBackends(), ...ports }, configOf([table]))
@@ -30,7 +30,7 @@ export function openArchives(context: TestLife, table: Table, ports: Partial<Arc
 
 export const storeOf = (archives: ConfiguredArchives): PackStore => archives.get('cold')?.store ?? assert.fail('there is no such archive')
 
-export const openStore = (context: TestLife, table: Table, ports?: Partial<ArchivePorts>): PackStore =>
+export const openStore = (context: TestScope, table: Table, ports?: Partial<ArchivePorts>): PackStore =>
   storeOf(openArchives(context, table, ports))
 
 /** Resolves with the message. */

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { until } from '../../eventually.ts'
 import { isListenedOn } from '../../free-ports.ts'
 import { rememberLog } from '../../node-logs.ts'
-import type { TestLife } from '../../server-process.ts'
+import type { TestScope } from '../../server-process.ts'
 import type { AmqpEndpoint } from '../amqp-nodes.ts'
 
 export type CommandLine = (url: string, run: string) => readonly string[]
@@ -21,7 +21,7 @@ export class ClientProgram {
   #isStopped = false
   #stderr = ''
 
-  constructor(context: TestLife, name: string, brokers: readonly AmqpEndpoint[], commandLine: CommandLine) {
+  constructor(context: TestScope, name: string, brokers: readonly AmqpEndpoint[], commandLine: CommandLine) {
     this.name = name
     rememberLog(name, () => this.#stderr)
     const supervising = this.#supervise(brokers, commandLine)

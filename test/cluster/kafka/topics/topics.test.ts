@@ -42,7 +42,7 @@ filter = "sensors/+"
 
 describe('topics on one node', () => {
   const ends: (() => Promise<void> | void)[] = []
-  const life = { after: (end: () => Promise<void> | void) => void ends.unshift(end) }
+  const scope = { after: (end: () => Promise<void> | void) => void ends.unshift(end) }
   let node: KafkaNode
   let wire: WireClient
   let admin: Admin
@@ -50,14 +50,14 @@ describe('topics on one node', () => {
   let api: ConnectorApi
 
   before(async () => {
-    node = await startKafkaNode(life, { config: CONFIG, settings: [`admin.password=${PASSWORD}`, 'engine.retention.check_interval=1s'] })
-    wire = await WireClient.connect(life, node.kafkaPort)
+    node = await startKafkaNode(scope, { config: CONFIG, settings: [`admin.password=${PASSWORD}`, 'engine.retention.check_interval=1s'] })
+    wire = await WireClient.connect(scope, node.kafkaPort)
     api = await ConnectorApi.login(node.process.httpPort)
     const kafka = new Kafka({ brokers: [node.bootstrap], logLevel: logLevel.NOTHING })
     admin = kafka.admin()
     producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
     await Promise.all([admin.connect(), producer.connect()])
-    life.after(async () => void (await Promise.all([admin.disconnect(), producer.disconnect()])))
+    scope.after(async () => void (await Promise.all([admin.disconnect(), producer.disconnect()])))
   })
   after(async () => {
     for (const end of ends) await end()
@@ -164,7 +164,7 @@ describe('topics on one node', () => {
   })
 
   it('lists connections for an operator page by page, and closes one', async () => {
-    const other = await WireClient.connect(life, node.kafkaPort)
+    const other = await WireClient.connect(scope, node.kafkaPort)
     await other.call(METADATA, { topics: [] })
     type Page = { data: { id: string; address: string }[]; meta: { next?: string } }
     const first = (await api.ask('GET', '/kafka/connections?clientId=wire&limit=1')) as Page

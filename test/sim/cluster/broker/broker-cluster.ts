@@ -9,7 +9,7 @@ import type { ServerHistory } from '../../client/client-observer.ts'
 import type { LogCollector } from '../../port/logger.ts'
 import type { SimNetwork } from '../../port/network.ts'
 import type { SimProbe } from '../../port/probe.ts'
-import { Life } from '../../world/life.ts'
+import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { FaultTarget } from '../cluster-faults.ts'
@@ -205,7 +205,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   /** Asks any node. */
   #operator(): RpcAdminClient {
-    const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Life(OPERATOR, 1))
+    const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Incarnation(OPERATOR, 1))
     return new RpcAdminClient(client, this.#random.pick(this.#nodes.filter(({ ruined }) => !ruined)).id, ASK_MS * 10)
   }
 
@@ -218,19 +218,19 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
   async transfer(group: number, to: BrokerNode): Promise<void> {
     const leader = this.leaderOf(group)
     if (leader === undefined || leader === to) return
-    const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Life(OPERATOR, 1))
+    const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, new Incarnation(OPERATOR, 1))
     await new RpcAdminClient(client, leader.id).transferLeadership(group, to.id)
   }
 
   /** What an operator tells `robustmq ctl cluster`. Resolves with whether it was done. */
   order(order: ClusterOrder): Promise<boolean> {
     if (order.action === 'remove') this.#removed.add(order.node)
-    const life = new Life(OPERATOR, 1)
-    const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, life)
+    const incarnation = new Incarnation(OPERATOR, 1)
+    const client = this.rpc.clientFor({ nodeId: OPERATOR, bootEpoch: 1 }, incarnation)
     const admin = (node: NodeId, deadlineMs: number): RpcAdminClient => new RpcAdminClient(client, node, deadlineMs)
     const note = (line: string): void => this.#nodes[0]?.note(`operator: ${line}`)
     const addresses = new Map(this.#nodes.slice(0, this.configuration.voters).map(({ id }) => [id, addressOf(id)]))
-    const clock = new NodeTime(1, 0, 0).clock(this.world, life, this.#random.stream('operator'))
+    const clock = new NodeTime(1, 0, 0).clock(this.world, incarnation, this.#random.stream('operator'))
     const options = { file: undefined, settings: [], via: undefined, timeoutMs: ORDER_MS, isJson: false }
     return runCtl({ kind: 'ctl', order, options }, addresses, { admin, setPeers: () => {} }, clock, { out: note, err: note })
   }
@@ -247,7 +247,7 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
 
   // What clients forgive: after a disturbance, that they are told again what they had. Each moment of a disturbance counts as a new one.
 
-  get lives(): number {
+  get incarnations(): number {
     return this.deaths
   }
 
@@ -270,9 +270,9 @@ export class BrokerCluster implements FaultTarget, ServerHistory {
     const time = new NodeTime(1, realtimeOffsetMs, configuration.turnMsMax)
     const book = new SimAddressBook()
     const compose = (node: BrokerNode, ports: Ports, transport: PeerTransport): BrokerProgram => {
-      if (!configuration.identified) return composeBrokerNode(node.life, ports, configuration, { transport, book, rpc })
+      if (!configuration.identified) return composeBrokerNode(node.incarnation, ports, configuration, { transport, book, rpc })
       const identified = new IdentifiedTransport(id, ports, transport)
-      const program = composeBrokerNode(node.life, ports, configuration, { transport: identified, book, rpc })
+      const program = composeBrokerNode(node.incarnation, ports, configuration, { transport: identified, book, rpc })
       return { ...program, components: [identified.identity, ...program.components] }
     }
     const node: BrokerNode = new ClusterNode(id, surroundings, time, configuration.machine, (_, ports, transport) =>

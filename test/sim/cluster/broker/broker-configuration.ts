@@ -6,7 +6,7 @@ import type { ProtocolFactory } from '#broker'
 import type { NodeArchives } from '../../../../roles/compose/archives.ts'
 import { drawConfiguration, drawSharedSettings, type WorkloadConfiguration } from '../../configuration.ts'
 import type { NetworkConditions } from '../../port/network.ts'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import {
   type ClusterConfiguration,
@@ -38,7 +38,7 @@ export interface BrokerConfiguration extends Omit<ClusterConfiguration, 'workloa
   /** Absent where the nodes that keep data stay the same. */
   readonly scaling?: Scaling
   /** Absent where no topic has an archive. */
-  readonly archivesOf?: (life: Life) => NodeArchives
+  readonly archivesOf?: (incarnation: Incarnation) => NodeArchives
   /** Changes a node's configuration after validation, for example to scale sizes below their minimum. */
   readonly adjust?: (config: Config) => Config
 }

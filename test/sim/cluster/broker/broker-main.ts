@@ -5,16 +5,16 @@ import { addReached, type Reached, reachedLine } from '../../reached.ts'
 import type { ClusterArguments } from '../cluster-main.ts'
 import { kindsOf, minimized, type Reduction } from '../minimize.ts'
 import { type BrokerOptions, type BrokerResult, BrokerSimulation } from './broker-simulation.ts'
-import { BROKER_STORIES } from './story/stories.ts'
-import type { BrokerStory } from './story/story.ts'
-import { StorySimulation } from './story/story-simulation.ts'
+import type { BrokerScenario } from './scenario/scenario.ts'
+import { ScenarioSimulation } from './scenario/scenario-simulation.ts'
+import { BROKER_SCENARIOS } from './scenario/scenarios.ts'
 
 /** Of so many seeds one plays a story as well. */
-const STORY_SHARE = 3
+const SCENARIO_SHARE = 3
 
 export interface BrokerArguments extends ClusterArguments {
   /** Nothing but the stories with this in their names, all with each seed. */
-  readonly story: string | undefined
+  readonly scenario: string | undefined
   /** Runs in which an operator changes the cluster, and no stories. */
   readonly scales: boolean
   readonly drawsRoles: boolean
@@ -22,8 +22,8 @@ export interface BrokerArguments extends ClusterArguments {
 
 /** The exit code of the command. */
 export async function runBrokerClusters(given: BrokerArguments): Promise<number> {
-  const { from, count, hash, minimize, brief, tailLines, story: named, scales, drawsRoles } = given
-  if (named !== undefined) return playStories(named, given)
+  const { from, count, hash, minimize, brief, tailLines, scenario: named, scales, drawsRoles } = given
+  if (named !== undefined) return runScenarios(named, given)
   const totals = { events: 0, published: 0, deliveries: 0, stored: 0, virtualMs: 0 }
   const reached: Reached = new Map()
   const startedMs = Date.now()
@@ -37,8 +37,8 @@ export async function runBrokerClusters(given: BrokerArguments): Promise<number>
       else await tell(minimize ? await smallest(options, error) : options, tailLines, error)
       return 1
     }
-    const story = scales ? undefined : storyOf(seed)
-    if (story !== undefined && !(await play(seed, story, brief, tailLines))) return 1
+    const scenario = scales ? undefined : scenarioOf(seed)
+    if (scenario !== undefined && !(await play(seed, scenario, brief, tailLines))) return 1
     if (hash) process.stdout.write(`brokers ${seed} hash ${result.hash}\n`)
     totals.events += result.events
     totals.published += result.published
@@ -58,28 +58,29 @@ export async function runBrokerClusters(given: BrokerArguments): Promise<number>
   return 0
 }
 
-function storyOf(seed: number): BrokerStory | undefined {
-  return seed % STORY_SHARE === 0 ? BROKER_STORIES[(seed / STORY_SHARE) % BROKER_STORIES.length] : undefined
+function scenarioOf(seed: number): BrokerScenario | undefined {
+  return seed % SCENARIO_SHARE === 0 ? BROKER_SCENARIOS[(seed / SCENARIO_SHARE) % BROKER_SCENARIOS.length] : undefined
 }
 
-async function playStories(named: string, { from, count, brief, tailLines }: ClusterArguments): Promise<number> {
-  const stories = BROKER_STORIES.filter(({ name }) => name.includes(named))
-  for (let seed = from; seed < from + count; seed++) for (const story of stories) if (!(await play(seed, story, brief, tailLines))) return 1
-  process.stdout.write(`${stories.length} stories passed with ${count} seeds\n`)
-  return stories.length === 0 ? 2 : 0
+async function runScenarios(named: string, { from, count, brief, tailLines }: ClusterArguments): Promise<number> {
+  const scenarios = BROKER_SCENARIOS.filter(({ name }) => name.includes(named))
+  for (let seed = from; seed < from + count; seed++)
+    for (const scenario of scenarios) if (!(await play(seed, scenario, brief, tailLines))) return 1
+  process.stdout.write(`${scenarios.length} stories passed with ${count} seeds\n`)
+  return scenarios.length === 0 ? 2 : 0
 }
 
 /** False after a failure, which has been told. */
-async function play(seed: number, story: BrokerStory, brief: boolean, tailLines: number): Promise<boolean> {
-  const failure = await failureOf(new StorySimulation({ seed, story }))
+async function play(seed: number, scenario: BrokerScenario, brief: boolean, tailLines: number): Promise<boolean> {
+  const failure = await failureOf(new ScenarioSimulation({ seed, scenario }))
   if (failure === undefined) return true
-  if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}: ${story.name}\n`)
+  if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}: ${scenario.name}\n`)
   else {
-    const again = new StorySimulation({ seed, story, recording: true })
+    const again = new ScenarioSimulation({ seed, scenario, recording: true })
     await explain(failure, {
       again,
-      name: `story ${seed}, ${story.name},`,
-      repeat: `--story '${story.name}' --seed ${seed}`,
+      name: `story ${seed}, ${scenario.name},`,
+      repeat: `--story '${scenario.name}' --seed ${seed}`,
       tailLines,
       sameBy: kindOf,
     })

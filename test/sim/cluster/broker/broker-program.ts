@@ -11,10 +11,10 @@ import { EngineService } from '#engine'
 import { type GroupStatus, RaftHost } from '#raft'
 import { composeNode } from '../../../../roles/compose/node.ts'
 import { GROUP } from '../../../../roles/wiring/group-ids.ts'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import { SimFailure } from '../../world/world.ts'
 import type { Program } from '../cluster-node.ts'
-import { addressOf, clusterParts, type MeetingWorld } from '../meta/meta-program.ts'
+import { addressOf, clusterParts, type HandshakeWorld } from '../meta/meta-program.ts'
 import type { BrokerConfiguration } from './broker-configuration.ts'
 import { rolesOf } from './role-layout.ts'
 
@@ -37,18 +37,23 @@ export const portOf = (node: NodeId): number => (isBrokerNode(node) ? FIRST_BROK
 export const sharedGroupsOf = (program: BrokerProgram): readonly GroupStatus[] =>
   program.host.groups().filter(({ id }) => id < GROUP.log || program.engine.describe(id - GROUP.log)?.storage !== 'memory')
 
-export function composeBrokerNode(life: Life, ports: Ports, configuration: BrokerConfiguration, world: MeetingWorld): BrokerProgram {
+export function composeBrokerNode(
+  incarnation: Incarnation,
+  ports: Ports,
+  configuration: BrokerConfiguration,
+  world: HandshakeWorld,
+): BrokerProgram {
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
-  const cluster = clusterParts(life, configuration.host, world)
+  const cluster = clusterParts(incarnation, configuration.host, world)
   const { adjust, archivesOf, voters } = configuration
-  const config = configOf(life.node, configuration)
+  const config = configOf(incarnation.node, configuration)
   const view = { unready: () => [], warnings: () => [], metrics }
   const components = composeNode(
     ports,
     adjust?.(config) ?? config,
     view,
     voters === 1 ? undefined : cluster,
-    archivesOf?.(life),
+    archivesOf?.(incarnation),
     configuration.protocols,
   )
   const engine = components.find((component) => component instanceof EngineService)

@@ -5,7 +5,7 @@ import { LastLook } from '../../last-look.ts'
 import { LogCollector } from '../../port/logger.ts'
 import { SimNetwork } from '../../port/network.ts'
 import { SimProbe } from '../../port/probe.ts'
-import { Crowd } from '../../workload/crowd.ts'
+import { ClientPool } from '../../workload/crowd.ts'
 import type { SimRandom } from '../../world/random.ts'
 import { World } from '../../world/world.ts'
 import type { FaultKind } from '../cluster-configuration.ts'
@@ -54,7 +54,7 @@ export class BrokerSimulation {
   readonly #probe: SimProbe
   readonly #cluster: BrokerCluster
   readonly #oracle: DeliveryOracle
-  readonly #crowd: Crowd
+  readonly #crowd: ClientPool
 
   constructor({
     seed,
@@ -79,7 +79,7 @@ export class BrokerSimulation {
     this.#probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     this.#cluster = new BrokerCluster(world, this.configuration, this.#network, this.log, this.#probe)
     this.#oracle = new DeliveryOracle(this.#cluster, () => world.nowMs)
-    this.#crowd = new Crowd({
+    this.#crowd = new ClientPool({
       world,
       workload,
       network: this.#network,

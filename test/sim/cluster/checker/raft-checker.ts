@@ -173,14 +173,14 @@ export class RaftChecker {
     this.#lastIndex = Math.max(this.#lastIndex, status.lastIndex)
     if (applied > (this.#latestConf?.applied ?? 0)) this.#latestConf = { applied, conf }
     const leads = status.role === 'leader'
-    const sameLife = before?.incarnation === incarnation
-    if (sameLife && before.term === term && before.commit === commit && before.leads === leads) return
-    if (before !== undefined && term < before.term && sameLife)
+    const sameIncarnation = before?.incarnation === incarnation
+    if (sameIncarnation && before.term === term && before.commit === commit && before.leads === leads) return
+    if (before !== undefined && term < before.term && sameIncarnation)
       this.#broken('monotonic', `the term of node ${node} went from ${before.term} to ${term}`)
-    if (sameLife && commit < before.commit)
+    if (sameIncarnation && commit < before.commit)
       this.#broken('monotonic', `the commit index of node ${node} went from ${before.commit} to ${commit}`)
     this.#seen.set(node, { incarnation, term, commit, leads })
-    if (leads && !(sameLife && before.leads && before.term === term)) this.#checkLeader(node, term)
+    if (leads && !(sameIncarnation && before.leads && before.term === term)) this.#checkLeader(node, term)
     if (commit > this.#commit) this.#checkCommit(node, status)
     if (leads) this.#checkMembership(node, status)
   }

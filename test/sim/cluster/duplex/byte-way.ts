@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // One direction of a connection between two processes, as TCP has it: in order, late by any delay, and sent again until the way is free.
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
 
 /** What carries it. */
 export interface WaySurroundings {
   readonly world: World
-  delayMs(from: Life, to: Life): number
-  passes(from: Life, to: Life): boolean
+  delayMs(from: Incarnation, to: Incarnation): number
+  passes(from: Incarnation, to: Incarnation): boolean
 }
 
 const RETRANSMISSION_MS = 200
 
 export class ByteWay {
   readonly #surroundings: WaySurroundings
-  readonly #from: Life
-  readonly #to: Life
+  readonly #from: Incarnation
+  readonly #to: Incarnation
   #underWay: (() => void)[] = []
   #lastUs = 0
 
-  constructor(surroundings: WaySurroundings, from: Life, to: Life) {
+  constructor(surroundings: WaySurroundings, from: Incarnation, to: Incarnation) {
     this.#surroundings = surroundings
     this.#from = from
     this.#to = to

@@ -4,7 +4,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { DuplexListener, RpcDuplex, RpcPeer, RpcService } from '#contract/client/cluster/rpc'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import { ByteWay, type WaySurroundings } from './byte-way.ts'
@@ -27,7 +27,7 @@ export interface DuplexConditions {
 
 /** A process that serves calls. */
 export interface Serving {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly services: ReadonlyMap<string, RpcService>
 }
 
@@ -44,7 +44,7 @@ interface Opening {
 }
 
 /** Until a connection that does not come about is given up, and between its attempts. */
-const MEETING_MS = 5000
+const HANDSHAKE_MS = 5000
 const ATTEMPT_MS = 200
 const SPLIT_RATIO = 0.1
 
@@ -63,24 +63,24 @@ export class DuplexNetwork implements WaySurroundings {
     this.#surroundings = surroundings
   }
 
-  open(life: Life, peer: RpcPeer, to: NodeId, call: string, listener: DuplexListener): RpcDuplex {
-    const caller = this.#side(life)
+  open(incarnation: Incarnation, peer: RpcPeer, to: NodeId, call: string, listener: DuplexListener): RpcDuplex {
+    const caller = this.#side(incarnation)
     caller.listen(listener)
-    this.world.schedule('timer', life, MEETING_MS, () => caller.hasBegun || caller.break(`node ${to} was not reached in time`))
+    this.world.schedule('timer', incarnation, HANDSHAKE_MS, () => caller.hasBegun || caller.break(`node ${to} was not reached in time`))
     this.#attempt({ caller, peer, to, call }, this.#random.delayMs(this.#surroundings.conditions.delayMsMean))
     return caller
   }
 
   /** The process serves nobody any more. */
-  stop(life: Life): void {
-    for (const [, served] of this.#connections) if (served.life === life) served.break('the node is stopping')
+  stop(incarnation: Incarnation): void {
+    for (const [, served] of this.#connections) if (served.incarnation === incarnation) served.break('the node is stopping')
   }
 
   /** How many frames wait for a node, in the stream where most do. */
   framesFor(node: NodeId): number {
     const sides = [...this.#connections].flatMap(([caller, served]) => [
-      ...(served.life.node === node ? [caller] : []),
-      ...(caller.life.node === node ? [served] : []),
+      ...(served.incarnation.node === node ? [caller] : []),
+      ...(caller.incarnation.node === node ? [served] : []),
     ])
     return Math.max(0, ...sides.map(({ framesAhead }) => framesAhead))
   }
@@ -89,26 +89,26 @@ export class DuplexNetwork implements WaySurroundings {
   look(): void {
     for (const connection of this.#connections) {
       const [caller, served] = connection
-      if (caller.life.alive && served.life.alive && !(caller.isClosed && served.isClosed)) continue
+      if (caller.incarnation.alive && served.incarnation.alive && !(caller.isClosed && served.isClosed)) continue
       this.#connections.delete(connection)
       // After a power loss nobody is there to tell: the other side finds out by itself.
-      for (const side of connection) if (!side.life.alive && !side.isClosed && this.#random.chance(0.5)) side.hangUp()
+      for (const side of connection) if (!side.incarnation.alive && !side.isClosed && this.#random.chance(0.5)) side.hangUp()
     }
   }
 
-  delayMs(from: Life, to: Life): number {
+  delayMs(from: Incarnation, to: Incarnation): number {
     return this.#random.delayMs(this.#surroundings.conditions.delayMsMean) + this.#ways.extraDelayMs(from.node, to.node)
   }
 
-  passes(from: Life, to: Life): boolean {
+  passes(from: Incarnation, to: Incarnation): boolean {
     return this.#ways.passes(from.node, to.node)
   }
 
-  #side(life: Life): DuplexSide {
+  #side(incarnation: Incarnation): DuplexSide {
     const { world } = this
     return new DuplexSide({
       world,
-      life,
+      incarnation,
       windowFrames: () => this.#surroundings.conditions.windowMessages,
       breaks: () => this.#random.chance(this.#surroundings.conditions.breakRatio),
       loses: () => this.#random.chance(0.5),
@@ -118,20 +118,23 @@ export class DuplexNetwork implements WaySurroundings {
 
   #attempt(opening: Opening, delayMs: number): void {
     const { caller, to } = opening
-    this.world.schedule('network', caller.life, delayMs, () => {
-      const from = caller.life.node
+    this.world.schedule('network', caller.incarnation, delayMs, () => {
+      const from = caller.incarnation.node
       const serving = this.#surroundings.endpoint(to)
       if (caller.isClosed) return
       if (!this.#ways.passes(from, to) || !this.#ways.passes(to, from)) this.#attempt(opening, ATTEMPT_MS)
       else if (serving === undefined) caller.break(`node ${to} is not there`)
-      else this.world.schedule('network', serving.life, this.delayMs(caller.life, serving.life), () => this.#serve(opening, serving))
+      else
+        this.world.schedule('network', serving.incarnation, this.delayMs(caller.incarnation, serving.incarnation), () =>
+          this.#serve(opening, serving),
+        )
     })
   }
 
   /** In the process that is called. */
-  #serve({ caller, peer, to, call }: Opening, { life, services }: Serving): void {
+  #serve({ caller, peer, to, call }: Opening, { incarnation, services }: Serving): void {
     if (caller.isClosed) return
-    const back = new ByteWay(this, life, caller.life)
+    const back = new ByteWay(this, incarnation, caller.incarnation)
     const refuse = (error: PlatformError): void => back.send(() => caller.refuse(error))
     const [service = '', method = ''] = call.split('/')
     const handler = services.get(service)?.duplex?.get(method)
@@ -139,7 +142,7 @@ export class DuplexNetwork implements WaySurroundings {
       refuse(new PlatformError(ERROR_CODES.notReady, `node ${to} does not serve ${call}`))
       return
     }
-    const served = this.#side(life)
+    const served = this.#side(incarnation)
     try {
       served.listen(handler(served, peer))
     } catch (error) {
@@ -148,7 +151,7 @@ export class DuplexNetwork implements WaySurroundings {
       return
     }
     this.#connections.add([caller, served])
-    back.send(() => caller.begin(served, new ByteWay(this, caller.life, life)))
+    back.send(() => caller.begin(served, new ByteWay(this, caller.incarnation, incarnation)))
     served.begin(caller, back)
   }
 }

@@ -4,7 +4,7 @@ import { asOneBuffer, type Gathered } from '#base/binary/gathered'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { DuplexListener, RpcDuplex } from '#contract/client/cluster/rpc'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import type { World } from '../../world/world.ts'
 import type { ByteWay } from './byte-way.ts'
 
@@ -14,7 +14,7 @@ const PONG_MS = 3000
 
 export interface SideOptions {
   readonly world: World
-  readonly life: Life
+  readonly incarnation: Incarnation
   /** Frames that this side may be ahead of the listener of the other one. */
   readonly windowFrames: () => number
   /** Asked for each frame: whether the connection breaks instead. */
@@ -29,7 +29,7 @@ export interface SideOptions {
 type Arrival = Buffer | { readonly error: PlatformError | undefined }
 
 export class DuplexSide implements RpcDuplex {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly #options: SideOptions
   #listener: DuplexListener | undefined
   #way: ByteWay | undefined
@@ -50,7 +50,7 @@ export class DuplexSide implements RpcDuplex {
   #isClosed = false
 
   constructor(options: SideOptions) {
-    this.life = options.life
+    this.incarnation = options.incarnation
     this.#options = options
   }
 
@@ -106,7 +106,7 @@ export class DuplexSide implements RpcDuplex {
 
   resume(): void {
     this.#isPaused = false
-    this.#options.world.schedule('network', this.life, 0, () => this.#tell())
+    this.#options.world.schedule('network', this.incarnation, 0, () => this.#tell())
   }
 
   /** The connection is no more. To be called in the process of this side. */
@@ -218,7 +218,7 @@ export class DuplexSide implements RpcDuplex {
 
   /** The other side learns of it by itself. */
   #reset(): void {
-    this.#options.world.schedule('network', this.life, 0, () => this.break('the connection broke'))
+    this.#options.world.schedule('network', this.incarnation, 0, () => this.break('the connection broke'))
   }
 
   /** Any answer of the other process will do, whether its listener reads or not. */
@@ -226,11 +226,11 @@ export class DuplexSide implements RpcDuplex {
     const { world } = this.#options
     const other = this.#other
     if (this.#isClosed || other === undefined) return
-    const late = world.schedule('timer', this.life, PONG_MS, () => this.break('no answer to a ping'))
+    const late = world.schedule('timer', this.incarnation, PONG_MS, () => this.break('no answer to a ping'))
     this.#way?.send(() => {
       other.#way?.send(() => {
         late.run = undefined
-        world.schedule('timer', this.life, PING_MS, () => this.#ping())
+        world.schedule('timer', this.incarnation, PING_MS, () => this.#ping())
       })
     })
   }

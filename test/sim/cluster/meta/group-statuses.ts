@@ -30,7 +30,7 @@ export class GroupStatuses {
     const noStream = (): never => {
       throw new Error('the administration has no streams')
     }
-    this.#world.schedule('client', node.life, 0, () => {
+    this.#world.schedule('client', node.incarnation, 0, () => {
       new RpcAdminClient({ unary, serverStream: noStream, duplex: noStream }, node.id).status().then(
         (groups) => {
           this.#unanswered.delete(node.id)

@@ -187,9 +187,9 @@ export class MetaCluster implements FaultTarget {
 
   /** Only the process whose event it was can have changed what it stores. */
   #look(): void {
-    const { eventLife } = this.world
-    const node = eventLife === undefined ? undefined : this.#nodes.get(eventLife.node)
-    if (node !== undefined && node.life === eventLife) this.#checker.look(node.id, node.stored)
+    const { eventIncarnation } = this.world
+    const node = eventIncarnation === undefined ? undefined : this.#nodes.get(eventIncarnation.node)
+    if (node !== undefined && node.incarnation === eventIncarnation) this.#checker.look(node.id, node.stored)
   }
 
   #compare(): boolean {
@@ -220,7 +220,7 @@ export class MetaCluster implements FaultTarget {
     const time = new NodeTime(rate, random.range(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX), configuration.turnMsMax)
     const book = new SimAddressBook()
     const node: MetaNode = new ClusterNode(id, this.#surroundings, time, configuration.machine, (_, ports, transport) =>
-      composeMetaNode(node.life, place, ports, configuration.host, { transport, book, rpc: this.rpc, sessions: this.#sessions }),
+      composeMetaNode(node.incarnation, place, ports, configuration.host, { transport, book, rpc: this.rpc, sessions: this.#sessions }),
     )
     this.#nodes.set(id, node)
     return node

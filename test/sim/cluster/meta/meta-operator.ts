@@ -3,7 +3,7 @@
 // leadership. All by the commands that a person would give, over the same ways that lose and break.
 import { type ClusterAccess, runCtl } from '#cli'
 import { RpcAdminClient } from '#meta'
-import { Life } from '../../world/life.ts'
+import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { MembershipPeriods } from '../membership-actor.ts'
 import { NodeTime } from '../node-time.ts'
@@ -43,9 +43,9 @@ export class MetaOperator {
     this.#cluster = cluster
     this.#random = random
     this.#periods = periods
-    const life = new Life(OPERATOR, 1)
-    this.#clock = new NodeTime(1, 0, 0).clock(cluster.world, life, random.stream('turns'))
-    const rpc = cluster.rpc.clientFor({ nodeId: life.node, bootEpoch: 1 }, life)
+    const incarnation = new Incarnation(OPERATOR, 1)
+    this.#clock = new NodeTime(1, 0, 0).clock(cluster.world, incarnation, random.stream('turns'))
+    const rpc = cluster.rpc.clientFor({ nodeId: incarnation.node, bootEpoch: 1 }, incarnation)
     this.#access = { admin: (node, deadlineMs) => new RpcAdminClient(rpc, node, deadlineMs), setPeers: () => {} }
     this.#again()
     if (periods.transferMs !== undefined) this.#transferLater(periods.transferMs)

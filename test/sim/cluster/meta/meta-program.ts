@@ -8,7 +8,7 @@ import type { Ports } from '#base/port/ports'
 import { type AddressBook, MetaService } from '#meta'
 import type { ClusterLinks } from '../../../../roles/compose/member.ts'
 import { composeNode } from '../../../../roles/compose/node.ts'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import { SimFailure } from '../../world/world.ts'
 import type { HostSettings } from '../cluster-configuration.ts'
 import type { Program } from '../cluster-node.ts'
@@ -25,14 +25,14 @@ export interface ClusterPlace {
 }
 
 /** How a process meets those of other nodes. */
-export interface MeetingWorld {
+export interface HandshakeWorld {
   readonly transport: PeerTransport
   readonly book: AddressBook
   readonly rpc: RpcNetwork
 }
 
 /** What a node is given of the world. */
-export interface MetaWorld extends MeetingWorld {
+export interface MetaWorld extends HandshakeWorld {
   readonly sessions: SessionWorkload
 }
 
@@ -52,24 +52,30 @@ export const addressOf = (node: NodeId): string => `node-${node}:1228`
 
 type BoundedParts = ClusterLinks & Required<Pick<ClusterLinks, 'bounds'>>
 
-export function clusterParts(life: Life, settings: HostSettings, { transport, book, rpc }: MeetingWorld): BoundedParts {
+export function clusterParts(incarnation: Incarnation, settings: HostSettings, { transport, book, rpc }: HandshakeWorld): BoundedParts {
   const { segmentBytes, tickMs, timing, ...host } = settings
   const bounds = { host: { ...host, windowBytesMax: host.uncommittedBytesMax * 2 }, wal: { segmentBytes } }
-  const client = rpc.clientFor({ nodeId: life.node, bootEpoch: life.incarnation }, life)
-  return { server: rpc.serverFor(life), transport, client, book, bootEpoch: life.incarnation, bounds }
+  const client = rpc.clientFor({ nodeId: incarnation.node, bootEpoch: incarnation.number }, incarnation)
+  return { server: rpc.serverFor(incarnation), transport, client, book, bootEpoch: incarnation.number, bounds }
 }
 
-export function composeMetaNode(life: Life, place: ClusterPlace, ports: Ports, settings: HostSettings, world: MetaWorld): Program {
+export function composeMetaNode(
+  incarnation: Incarnation,
+  place: ClusterPlace,
+  ports: Ports,
+  settings: HostSettings,
+  world: MetaWorld,
+): Program {
   const { tickMs, timing } = settings
-  const cluster = clusterParts(life, settings, world)
+  const cluster = clusterParts(incarnation, settings, world)
   const metrics = { contentType: 'text/plain', exposition: async () => '' }
-  const config = configOf(life.node, place, tickMs, tickMs * timing.electionTicks)
+  const config = configOf(incarnation.node, place, tickMs, tickMs * timing.electionTicks)
   const components = composeNode(ports, config, { unready: () => [], warnings: () => [], metrics }, cluster)
   const meta = must(
     components.find((component) => component instanceof MetaService),
     'a node of a cluster has the meta service',
   )
-  return { components: [...components, world.sessions.brokerFor(life, ports.clock, meta)] }
+  return { components: [...components, world.sessions.brokerFor(incarnation, ports.clock, meta)] }
 }
 
 function configOf(node: NodeId, { founders, joins }: ClusterPlace, heartbeatMs: number, electionMs: number): Config {

@@ -6,7 +6,7 @@ import type { KvClient } from '#contract/client/kv-client'
 import { ClusterKvClient, RpcKvClient } from '#meta'
 import { LogCollector } from '../../port/logger.ts'
 import { SimProbe } from '../../port/probe.ts'
-import { Life } from '../../world/life.ts'
+import { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import { World } from '../../world/world.ts'
 import { checkRegisters } from '../checker/register-history.ts'
@@ -169,9 +169,9 @@ export class MetaSimulation {
 
   /** With a process of its own, and a session. */
   #client(random: SimRandom): KvClient {
-    const life = new Life(FIRST_CLIENT + this.#clients++, 1)
-    const clock = new NodeTime(1, 0, 0).clock(this.world, life, random.stream('turns'))
-    const rpc = this.#cluster.rpc.clientFor({ nodeId: life.node, bootEpoch: 1 }, life)
+    const incarnation = new Incarnation(FIRST_CLIENT + this.#clients++, 1)
+    const clock = new NodeTime(1, 0, 0).clock(this.world, incarnation, random.stream('turns'))
+    const rpc = this.#cluster.rpc.clientFor({ nodeId: incarnation.node, bootEpoch: 1 }, incarnation)
     const ids = this.#cluster.ids()
     const first = random.range(0, ids.length - 1)
     const order = [...ids.slice(first), ...ids.slice(0, first)]

@@ -49,13 +49,13 @@ export class IdentifiedTransport implements PeerTransport {
         if (kind === REFUSAL) this.#refused(JSON.parse(head.toString()) as { readonly reason: RefusalReason; readonly node: NodeId })
         else if (this.#admitted.get(from) === head.toString('latin1')) handler.onFrame(from, rest)
         // What comes meanwhile is lost, as on a connection that is being made.
-        else void this.#meet(from, head)
+        else void this.#handshake(from, head)
       },
       onUnreachable: (node) => handler.onUnreachable(node),
       onGone: (node) => handler.onGone(node),
       onSnapshot: async (from, bytes, chunks) => {
         const { head, rest } = split(bytes)
-        if (!(await this.#meet(from, head))) throw new Error('its sender is not taken in')
+        if (!(await this.#handshake(from, head))) throw new Error('its sender is not taken in')
         await handler.onSnapshot(from, rest, chunks)
       },
     })
@@ -96,7 +96,7 @@ export class IdentifiedTransport implements PeerTransport {
   }
 
   /** Whether the peer is taken in; if not, it is told why. */
-  async #meet(from: NodeId, head: Buffer): Promise<boolean> {
+  async #handshake(from: NodeId, head: Buffer): Promise<boolean> {
     const hello = decodeHello(head)
     try {
       const objection = this.#registry.validateHello(hello, `node-${from}:1`)

@@ -2,7 +2,7 @@
 // One direction of one class of traffic between two nodes: a connection that keeps the order of what it carries, and loses a suffix of it when it
 // breaks (M3).
 import type { NodeId, TrafficClass } from '#base/port/peer-transport'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { PeerConditions } from './conditions.ts'
@@ -16,10 +16,10 @@ export interface LinkSurroundings {
   passes(from: NodeId, to: NodeId): boolean
   /** How much longer the way is than usual, in milliseconds. */
   extraDelayMs(from: NodeId, to: NodeId): number
-  receiver(node: NodeId): Life | undefined
+  receiver(node: NodeId): Incarnation | undefined
   /** To the process that runs at `to` now. */
-  hand(from: Life, to: NodeId, frame: Buffer): void
-  unreachable(life: Life, peer: NodeId): void
+  hand(from: Incarnation, to: NodeId, frame: Buffer): void
+  unreachable(incarnation: Incarnation, peer: NodeId): void
 }
 
 export class PeerLink {
@@ -28,7 +28,7 @@ export class PeerLink {
   readonly #class: TrafficClass
   readonly #network: LinkSurroundings
   /** The process whose connection this is. */
-  #sender: Life | undefined
+  #sender: Incarnation | undefined
   /** Counts connections: what was under way on an earlier one is lost. */
   #connection = 0
   #underWay: Buffer[] = []
@@ -45,7 +45,7 @@ export class PeerLink {
     this.#network = network
   }
 
-  send(sender: Life, frame: Buffer): void {
+  send(sender: Incarnation, frame: Buffer): void {
     const { world, random } = this.#network
     const conditions = this.#network.currentConditions()
     if (this.#sender !== sender) this.#connect(sender)
@@ -78,7 +78,7 @@ export class PeerLink {
     if (this.#network.random.chance(0.5)) this.#drop()
   }
 
-  #connect(sender: Life): void {
+  #connect(sender: Incarnation): void {
     this.#drop()
     this.#sender = sender
     this.#brokenUntilUs = 0
@@ -100,14 +100,14 @@ export class PeerLink {
     this.#lastUs = atUs
     this.#underWay.push(frame)
     const connection = this.#connection
-    const sender = this.#sender as Life
+    const sender = this.#sender as Incarnation
     // A process that stands still takes its input later: the event waits with it, and takes the oldest frame.
     world.schedule('network', this.#network.receiver(this.#to), (atUs - world.nowUs) / 1000, () => {
       if (connection === this.#connection) this.#arrive(sender)
     })
   }
 
-  #arrive(sender: Life): void {
+  #arrive(sender: Incarnation): void {
     const { world, random } = this.#network
     const frame = this.#underWay.shift()
     if (frame === undefined) return
@@ -123,7 +123,7 @@ export class PeerLink {
     this.#network.hand(sender, this.#to, frame)
   }
 
-  #again(sender: Life, frame: Buffer): void {
+  #again(sender: Incarnation, frame: Buffer): void {
     this.#network.world.trace.mixBytes(frame)
     if (this.#network.passes(this.#from, this.#to)) this.#network.hand(sender, this.#to, frame)
   }

@@ -2,7 +2,7 @@
 // The network between the nodes of a cluster: the PeerTransport port of each process, and what is done to the ways between them.
 import { asOneBuffer } from '#base/binary/gathered'
 import type { NodeId, PeerTransport, TrafficClass, TransportHandler } from '#base/port/peer-transport'
-import type { Life } from '../../world/life.ts'
+import type { Incarnation } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { PeerConditions } from './conditions.ts'
@@ -14,10 +14,10 @@ const NODES_MAX = 2 ** 20
 const CLASSES: readonly TrafficClass[] = ['control', 'append']
 
 interface Endpoint {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly handler: TransportHandler
   /** The latest process of each node that was heard: earlier ones are not listened to any more (M4). */
-  readonly heard: Map<NodeId, Life>
+  readonly heard: Map<NodeId, Incarnation>
 }
 
 export class PeerNetwork implements LinkSurroundings {
@@ -41,41 +41,42 @@ export class PeerNetwork implements LinkSurroundings {
     this.#conditions = conditions
   }
 
-  forLife(life: Life): PeerTransport {
+  forIncarnation(incarnation: Incarnation): PeerTransport {
     let peers: ReadonlyMap<NodeId, string> | undefined
     let stopped = false
     // As in production, a process that sends here is answered where it says it is.
     const isKnown = (node: NodeId): boolean =>
-      peers === undefined || peers.has(node) || this.#endpoints.get(life.node)?.heard.get(node)?.alive === true
+      peers === undefined || peers.has(node) || this.#endpoints.get(incarnation.node)?.heard.get(node)?.alive === true
     return {
       start: async (handler) => {
-        this.#endpoints.set(life.node, { life, handler, heard: new Map() })
+        this.#endpoints.set(incarnation.node, { incarnation, handler, heard: new Map() })
       },
       send: (to, traffic, frame) => {
-        if (!life.alive || stopped || !isKnown(to)) return
-        this.#link(life.node, to, traffic).send(life, asOneBuffer(frame))
+        if (!incarnation.alive || stopped || !isKnown(to)) return
+        this.#link(incarnation.node, to, traffic).send(incarnation, asOneBuffer(frame))
       },
-      sendSnapshot: (to, header, chunks) => life.guard(this.#sendSnapshot(life, to, header, chunks)),
+      sendSnapshot: (to, header, chunks) => incarnation.guard(this.#sendSnapshot(incarnation, to, header, chunks)),
       setPeers: (named) => {
         peers = named
       },
       stop: async () => {
         stopped = true
-        if (this.#endpoints.get(life.node)?.life === life) this.#endpoints.delete(life.node)
+        if (this.#endpoints.get(incarnation.node)?.incarnation === incarnation) this.#endpoints.delete(incarnation.node)
       },
     }
   }
 
   /** The process is gone. Whether its peers hear of it at once depends on who is left to tell them: after a power loss nobody is. */
-  end(life: Life, powerLost: boolean): void {
-    if (this.#endpoints.get(life.node)?.life === life) this.#endpoints.delete(life.node)
-    if (powerLost) this.#dark.add(life.node)
-    else this.#dark.delete(life.node)
+  end(incarnation: Incarnation, powerLost: boolean): void {
+    if (this.#endpoints.get(incarnation.node)?.incarnation === incarnation) this.#endpoints.delete(incarnation.node)
+    if (powerLost) this.#dark.add(incarnation.node)
+    else this.#dark.delete(incarnation.node)
     for (const [key, link] of this.#links) {
-      if (fromOf(key) === life.node) link.senderEnded()
-      else if (toOf(key) === life.node) link.break(powerLost ? this.#conditions.noticeMs : this.#conditions.delayMsMin)
+      if (fromOf(key) === incarnation.node) link.senderEnded()
+      else if (toOf(key) === incarnation.node) link.break(powerLost ? this.#conditions.noticeMs : this.#conditions.delayMsMin)
     }
-    for (const stream of this.#streams) if (stream.from === life.node || stream.to === life.node) stream.abort('its process has ended')
+    for (const stream of this.#streams)
+      if (stream.from === incarnation.node || stream.to === incarnation.node) stream.abort('its process has ended')
   }
 
   // What is done to the ways.
@@ -151,32 +152,32 @@ export class PeerNetwork implements LinkSurroundings {
     return this.#slow.get(pair(from, to)) ?? 0
   }
 
-  receiver(node: NodeId): Life | undefined {
-    return this.#endpoints.get(node)?.life
+  receiver(node: NodeId): Incarnation | undefined {
+    return this.#endpoints.get(node)?.incarnation
   }
 
-  hand(from: Life, to: NodeId, frame: Buffer): void {
+  hand(from: Incarnation, to: NodeId, frame: Buffer): void {
     const endpoint = this.#endpoints.get(to)
-    if (endpoint === undefined || (endpoint.heard.get(from.node)?.incarnation ?? 0) > from.incarnation) return
+    if (endpoint === undefined || (endpoint.heard.get(from.node)?.number ?? 0) > from.number) return
     endpoint.heard.set(from.node, from)
     endpoint.handler.onFrame(from.node, frame)
   }
 
-  unreachable(life: Life, peer: NodeId): void {
-    const endpoint = this.#endpoints.get(life.node)
-    if (endpoint?.life !== life) return
+  unreachable(incarnation: Incarnation, peer: NodeId): void {
+    const endpoint = this.#endpoints.get(incarnation.node)
+    if (endpoint?.incarnation !== incarnation) return
     endpoint.handler.onUnreachable(peer)
     // A machine without power refuses nothing.
-    if (!this.#endpoints.has(peer) && !this.#dark.has(peer) && this.passes(life.node, peer)) endpoint.handler.onGone(peer)
+    if (!this.#endpoints.has(peer) && !this.#dark.has(peer) && this.passes(incarnation.node, peer)) endpoint.handler.onGone(peer)
   }
 
-  async #sendSnapshot(life: Life, to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
+  async #sendSnapshot(incarnation: Incarnation, to: NodeId, header: Buffer, chunks: AsyncIterable<Buffer>): Promise<void> {
     const endpoint = this.#endpoints.get(to)
-    if (endpoint === undefined || !this.passes(life.node, to)) {
-      await this.#later(life, this.#conditions.reconnectMs)
+    if (endpoint === undefined || !this.passes(incarnation.node, to)) {
+      await this.#later(incarnation, this.#conditions.reconnectMs)
       throw new Error(`node ${to} cannot be reached`)
     }
-    const stream = new SnapshotStream(this, life, endpoint.life, this.#conditions.snapshot)
+    const stream = new SnapshotStream(this, incarnation, endpoint.incarnation, this.#conditions.snapshot)
     this.#streams.add(stream)
     try {
       await stream.carry(header, chunks, endpoint.handler)
@@ -185,9 +186,9 @@ export class PeerNetwork implements LinkSurroundings {
     }
   }
 
-  #later(life: Life, delayMs: number): Promise<void> {
+  #later(incarnation: Incarnation, delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      this.world.schedule('network', life, delayMs, resolve)
+      this.world.schedule('network', incarnation, delayMs, resolve)
     })
   }
 

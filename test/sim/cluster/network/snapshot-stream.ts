@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A snapshot on its way to another node: slow, and it may break in the middle, arrive twice, or arrive without its sender being told (R38, R40).
 import type { NodeId, TransportHandler } from '#base/port/peer-transport'
-import { type Life, never } from '../../world/life.ts'
+import { type Incarnation, never } from '../../world/incarnation.ts'
 import type { SimRandom } from '../../world/random.ts'
 import type { World } from '../../world/world.ts'
 import type { SnapshotConditions } from './conditions.ts'
@@ -16,13 +16,13 @@ export class SnapshotStream {
   readonly from: NodeId
   readonly to: NodeId
   readonly #network: StreamSurroundings
-  readonly #sender: Life
-  readonly #receiver: Life
+  readonly #sender: Incarnation
+  readonly #receiver: Incarnation
   readonly #conditions: SnapshotConditions
   #broken: Error | undefined
   readonly #onBroken: ((reason: Error) => void)[] = []
 
-  constructor(network: StreamSurroundings, sender: Life, receiver: Life, conditions: SnapshotConditions) {
+  constructor(network: StreamSurroundings, sender: Incarnation, receiver: Incarnation, conditions: SnapshotConditions) {
     this.from = sender.node
     this.to = receiver.node
     this.#network = network
@@ -65,11 +65,11 @@ export class SnapshotStream {
     if (this.#network.random.chance(this.#conditions.denyRatio)) throw new Error('the answer to a snapshot was lost')
   }
 
-  /** One step of the way, at the end of which `life` acts. */
-  async #pass(life: Life): Promise<void> {
+  /** One step of the way, at the end of which `incarnation` acts. */
+  async #pass(incarnation: Incarnation): Promise<void> {
     const { world, random } = this.#network
     const step = new Promise<void>((resolve) => {
-      world.schedule('network', life, random.delayMs(this.#conditions.chunkMs), resolve)
+      world.schedule('network', incarnation, random.delayMs(this.#conditions.chunkMs), resolve)
     })
     await this.#orBroken(step)
     if (random.chance(this.#conditions.breakRatio)) this.abort('of itself')
@@ -119,14 +119,14 @@ async function* again(chunks: readonly Buffer[]): AsyncGenerator<Buffer, void> {
 
 /** Chunks that have arrived, for the receiver to take at its own pace. A process that has ended waits for ever. */
 class ChunkQueue implements AsyncIterable<Buffer> {
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   readonly #chunks: Buffer[] = []
   #ended = false
   #failure: unknown
   #wake: (() => void) | undefined
 
-  constructor(life: Life) {
-    this.#life = life
+  constructor(incarnation: Incarnation) {
+    this.#incarnation = incarnation
   }
 
   push(chunk: Buffer): void {
@@ -146,7 +146,7 @@ class ChunkQueue implements AsyncIterable<Buffer> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer, void> {
     for (;;) {
-      if (!this.#life.alive) return never()
+      if (!this.#incarnation.alive) return never()
       const chunk = this.#chunks.shift()
       if (chunk !== undefined) yield chunk
       else if (this.#failure !== undefined) throw this.#failure

@@ -123,7 +123,7 @@ export class RegisterClient {
       const program = node?.program
       if (node === undefined || program === undefined) return end({ kind: 'refused' })
       // In the process of the node, which may stand still or die before it answers.
-      this.#world.schedule('client', node.life, 0, () => {
+      this.#world.schedule('client', node.incarnation, 0, () => {
         serve(program, call, (answer) => this.#world.schedule('client', undefined, this.#random.delayMs(0.5), () => end(answer)))
       })
     })

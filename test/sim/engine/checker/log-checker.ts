@@ -5,7 +5,7 @@ import type { LogId, Position, StorageType } from '#contract/client/engine-clien
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import type { FakeMeta } from '../fake-meta.ts'
 import { idOf, type RecordContent, SentRecord } from '../sent-record.ts'
-import { CHUNK_SPAN_MS, type JudgedLog, type RemovalRules } from './removal-rules.ts'
+import { CHUNK_SPAN_MS, type CheckedLog, type RemovalRules } from './removal-rules.ts'
 import { EngineViolation, type Promised } from './violation.ts'
 
 /** Everything that was sent in a run. */
@@ -49,7 +49,7 @@ export interface LogCheckerOptions {
   readonly nowMs: () => number
 }
 
-export class LogChecker implements JudgedLog {
+export class LogChecker implements CheckedLog {
   readonly log: LogId
   readonly storage: StorageType
   readonly topic: string | undefined
@@ -149,7 +149,7 @@ export class LogChecker implements JudgedLog {
     for (let position = first - 1; position >= before; position--) {
       const record = this.#at[position]
       if (record === undefined) continue
-      this.judgeAbsence(record, 'the log begins after it')
+      this.checkAbsence(record, 'the log begins after it')
       if (this.keeps(record)) return
     }
   }
@@ -163,12 +163,12 @@ export class LogChecker implements JudgedLog {
       const record = this.#at[position]
       if (record === undefined) {
         if (everything) this.fail('read', `${what} has nothing at ${position}, between ${from} and ${to}`)
-      } else if (wanted.matches(record.content)) this.judgeAbsence(record, `${what} has not got it`)
+      } else if (wanted.matches(record.content)) this.checkAbsence(record, `${what} has not got it`)
     }
   }
 
   /** Fails unless the record, which was in the log, may be gone by now. */
-  judgeAbsence(record: SentRecord, how: string): void {
+  checkAbsence(record: SentRecord, how: string): void {
     if (!this.mayLack(record)) this.fail('lost', `at ${record.position}, ${record}: ${how}, and nothing allows that`)
     if (record.content.retain) this.#requireRetained(record)
   }
@@ -177,8 +177,8 @@ export class LogChecker implements JudgedLog {
   checkWhole(first: Position): void {
     for (const record of this.#sent) {
       if (!record.acknowledged) continue
-      if (record.position === undefined) this.judgeAbsence(record, 'it was acknowledged, and nobody has ever seen it')
-      else if (record.position < first) this.judgeAbsence(record, `the log begins at ${first}`)
+      if (record.position === undefined) this.checkAbsence(record, 'it was acknowledged, and nobody has ever seen it')
+      else if (record.position < first) this.checkAbsence(record, `the log begins at ${first}`)
     }
     const lastOf = new Map<string, SentRecord>()
     for (const record of this.#at) {

@@ -61,7 +61,7 @@ export function checkFetch(
   })
   for (const position of positions) {
     const record = log.at(position)
-    if (position < end && record !== undefined && !found.has(position)) log.judgeAbsence(record, 'a fetch has not got it')
+    if (position < end && record !== undefined && !found.has(position)) log.checkAbsence(record, 'a fetch has not got it')
   }
 }
 

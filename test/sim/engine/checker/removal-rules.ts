@@ -12,7 +12,7 @@ export const CHUNK_SPAN_MS = 100
 const FILES_OVERHEAD_BYTES = 16 * 1024
 
 /** What the rules must know of a log. */
-export interface JudgedLog {
+export interface CheckedLog {
   readonly log: LogId
   readonly storage: StorageType
   /** Of a log that belongs to one. */
@@ -35,7 +35,7 @@ export interface Removal {
 export class RemovalRules {
   readonly #settings: EngineSettings
   readonly #hasRetained: boolean
-  readonly #checkers: JudgedLog[] = []
+  readonly #checkers: CheckedLog[] = []
   /** By log and topic, in the order of their beginnings. */
   readonly #removals = new Map<string, Removal[]>()
   /** Records that were found to have a reason to be gone: they keep it. */
@@ -47,7 +47,7 @@ export class RemovalRules {
     this.#hasRetained = hasRetained
   }
 
-  join(checker: JudgedLog): void {
+  join(checker: CheckedLog): void {
     this.#checkers.push(checker)
   }
 
@@ -57,7 +57,7 @@ export class RemovalRules {
   }
 
   /** A topic begins to be removed from a log. */
-  removalBegins(log: JudgedLog, topic: string, nowMs: number): Removal {
+  removalBegins(log: CheckedLog, topic: string, nowMs: number): Removal {
     const removal: Removal = { beganAtMs: nowMs, endedAtMs: Number.POSITIVE_INFINITY, outcome: 'under way' }
     const key = keyOf(log, topic)
     const known = this.#removals.get(key)
@@ -72,7 +72,7 @@ export class RemovalRules {
   }
 
   /** The record was acknowledged before a removal of its topic that was complete before `sinceMs`: nobody who has asked since may see it. */
-  isRemoved(log: JudgedLog, record: SentRecord, sinceMs: number): boolean {
+  isRemoved(log: CheckedLog, record: SentRecord, sinceMs: number): boolean {
     const { acknowledgedAtMs } = record
     if (acknowledgedAtMs === undefined || this.#hasRetained) return false
     const removals = this.#removals.get(keyOf(log, record.content.topic)) ?? []
@@ -80,19 +80,19 @@ export class RemovalRules {
   }
 
   /** Whether there is a reason for which a record is gone by now. */
-  excuses(log: JudgedLog, record: SentRecord, nowMs: number): boolean {
+  excuses(log: CheckedLog, record: SentRecord, nowMs: number): boolean {
     if (this.#excused.has(record)) return true
     const excused = log.storage === 'memory' ? this.#isEvicted(log) : this.#isRetired(log, record, nowMs)
     if (excused) this.#excused.add(record)
     return excused
   }
 
-  #isEvicted(log: JudgedLog): boolean {
+  #isEvicted(log: CheckedLog): boolean {
     const together = this.#checkers.filter(({ storage, epoch }) => storage === 'memory' && epoch === log.epoch)
     return together.reduce((sum, checker) => sum + checker.bytesSent, 0) > this.#settings.memoryBytes
   }
 
-  #isRetired(log: JudgedLog, record: SentRecord, nowMs: number): boolean {
+  #isRetired(log: CheckedLog, record: SentRecord, nowMs: number): boolean {
     const { maxAgeMs, topics } = this.#settings
     const { topic } = record.content
     const isOlderThan = (limitMs: number): boolean => limitMs > 0 && nowMs - record.sentAtMs >= limitMs - CHUNK_SPAN_MS
@@ -105,7 +105,7 @@ export class RemovalRules {
   }
 
   /** What was sent from the record on is more than may be kept. */
-  #isExcess(log: JudgedLog, record: SentRecord): boolean {
+  #isExcess(log: CheckedLog, record: SentRecord): boolean {
     const { maxBytes, stripes, segmentBytes, topics } = this.#settings
     // A log that belongs to one topic has the limits of the topic, or those of the cluster for itself.
     const own = log.topic === undefined ? undefined : topics.find(({ filter }) => matches(filter, log.topic ?? ''))
@@ -119,4 +119,4 @@ export class RemovalRules {
   }
 }
 
-const keyOf = (log: JudgedLog, topic: string): string => `${log.log} ${topic}`
+const keyOf = (log: CheckedLog, topic: string): string => `${log.log} ${topic}`

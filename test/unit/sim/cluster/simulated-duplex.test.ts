@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { DuplexHandler, RpcDuplex } from '#contract/client/cluster/rpc'
 import { FREE_WAYS, type Ways } from '../../../sim/cluster/duplex/duplex-network.ts'
 import { RpcNetwork } from '../../../sim/cluster/meta/rpc/rpc-network.ts'
-import { Life } from '../../../sim/world/life.ts'
+import { Incarnation } from '../../../sim/world/incarnation.ts'
 import { World } from '../../../sim/world/world.ts'
 import { duplexSuite, Side } from '../../../suite/duplex.ts'
 
@@ -16,8 +16,8 @@ const NOTICED_MS = 4500
 
 async function network(world: World, duplex: ReadonlyMap<string, DuplexHandler>, conditions = CONDITIONS, ways: Ways = FREE_WAYS) {
   const rpc = new RpcNetwork(world, world.random.stream('rpc'), conditions, ways)
-  const caller = new Life(1, 1)
-  const called = new Life(2, 1)
+  const caller = new Incarnation(1, 1)
+  const called = new Incarnation(2, 1)
   const server = rpc.serverFor(called)
   server.register('Test', { unary: new Map(), serverStream: new Map(), duplex })
   await server.start()
@@ -34,7 +34,7 @@ interface Talk {
   readonly caller: Side
   readonly service: Side
   readonly stream: RpcDuplex
-  readonly lives: readonly [Life, Life]
+  readonly lives: readonly [Incarnation, Incarnation]
 }
 
 async function talk(seed: number, conditions = CONDITIONS, ways = FREE_WAYS): Promise<Talk> {

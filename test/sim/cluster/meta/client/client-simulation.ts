@@ -171,7 +171,7 @@ export class MetaClientSimulation {
   }
 
   #compose(self: number, ports: Ports, transport: PeerTransport): GroupProgram {
-    const { life } = this.#node(self)
+    const { incarnation } = this.#node(self)
     transport.setPeers(new Map(this.#nodes.map(({ id }) => [id, `node-${id}:1228`])))
     const durable = new FileLogStore(ports.disk, ports.clock, { directory: 'wal', segmentBytes: 1 << 16 })
     const host = new RaftHost(ports, { durable }, { nodeId: self, dynamicGroupsFrom: GROUP }, transport)
@@ -183,11 +183,11 @@ export class MetaClientSimulation {
       replicaOf: () => (FOUNDERS.includes(self) ? { voters: FOUNDERS, learners: [] } : self === MOVER ? this.#assignment : undefined),
       watch: () => undefined,
     }
-    const server = this.#rpc.serverFor(life)
-    const client = this.#rpc.clientFor({ nodeId: self, bootEpoch: life.incarnation }, life)
+    const server = this.#rpc.serverFor(incarnation)
+    const client = this.#rpc.clientFor({ nodeId: self, bootEpoch: incarnation.number }, incarnation)
     const groups = new ClusterGroups(ports, { self, host, routes, store: 'durable', server, client, electionTimeoutMs: 1_000 })
     const { access } = groups.add(GROUP, (kv, signal) => createMetaMachine('data', GROUP, 0, 1, kv, signal))
-    const workload = new ClientWorkload(this.world, life, ports, access, this.#progress)
+    const workload = new ClientWorkload(this.world, incarnation, ports, access, this.#progress)
     this.#workloads.push(workload)
     return { host, workload, components: [server, host, groups, ...(FOUNDERS.includes(self) ? [] : [workload])] }
   }
@@ -216,9 +216,9 @@ export async function runMetaClients({ from, count, brief, tailLines }: ClusterA
   for (let seed = from; seed < from + count; seed++) {
     const failure = await failureOf(new MetaClientSimulation(seed))
     if (failure === undefined) continue
-    const story = { name: `meta clients ${seed}`, repeat: `--meta-clients --seed ${seed}`, tailLines, sameBy: kindOf }
+    const scenario = { name: `meta clients ${seed}`, repeat: `--meta-clients --seed ${seed}`, tailLines, sameBy: kindOf }
     if (brief) process.stdout.write(`found ${seed} ${kindOf(failure)}\n`)
-    else await explain(failure, { ...story, again: new MetaClientSimulation(seed, true) })
+    else await explain(failure, { ...scenario, again: new MetaClientSimulation(seed, true) })
     return 1
   }
   process.stdout.write(`all ${count} runs of meta clients passed\n`)

@@ -12,7 +12,7 @@ import { decodeSession } from '../../../../../src/meta/codec/session-codec.ts'
 import { encodeEntry } from '../../../../../src/meta/command/command.ts'
 import { type OpenReply, openSession } from '../../../../../src/meta/command/session-command.ts'
 import type { GroupAccess } from '../../../../../src/meta/service/group/group-access.ts'
-import type { Life } from '../../../world/life.ts'
+import type { Incarnation } from '../../../world/incarnation.ts'
 import { SimFailure, type World } from '../../../world/world.ts'
 
 const PAUSE_MS_MAX = 80
@@ -36,7 +36,7 @@ export interface SharedProgress {
 export class ClientWorkload implements Component {
   readonly name = 'workload'
   readonly #world: World
-  readonly #life: Life
+  readonly #incarnation: Incarnation
   readonly #ports: Ports
   readonly #access: GroupAccess
   readonly #keys: GroupKeys
@@ -45,9 +45,9 @@ export class ClientWorkload implements Component {
   #seen = 0
   #hasUsedReplica = false
 
-  constructor(world: World, life: Life, ports: Ports, access: GroupAccess, shared: SharedProgress) {
+  constructor(world: World, incarnation: Incarnation, ports: Ports, access: GroupAccess, shared: SharedProgress) {
     this.#world = world
-    this.#life = life
+    this.#incarnation = incarnation
     this.#ports = ports
     this.#access = access
     this.#keys = new GroupKeys(access.id)
@@ -55,7 +55,7 @@ export class ClientWorkload implements Component {
   }
 
   get isIdle(): boolean {
-    return !this.#life.alive || this.#proposals.every(({ outcome }) => outcome !== 'pending')
+    return !this.#incarnation.alive || this.#proposals.every(({ outcome }) => outcome !== 'pending')
   }
 
   hasCommittedAfter(epoch: number): boolean {
@@ -92,7 +92,7 @@ export class ClientWorkload implements Component {
   }
 
   #propose(): void {
-    const { node, incarnation: bootEpoch } = this.#life
+    const { node, number: bootEpoch } = this.#incarnation
     const key = { tenant: 'default', clientId: `${node}.${bootEpoch}/${this.#proposals.length}` }
     const proposal: Proposal = { key, outcome: 'pending' }
     this.#proposals.push(proposal)
@@ -126,7 +126,8 @@ export class ClientWorkload implements Component {
     }
     const floor = this.#seen
     const epoch = decodeCount(await this.#access.kv.get(this.#keys.sessionCounter))
-    if (epoch < floor) this.#world.fail(new ClientRuleBroken(`node ${this.#life.node} read epoch ${epoch} after it had seen ${floor}`))
+    if (epoch < floor)
+      this.#world.fail(new ClientRuleBroken(`node ${this.#incarnation.node} read epoch ${epoch} after it had seen ${floor}`))
     this.#seen = Math.max(this.#seen, epoch)
   }
 }

@@ -5,7 +5,7 @@ import { isPlatformError, messageOf, PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { NodeId } from '#base/port/peer-transport'
 import type { RpcClient, RpcPeer, RpcServer, RpcService } from '#contract/client/cluster/rpc'
-import type { Life } from '../../../world/life.ts'
+import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
 import { DuplexNetwork, FREE_WAYS, type Ways } from '../../duplex/duplex-network.ts'
@@ -13,14 +13,14 @@ import type { RpcConditions } from './rpc-conditions.ts'
 import { RpcCallStream, type StreamSurroundings } from './rpc-stream.ts'
 
 export interface Endpoint {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly services: Map<string, RpcService>
   serving: boolean
 }
 
 /** A call that a process has begun to serve. */
 interface ServedCall {
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly broken: () => void
 }
 
@@ -44,9 +44,9 @@ export class RpcNetwork implements StreamSurroundings {
     world.addChecker(() => this.#look())
   }
 
-  serverFor(life: Life): Component & RpcServer {
-    const endpoint: Endpoint = { life, services: new Map(), serving: false }
-    this.#endpoints.set(life.node, endpoint)
+  serverFor(incarnation: Incarnation): Component & RpcServer {
+    const endpoint: Endpoint = { incarnation, services: new Map(), serving: false }
+    this.#endpoints.set(incarnation.node, endpoint)
     return {
       name: 'rpc',
       start: async () => {
@@ -54,8 +54,8 @@ export class RpcNetwork implements StreamSurroundings {
       },
       stop: async () => {
         endpoint.serving = false
-        for (const stream of this.#streams) if (stream.life === life) stream.break()
-        this.#duplex.stop(life)
+        for (const stream of this.#streams) if (stream.incarnation === incarnation) stream.break()
+        this.#duplex.stop(incarnation)
       },
       register: (name, service) => {
         endpoint.services.set(name, service)
@@ -68,10 +68,10 @@ export class RpcNetwork implements StreamSurroundings {
     return this.#duplex.framesFor(node)
   }
 
-  /** `life` is the process that calls. */
-  clientFor(peer: RpcPeer, life: Life): RpcClient {
+  /** `incarnation` is the process that calls. */
+  clientFor(peer: RpcPeer, incarnation: Incarnation): RpcClient {
     return {
-      duplex: (to, call, listener) => this.#duplex.open(life, peer, to, call, listener),
+      duplex: (to, call, listener) => this.#duplex.open(incarnation, peer, to, call, listener),
       unary: (to, call, request, deadlineMs) => this.#unary(to, call, request, deadlineMs, peer),
       serverStream: (to, call, request, handler) => {
         const stream = new RpcCallStream(this, handler)
@@ -80,7 +80,7 @@ export class RpcNetwork implements StreamSurroundings {
           const endpoint = this.#endpointAt(to)
           const open = endpoint?.services.get(serviceOf(call))?.serverStream.get(methodOf(call))
           if (endpoint === undefined || open === undefined) stream.break()
-          else stream.serve(endpoint.life, (sink) => open(request, sink, peer))
+          else stream.serve(endpoint.incarnation, (sink) => open(request, sink, peer))
         })
         return stream
       },
@@ -94,8 +94,8 @@ export class RpcNetwork implements StreamSurroundings {
 
   // For streams.
 
-  later(delayMs: number, act: () => void, life?: Life): void {
-    this.world.schedule('network', life, delayMs, act)
+  later(delayMs: number, act: () => void, incarnation?: Incarnation): void {
+    this.world.schedule('network', incarnation, delayMs, act)
   }
 
   delayMs(): number {
@@ -125,9 +125,9 @@ export class RpcNetwork implements StreamSurroundings {
         const endpoint = this.#endpointAt(to)
         if (!this.#ways.passes(peer.nodeId, to)) return
         if (endpoint === undefined) return this.later(this.delayMs(), () => fail(ERROR_CODES.unreachable, `node ${to} is not there`))
-        served = { life: endpoint.life, broken: unknown }
+        served = { incarnation: endpoint.incarnation, broken: unknown }
         if (!settled) this.#served.add(served)
-        this.later(0, () => this.#serve(endpoint, call, request, peer, (act) => settle(act), resolve, reject), endpoint.life)
+        this.later(0, () => this.#serve(endpoint, call, request, peer, (act) => settle(act), resolve, reject), endpoint.incarnation)
       })
     })
   }
@@ -143,7 +143,7 @@ export class RpcNetwork implements StreamSurroundings {
     reject: (error: PlatformError) => void,
   ): void {
     const answer = (act: () => void): void => {
-      const { node } = endpoint.life
+      const { node } = endpoint.incarnation
       if (this.random.chance(this.conditions.lossRatio) || !this.#ways.passes(node, peer.nodeId)) return
       this.later(this.delayMs() + this.#ways.extraDelayMs(node, peer.nodeId), () => settle(act))
     }
@@ -157,25 +157,25 @@ export class RpcNetwork implements StreamSurroundings {
       (error: unknown) => {
         // Only code and words travel. What is no PlatformError is a bug of the service.
         if (isPlatformError(error)) answer(() => reject(new PlatformError(error.code, error.message)))
-        else if (endpoint.life.alive) this.world.fail(new Error(`${call} threw: ${messageOf(error)}`, { cause: error }))
+        else if (endpoint.incarnation.alive) this.world.fail(new Error(`${call} threw: ${messageOf(error)}`, { cause: error }))
       },
     )
   }
 
   #endpointAt(node: NodeId): Endpoint | undefined {
     const endpoint = this.#endpoints.get(node)
-    return endpoint?.life.alive && endpoint.serving ? endpoint : undefined
+    return endpoint?.incarnation.alive && endpoint.serving ? endpoint : undefined
   }
 
   /** Connections to a process that has ended break. */
   #look(): void {
     this.#duplex.look()
     for (const call of this.#served) {
-      if (call.life.alive) continue
+      if (call.incarnation.alive) continue
       this.#served.delete(call)
       this.later(this.delayMs(), call.broken)
     }
-    for (const stream of this.#streams) if (stream.life?.alive === false) stream.break()
+    for (const stream of this.#streams) if (stream.incarnation?.alive === false) stream.break()
   }
 
   #delayMs(): number {

@@ -3,7 +3,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { RpcSink, RpcSource, RpcStream, RpcStreamHandler } from '#contract/client/cluster/rpc'
-import type { Life } from '../../../world/life.ts'
+import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { RpcConditions } from './rpc-conditions.ts'
 
@@ -11,7 +11,7 @@ import type { RpcConditions } from './rpc-conditions.ts'
 export interface StreamSurroundings {
   readonly random: SimRandom
   readonly conditions: RpcConditions
-  later(delayMs: number, act: () => void, life?: Life): void
+  later(delayMs: number, act: () => void, incarnation?: Incarnation): void
   delayMs(): number
   /** Nothing more will come of it. */
   ended(stream: RpcCallStream): void
@@ -20,7 +20,7 @@ export interface StreamSurroundings {
 export class RpcCallStream implements RpcStream, RpcSink {
   readonly #network: StreamSurroundings
   readonly #handler: RpcStreamHandler
-  #life: Life | undefined
+  #incarnation: Incarnation | undefined
   #source: RpcSource | undefined
   /** On their way, and arrived for a caller that has paused. */
   #queue: Buffer[] = []
@@ -38,13 +38,13 @@ export class RpcCallStream implements RpcStream, RpcSink {
   }
 
   /** Of the process that serves it. */
-  get life(): Life | undefined {
-    return this.#life
+  get incarnation(): Incarnation | undefined {
+    return this.#incarnation
   }
 
-  serve(life: Life, open: (sink: RpcSink) => RpcSource): void {
+  serve(incarnation: Incarnation, open: (sink: RpcSink) => RpcSource): void {
     if (this.#over) return
-    this.#life = life
+    this.#incarnation = incarnation
     const begin = (): void => {
       if (this.#over) return
       try {
@@ -54,7 +54,7 @@ export class RpcCallStream implements RpcStream, RpcSink {
         this.end(new PlatformError(error.code, error.message))
       }
     }
-    this.#network.later(0, begin, life)
+    this.#network.later(0, begin, incarnation)
   }
 
   /** The connection breaks: each side learns of it by itself, and what is under way is lost. */
@@ -113,7 +113,7 @@ export class RpcCallStream implements RpcStream, RpcSink {
     if (this.#over || this.#paused) return
     if (this.#full && this.#queue.length < this.#network.conditions.windowMessages) {
       this.#full = false
-      this.#network.later(0, () => !this.#over && this.#source?.onDrain(), this.#life)
+      this.#network.later(0, () => !this.#over && this.#source?.onDrain(), this.#incarnation)
     }
     if (this.#ended === undefined || this.#queue.length > 0) return
     this.#over = true
@@ -126,6 +126,7 @@ export class RpcCallStream implements RpcStream, RpcSink {
     this.#queue = []
     this.#network.ended(this)
     const source = this.#source
-    if (source !== undefined && this.#ended === undefined) this.#network.later(this.#network.delayMs(), () => source.onCancel(), this.#life)
+    if (source !== undefined && this.#ended === undefined)
+      this.#network.later(this.#network.delayMs(), () => source.onCancel(), this.#incarnation)
   }
 }

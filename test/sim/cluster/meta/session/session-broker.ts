@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { MetaClient } from '#contract/client/meta-client'
 import { type BrokerIdentity, type Cursor, EXPIRY_NEVER, type Session, type SessionKey, type Will } from '#contract/record/session'
-import type { Life } from '../../../world/life.ts'
+import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
 import type { SessionHabits } from '../meta-configuration.ts'
@@ -27,7 +27,7 @@ const REFUSED: readonly unknown[] = [ERROR_CODES.notLeader, ERROR_CODES.notReady
 
 export class SessionBroker implements Component, SessionKeeper {
   readonly name = 'sessions'
-  readonly life: Life
+  readonly incarnation: Incarnation
   readonly random: SimRandom
   readonly habits: SessionHabits
   readonly ledger: SessionLedger
@@ -38,10 +38,18 @@ export class SessionBroker implements Component, SessionKeeper {
   #stopped = false
   #open = 0
 
-  constructor(world: World, random: SimRandom, life: Life, clock: Clock, meta: MetaClient, ledger: SessionLedger, habits: SessionHabits) {
+  constructor(
+    world: World,
+    random: SimRandom,
+    incarnation: Incarnation,
+    clock: Clock,
+    meta: MetaClient,
+    ledger: SessionLedger,
+    habits: SessionHabits,
+  ) {
     this.#world = world
     this.random = random
-    this.life = life
+    this.incarnation = incarnation
     this.#clock = clock
     this.#meta = meta
     this.ledger = ledger
@@ -72,7 +80,7 @@ export class SessionBroker implements Component, SessionKeeper {
   }
 
   get ready(): boolean {
-    return this.#identity !== undefined && !this.#stopped && this.life.alive
+    return this.#identity !== undefined && !this.#stopped && this.incarnation.alive
   }
 
   now(): number {
@@ -121,7 +129,7 @@ export class SessionBroker implements Component, SessionKeeper {
 
   /** In the life of the node, unless the broker rests by then. */
   later(delayMs: number, act: () => Promise<void>): void {
-    this.#world.schedule('client', this.life, delayMs, () => {
+    this.#world.schedule('client', this.incarnation, delayMs, () => {
       if (!this.#stopped) void act()
     })
   }
@@ -147,13 +155,13 @@ export class SessionBroker implements Component, SessionKeeper {
 
   /** As a broker does when it starts: sessions of an earlier life of it have lost their connection, and those of nobody wait. */
   async #begin(): Promise<void> {
-    const { life, habits } = this
-    const identity = await this.#tried(() => this.#meta.registerNode(life.node, this.now()))
+    const { incarnation, habits } = this
+    const identity = await this.#tried(() => this.#meta.registerNode(incarnation.node, this.now()))
     if (typeof identity === 'string') return
     this.#identity = identity
     for (const session of await this.#list()) {
       if (session.owner === undefined) this.settle(session)
-      else if (session.owner.node === life.node && bootEpochOf(session.owner) < identity.bootEpoch) await this.leave(session, true)
+      else if (session.owner.node === incarnation.node && bootEpochOf(session.owner) < identity.bootEpoch) await this.leave(session, true)
     }
     this.later(this.random.delayMs(habits.visitMs), () => this.#act())
   }

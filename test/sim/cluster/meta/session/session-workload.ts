@@ -3,7 +3,7 @@
 import { must } from '#base/assert'
 import type { Clock } from '#base/port/clock'
 import type { MetaClient } from '#contract/client/meta-client'
-import type { Life } from '../../../world/life.ts'
+import type { Incarnation } from '../../../world/incarnation.ts'
 import type { SimRandom } from '../../../world/random.ts'
 import type { World } from '../../../world/world.ts'
 import type { SessionHabits } from '../meta-configuration.ts'
@@ -26,11 +26,11 @@ export class SessionWorkload {
   }
 
   /** The broker of a process that begins. */
-  brokerFor(life: Life, clock: Clock, meta: MetaClient): SessionBroker {
-    const random = this.#random.stream(`broker ${life.node}`)
-    const broker = new SessionBroker(this.#world, random, life, clock, meta, this.ledger, this.#habits)
+  brokerFor(incarnation: Incarnation, clock: Clock, meta: MetaClient): SessionBroker {
+    const random = this.#random.stream(`broker ${incarnation.node}`)
+    const broker = new SessionBroker(this.#world, random, incarnation, clock, meta, this.ledger, this.#habits)
     if (this.#resting) broker.rest()
-    this.#brokers.set(life.node, broker)
+    this.#brokers.set(incarnation.node, broker)
     return broker
   }
 
@@ -45,7 +45,7 @@ export class SessionWorkload {
   }
 
   get idle(): boolean {
-    return [...this.#brokers.values()].every((broker) => !broker.life.alive || broker.idle)
+    return [...this.#brokers.values()].every((broker) => !broker.incarnation.alive || broker.idle)
   }
 
   /** Takes every client over once more, so that it is seen what its last owner has left. */

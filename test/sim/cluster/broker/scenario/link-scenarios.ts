@@ -2,10 +2,10 @@
 // Partitions that last: a cut link is routed around, and a node without a quorum disconnects its clients.
 import { startRelayRouter } from '../../network/simulated-relays.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { Puppet } from './puppet.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScriptedClient } from './scripted-client.ts'
 import { checkService } from './service-checker.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const DISCONNECTS = ['cluster.disconnect_without_quorum=true']
 const REROUTE_MS = 15_000
@@ -14,7 +14,7 @@ const FAILOVER_MS = 8_000
 const OUTAGE_MS = 40_000
 const WILL = { topic: 'status', payload: 'offline', qos: 1, retain: false } as const
 
-export const LINK_STORIES: readonly BrokerStory[] = [
+export const LINK_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'lasting partition: one link is cut, and every node serves every topic',
     settings: DISCONNECTS,
@@ -36,7 +36,7 @@ export const LINK_STORIES: readonly BrokerStory[] = [
       await stage.act(() => cluster.freeze(cluster.nodes().filter(({ id }) => id === cluster.peers.relays[0])))
       await stage.runFor(REROUTE_MS)
       await checkService(stage, 'cut')
-      if (cluster.peers.relays.length !== 2) throw new StoryFailure('only the two ends of the cut link may use a relay')
+      if (cluster.peers.relays.length !== 2) throw new ScenarioFailure('only the two ends of the cut link may use a relay')
     },
   },
   {
@@ -84,7 +84,7 @@ async function cutLink(stage: Stage): Promise<void> {
   const { cluster, random, world } = stage
   for (const node of cluster.nodes()) {
     const peers = stage.others(node).map(({ id }) => id)
-    startRelayRouter(cluster.peers, node.time.clock(world, node.life, random.stream('relay router')), node.id, peers)
+    startRelayRouter(cluster.peers, node.time.clock(world, node.incarnation, random.stream('relay router')), node.id, peers)
   }
   const from = random.pick(cluster.nodes())
   const to = random.pick(stage.others(from))
@@ -93,10 +93,13 @@ async function cutLink(stage: Stage): Promise<void> {
 }
 
 /** A device with a will at one node, and a subscriber to that will at another. */
-async function connectDevice(stage: Stage, qos: 0 | 1): Promise<{ home: BrokerNode; other: BrokerNode; device: Puppet; listener: Puppet }> {
+async function connectDevice(
+  stage: Stage,
+  qos: 0 | 1,
+): Promise<{ home: BrokerNode; other: BrokerNode; device: ScriptedClient; listener: ScriptedClient }> {
   const home = stage.random.pick(stage.cluster.nodes())
   const other = stage.random.pick(stage.others(home))
-  const [device, listener] = [new Puppet(stage, 'device'), new Puppet(stage, 'listener')]
+  const [device, listener] = [new ScriptedClient(stage, 'device'), new ScriptedClient(stage, 'listener')]
   await listener.connect(other)
   await listener.subscribe(WILL.topic, qos)
   await device.connect(home, WILL)

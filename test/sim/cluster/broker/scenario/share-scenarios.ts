@@ -3,11 +3,11 @@
 import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
 
 const TOPICS = ['t/0', 't/1', 't/2'] as const
 
-export const SHARE_STORIES: readonly BrokerStory[] = [
+export const SHARE_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'the only member of a shared group leaves a node that is out of reach, and that node comes back',
     play: async (stage) => {

@@ -3,8 +3,8 @@
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import { Rivals } from './rivals.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const TOPICS = ['t/0/0', 't/1/1', 't/0/2'] as const
 const ALL = [{ filter: 't/#', qos: 2 }] as const
@@ -12,7 +12,7 @@ const WILLS = [{ filter: 'will/#', qos: 2 }] as const
 /** After five seconds without metadata a node refuses clients. It looks each second, and its calls take up to one. */
 const LOST_MS_MAX = 8_000
 
-export const SESSION_STORIES: readonly BrokerStory[] = [
+export const SESSION_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'a client moves from node to node while its messages are in flight',
     play: async (stage) => {
@@ -87,7 +87,7 @@ export const SESSION_STORIES: readonly BrokerStory[] = [
     },
   },
   ...(['the node of its client', 'the leader of the sessions', 'the leader of the metadata'] as const).map(
-    (who): BrokerStory => ({
+    (who): BrokerScenario => ({
       name: `a will is due while ${who} dies`,
       play: async (stage) => {
         const home = stage.random.pick(stage.cluster.nodes())
@@ -128,7 +128,7 @@ export const SESSION_STORIES: readonly BrokerStory[] = [
       await stage.act(() => stage.isolate(node))
       await stage.runFor(LOST_MS_MAX)
       await refuses(stage, node)
-      if (guest.client.state !== 'online') throw new StoryFailure('a client was sent away by a node that is no worse off than any other')
+      if (guest.client.state !== 'online') throw new ScenarioFailure('a client was sent away by a node that is no worse off than any other')
     },
   },
   {
@@ -163,7 +163,7 @@ export const SESSION_STORIES: readonly BrokerStory[] = [
       await refuses(stage, node)
       const next = talker.published
       await stage.until('a message of QoS 0 comes', () => stage.oracle.hasArrived('listener', `talker:${next};`), 2_000)
-      if (listener.client.state !== 'online') throw new StoryFailure('a client has lost its connection')
+      if (listener.client.state !== 'online') throw new ScenarioFailure('a client has lost its connection')
     },
   },
 ]
@@ -172,5 +172,5 @@ export const SESSION_STORIES: readonly BrokerStory[] = [
 async function refuses(stage: Stage, node: BrokerNode): Promise<void> {
   const late = stage.player('late', {}, { at: () => node.id })
   await stage.runFor(2_000)
-  if (late.client.state === 'online') throw new StoryFailure(`node ${node.id} has opened a session without the metadata`)
+  if (late.client.state === 'online') throw new ScenarioFailure(`node ${node.id} has opened a session without the metadata`)
 }

@@ -3,16 +3,16 @@
 // an acknowledged message does not reach the offline subscriber.
 import { type DataCopy, withTornTails } from '../../cluster-node.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const TOPICS = ['t/0', 't/1', 't/2', 't/3']
 /** Long enough for several elections, and shorter than the grace period after a torn tail. */
 const ELECTIONS_MS = 8_000
 
-export const DISK_STORIES: readonly BrokerStory[] = [
+export const DISK_SCENARIOS: readonly BrokerScenario[] = [
   ...(['stale', 'empty'] as const).map(
-    (kind): BrokerStory => ({
+    (kind): BrokerScenario => ({
       name: `wrong disk: a node returns ${kind} to a running cluster`,
       identified: true,
       play: async (stage) => {
@@ -65,7 +65,7 @@ export const DISK_STORIES: readonly BrokerStory[] = [
       await stage.runFor(ELECTIONS_MS)
       const isReported = stage.cluster.nodes().some(({ program }) => program?.host.divergence !== undefined)
       // A shorter history with the same terms can pass for a prefix of the second (docs/operate/recovery.md). It must not crash its node either.
-      if (isFirstLonger && !isReported) throw new StoryFailure(`no node reports the conflict\n  ${stage.cluster.describe()}`)
+      if (isFirstLonger && !isReported) throw new ScenarioFailure(`no node reports the conflict\n  ${stage.cluster.describe()}`)
       // The operator keeps the second history, and restarts its nodes in case they were quarantined.
       await stage.act(() => {
         healthy.ruin()

@@ -3,9 +3,9 @@
 import { must } from '#base/assert'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { Puppet } from './puppet.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScriptedClient } from './scripted-client.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const STATUS = 'status'
 const OFFLINE = { topic: STATUS, payload: 'offline', qos: 1, retain: true } as const
@@ -20,29 +20,29 @@ const FATES = [
   { fate: 'stands still, is fenced when the device has left it', awayMs: PAUSE_MS, moves: true },
 ] as const
 
-const FENCE_STORIES: readonly BrokerStory[] = FATES.map(
-  ({ fate, awayMs, moves }): BrokerStory => ({
+const FENCE_SCENARIOS: readonly BrokerScenario[] = FATES.map(
+  ({ fate, awayMs, moves }): BrokerScenario => ({
     name: `the node of a device ${fate}, and comes back with a message from before the will`,
     settings: ['engine.default_storage=segment'],
     play: async (stage) => {
       const meta = must(stage.cluster.leaderOf(GROUP.metadata), 'the metadata has a leader')
       const node = stage.random.pick(stage.others(meta))
       const listener = await listen(stage, 'listener', meta)
-      const device = new Puppet(stage, 'device')
+      const device = new ScriptedClient(stage, 'device')
       await device.connect(node, OFFLINE)
       device.retain(STATUS, 'starting', 1)
       await device.gets('puback')
       await stage.runFor(1_000)
       await stage.act(() => (awayMs === CUT_MS ? stage.isolate(node) : node.pause(awayMs)))
       device.retain(STATUS, 'online', stage.random.pick([0, 1, 2] as const))
-      if (moves) await new Puppet(stage, 'device').connect(meta)
+      if (moves) await new ScriptedClient(stage, 'device').connect(meta)
       await stage.runFor(awayMs - 1)
       listener.checkGot('starting', 'offline')
       stage.cluster.peers.heal()
       await stage.until('the node has closed the connection', () => device.isLost)
       await stage.runFor(3_000)
       listener.checkGot('starting', 'offline')
-      if (device.acknowledged > 1) throw new StoryFailure('a message that is not stored was acknowledged')
+      if (device.acknowledged > 1) throw new ScenarioFailure('a message that is not stored was acknowledged')
       await checkRetained(stage, meta, 'offline')
 
       await device.connect(node, OFFLINE)
@@ -56,15 +56,15 @@ const FENCE_STORIES: readonly BrokerStory[] = FATES.map(
 const DELAY_SECONDS = 30
 const HOUR_MS = 3_600_000
 
-export const WILL_STORIES: readonly BrokerStory[] = [
-  ...FENCE_STORIES,
+export const WILL_SCENARIOS: readonly BrokerScenario[] = [
+  ...FENCE_SCENARIOS,
   {
     name: 'all wall clocks are set and the leader is cut off while a will message waits for its delay',
     play: async (stage) => {
       const leader = must(stage.cluster.leaderOf(GROUP.data), 'the sessions have a leader')
       const node = stage.random.pick(stage.others(leader))
       const listener = await listen(stage, 'listener', node)
-      const device = new Puppet(stage, 'device')
+      const device = new ScriptedClient(stage, 'device')
       await device.connect(node, { ...OFFLINE, properties: { willDelayInterval: DELAY_SECONDS } })
       device.disconnectWithWill()
       await stage.runFor(2_000)
@@ -86,18 +86,18 @@ export const WILL_STORIES: readonly BrokerStory[] = [
     play: async (stage) => {
       const leader = must(stage.cluster.leaderOf(GROUP.data), 'the sessions have a leader')
       const [previous, next] = stage.others(leader) as [BrokerNode, BrokerNode]
-      const device = new Puppet(stage, 'device')
+      const device = new ScriptedClient(stage, 'device')
       await device.connect(previous)
       await stage.act(() => stage.cutBoth(previous, next))
-      new Puppet(stage, 'device').startConnecting(next)
+      new ScriptedClient(stage, 'device').startConnecting(next)
       await stage.until('the displaced connection is closed', () => device.isLost, 3_000)
       stage.cluster.peers.heal()
     },
   },
 ]
 
-async function listen(stage: Stage, id: string, node: BrokerNode): Promise<Puppet> {
-  const listener = new Puppet(stage, id)
+async function listen(stage: Stage, id: string, node: BrokerNode): Promise<ScriptedClient> {
+  const listener = new ScriptedClient(stage, id)
   await listener.connect(node)
   await listener.subscribe(STATUS)
   return listener

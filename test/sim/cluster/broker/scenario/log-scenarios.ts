@@ -5,8 +5,8 @@ import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
 import type { Player } from './player.ts'
 import { Rivals } from './rivals.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const DAY_MS = 86_400_000
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at % 2}/${at}`)
@@ -15,7 +15,7 @@ const SUBACK_MS_MAX = 4_000
 /** Between two messages of QoS 0 that pass through nodes to which nothing happens. */
 const PASSING_MS_MAX = 2_000
 
-export const LOG_STORIES: readonly BrokerStory[] = [
+export const LOG_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'a client subscribes to # while logs have no leader',
     play: async (stage) => {
@@ -52,11 +52,11 @@ export const LOG_STORIES: readonly BrokerStory[] = [
         const next = `other:${other.published};`
         await stage.until('messages of other logs come', () => stage.oracle.hasArrived('guest', next), SUBACK_MS_MAX)
       }
-      if (guest.client.state !== 'online') throw new StoryFailure('a client of a node that has the metadata was sent away')
+      if (guest.client.state !== 'online') throw new ScenarioFailure('a client of a node that has the metadata was sent away')
     },
   },
   ...(['shared', 'independent'] as const).map(
-    (model): BrokerStory => ({
+    (model): BrokerScenario => ({
       name: `a client goes on at a node that does not know yet what it has got, with ${model} logs`,
       settings: [`engine.default_model=${model}`],
       play: async (stage) => {
@@ -115,7 +115,7 @@ export const LOG_STORIES: readonly BrokerStory[] = [
       await stage.runFor(3_000)
       const later = source.published
       await stage.until('messages of now come', () => back.got.has(`source:${later};`), 10_000)
-      if (back.got.has('source:0;')) throw new StoryFailure('a message was kept for longer than it may be')
+      if (back.got.has('source:0;')) throw new ScenarioFailure('a message was kept for longer than it may be')
       back.close()
     },
   },
@@ -249,7 +249,7 @@ export const LOG_STORIES: readonly BrokerStory[] = [
     },
   },
   ...([1, -1] as const).map(
-    (direction): BrokerStory => ({
+    (direction): BrokerScenario => ({
       name: `the clock of a node is set ${direction > 0 ? 'forward' : 'back'} by a day, and the node starts again`,
       play: async (stage) => {
         const node = stage.random.pick(stage.cluster.nodes())

@@ -2,8 +2,8 @@
 // What happens to one node, told by itself, so that the pause of the others can be measured: clients that are not its own must be served again within a bound.
 import { SimFailure } from '../../../world/world.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
+import type { BrokerScenario } from './scenario.ts'
 import type { Stage } from './stage.ts'
-import type { BrokerStory } from './story.ts'
 
 const KILLED_MS_MAX = 2_000
 /** An election begins when the leader was silent for some time, and now and then votes are split. */
@@ -11,7 +11,7 @@ const SILENT_MS_MAX = 4_000
 /** More than there are logs, so that each log has some. */
 const TOPICS = 12
 const PULSING_MS = 500
-const STORY_MS = 8_000
+const SCENARIO_MS = 8_000
 
 /** A pause was longer than it may be. */
 class PauseFailure extends SimFailure {
@@ -20,7 +20,7 @@ class PauseFailure extends SimFailure {
 
 type Strike = (stage: Stage, victim: BrokerNode) => void
 
-export const PAUSE_STORIES: readonly BrokerStory[] = [
+export const PAUSE_SCENARIOS: readonly BrokerScenario[] = [
   pause('a node is killed', KILLED_MS_MAX, (_stage, victim) => victim.kill()),
   pause('a node loses power', SILENT_MS_MAX, (_stage, victim) => victim.crash()),
   pause('a node stands still', SILENT_MS_MAX, (_stage, victim) => victim.pause(10_000)),
@@ -34,7 +34,7 @@ export const PAUSE_STORIES: readonly BrokerStory[] = [
   pause('a node stops', KILLED_MS_MAX, (_stage, victim) => victim.stop()),
 ]
 
-function pause(name: string, pauseMsMax: number, strike: Strike): BrokerStory {
+function pause(name: string, pauseMsMax: number, strike: Strike): BrokerScenario {
   const play = async (stage: Stage): Promise<void> => {
     const victim = stage.cluster.leader() ?? stage.random.pick(stage.cluster.nodes())
     await checkPause(stage, { victim, pauseMsMax, name }, () => strike(stage, victim))
@@ -53,7 +53,7 @@ async function checkPause(
   await stage.runFor(PULSING_MS)
   for (const pulse of pulses) pulse.begin()
   await stage.act(strike)
-  await stage.runFor(STORY_MS)
+  await stage.runFor(SCENARIO_MS)
   const held = pulses.filter(({ longestMs }) => longestMs > pauseMsMax).map(({ topic }) => topic)
   const longestMs = Math.max(...pulses.map((pulse) => pulse.longestMs))
   if (held.length > 0) throw new PauseFailure(`${name} (${victim.id}): ${held.join(' ')} waited for up to ${longestMs.toFixed(0)} ms`)

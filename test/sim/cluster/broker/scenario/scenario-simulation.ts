@@ -10,31 +10,35 @@ import { BrokerCluster } from '../broker-cluster.ts'
 import { type BrokerConfiguration, drawBrokerConfiguration, withSettings } from '../broker-configuration.ts'
 import { OwnerChecker } from '../owner-checker.ts'
 import { compareReplicas } from '../replica-checker.ts'
+import type { BrokerScenario } from './scenario.ts'
 import { Stage } from './stage.ts'
-import type { BrokerStory } from './story.ts'
 
 /** Leaders are spread over the nodes some time after these have started. */
 const CALM_MS = 12_000
 /** With fewer, what is stored would wait for a node that a story takes away. */
 const REPLICAS = 'engine.default_replicas=3'
 
-export class StorySimulation {
+export class ScenarioSimulation {
   readonly world: World
   readonly log: LogCollector
   readonly configuration: BrokerConfiguration
-  readonly #story: BrokerStory
+  readonly #scenario: BrokerScenario
   readonly #network: SimNetwork
   readonly #cluster: BrokerCluster
   readonly #oracle: DeliveryOracle
   readonly #stage: Stage
 
-  constructor({ seed, story, recording = false }: { readonly seed: number; readonly story: BrokerStory; readonly recording?: boolean }) {
+  constructor({
+    seed,
+    scenario,
+    recording = false,
+  }: { readonly seed: number; readonly scenario: BrokerScenario; readonly recording?: boolean }) {
     const world = new World({ seed, recording })
     this.world = world
-    this.#story = story
-    this.configuration = settled(drawBrokerConfiguration(world.random.stream('broker configuration')), story)
+    this.#scenario = scenario
+    this.configuration = settled(drawBrokerConfiguration(world.random.stream('broker configuration')), scenario)
     this.log = new LogCollector(world)
-    this.log.allowsSecondHistory = story.allowsSecondHistory ?? false
+    this.log.allowsSecondHistory = scenario.allowsSecondHistory ?? false
     this.#network = new SimNetwork(world, world.random.stream('network'), this.configuration.network)
     const probe = new SimProbe(world.random.stream('probe'), { enabledRatio: 0, firesRatio: 0 })
     const cluster = new BrokerCluster(world, this.configuration, this.#network, this.log, probe)
@@ -53,7 +57,7 @@ export class StorySimulation {
   async run(): Promise<void> {
     await this.#allServe()
     await this.world.runFor(CALM_MS)
-    await this.#story.play(this.#stage)
+    await this.#scenario.play(this.#stage)
     this.#cluster.thaw()
     this.#cluster.heal()
     this.#stage.settle()
@@ -72,7 +76,7 @@ export class StorySimulation {
 /** Nothing but the story happens, on quick disks and ways, with the elections of production. */
 const settled = (
   drawn: BrokerConfiguration,
-  { settings = [], nodes = 3, brokers = 0, identified = false, host }: BrokerStory,
+  { settings = [], nodes = 3, brokers = 0, identified = false, host }: BrokerScenario,
 ): BrokerConfiguration => ({
   ...drawn,
   moves: false,

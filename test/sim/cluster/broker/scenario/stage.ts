@@ -19,7 +19,7 @@ const UNTIL_MS_MAX = 60_000
 const POLL_MS = 20
 
 /** What a story says must be so is not. */
-export class StoryFailure extends SimFailure {
+export class ScenarioFailure extends SimFailure {
   readonly checker = 'story'
 }
 
@@ -136,7 +136,7 @@ export class Stage implements Company {
   /** Fails when it is not so in time. */
   async until(what: string, holds: () => boolean, limitMs = UNTIL_MS_MAX): Promise<void> {
     if (await this.world.reaches(limitMs, POLL_MS, holds)) return
-    throw new StoryFailure([`not within ${limitMs} ms: ${what}`, this.cluster.describe(), ...this.restless()].join('\n  '))
+    throw new ScenarioFailure([`not within ${limitMs} ms: ${what}`, this.cluster.describe(), ...this.restless()].join('\n  '))
   }
 
   /** Everybody is there and has what it asked for. */

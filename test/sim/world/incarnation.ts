@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // One incarnation of a simulated process. Every port instance belongs to one: when it ends, nothing of it acts again.
 
-export class Life {
+export class Incarnation {
   readonly node: number
-  readonly incarnation: number
+  readonly number: number
   #alive = true
   #pausedUntilUs = 0
 
-  constructor(node: number, incarnation: number) {
+  constructor(node: number, number: number) {
     this.node = node
-    this.incarnation = incarnation
+    this.number = number
   }
 
   get alive(): boolean {

@@ -23,7 +23,7 @@ export interface Stage {
   served(): Promise<void>
 }
 
-export interface Story {
+export interface Scenario {
   readonly name: string
   readonly voters: number
   /** Nodes look at each other's identity. */
@@ -31,7 +31,7 @@ export interface Story {
   readonly play: (stage: Stage) => Promise<void>
 }
 
-export const STORIES: readonly Story[] = [
+export const SCENARIOS: readonly Scenario[] = [
   {
     name: 'an old disk, told by a heartbeat of the leader, who cannot hear it',
     voters: 3,

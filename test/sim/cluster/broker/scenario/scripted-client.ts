@@ -3,12 +3,12 @@
 import type { IConnectPacket, Packet } from 'mqtt-packet'
 import type { ClientConnection } from '../../../client/client-connection.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { type Stage, StoryFailure } from './stage.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const FIRST_ERROR_CODE = 0x80
 const DISCONNECT_WITH_WILL = 0x04
 
-export class Puppet {
+export class ScriptedClient {
   readonly #stage: Stage
   readonly #id: string
   readonly #payloads: string[] = []
@@ -99,6 +99,6 @@ export class Puppet {
   }
 
   checkGot(...payloads: readonly string[]): void {
-    if (this.#payloads.join() !== payloads.join()) throw new StoryFailure(`${this.#id} got [${this.#payloads}], not [${payloads}]`)
+    if (this.#payloads.join() !== payloads.join()) throw new ScenarioFailure(`${this.#id} got [${this.#payloads}], not [${payloads}]`)
   }
 }

@@ -3,8 +3,8 @@
 // session or a message of theirs is lost.
 import { isBrokerNode } from '#base/node-kind'
 import type { BrokerNode } from '../broker-cluster.ts'
+import type { BrokerScenario } from './scenario.ts'
 import type { Stage } from './stage.ts'
-import type { BrokerStory } from './story.ts'
 
 const MONTH_MS = 30 * 86_400_000
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at % 2}/${at}`)
@@ -18,7 +18,7 @@ const DIRECTIONS = [
   ['behind', -MONTH_MS],
 ] as const
 
-export const CLOCK_STORIES: readonly BrokerStory[] = DIRECTIONS.flatMap(([direction, stepMs]): readonly BrokerStory[] => [
+export const CLOCK_SCENARIOS: readonly BrokerScenario[] = DIRECTIONS.flatMap(([direction, stepMs]): readonly BrokerScenario[] => [
   {
     name: `wrong clock: one machine of three and its three workers are a month ${direction}`,
     brokers: 3,
@@ -34,7 +34,7 @@ export const CLOCK_STORIES: readonly BrokerStory[] = DIRECTIONS.flatMap(([direct
     settings: [...RETENTION, SHORT_HOLD],
     play: (stage) => keepBacklog(stage, [stage.random.pick(stage.cluster.nodes())], stepMs, () => restartAll(stage)),
   },
-  ...[1, 3].flatMap((nodes): readonly BrokerStory[] => {
+  ...[1, 3].flatMap((nodes): readonly BrokerScenario[] => {
     const subject = nodes === 1 ? 'a standalone node' : 'the whole cluster'
     return [
       {

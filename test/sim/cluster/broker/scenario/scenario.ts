@@ -3,7 +3,7 @@
 import type { HostSettings } from '../../cluster-configuration.ts'
 import type { Stage } from './stage.ts'
 
-export interface BrokerStory {
+export interface BrokerScenario {
   readonly name: string
   /** Settings of config.toml besides those that were drawn: 'section.key=value'. */
   readonly settings?: readonly string[]

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a node costs the others that is slow, and what is left of the logs when nodes leave and die at the same time.
-import { StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+
+import type { BrokerScenario } from './scenario.ts'
+import { ScenarioFailure } from './stage.ts'
 
 const ALL = [{ filter: '#', qos: 2 }] as const
 const TOPICS = Array.from({ length: 8 }, (_, at) => `t/${at}`)
@@ -14,7 +15,7 @@ const ANSWERS_MAX = 40
 const SLOW_WAY_MS = 200
 const ARRIVAL_MS_MAX = 2_000
 
-export const NODE_STORIES: readonly BrokerStory[] = [
+export const NODE_SCENARIOS: readonly BrokerScenario[] = [
   {
     // Stored messages come to a broker from the replica in its own process, which has a place for it and no queue. What others may have for it is on its way through streams.
     name: 'a node reads slowly: what the others have for it does not pile up',
@@ -36,14 +37,14 @@ export const NODE_STORIES: readonly BrokerStory[] = [
         for (let waitedMs = 0; waitedMs < SLOW_MS; waitedMs += LOOK_MS) {
           await stage.runFor(LOOK_MS)
           const frames = stage.cluster.rpc.framesFor(slow.id)
-          if (frames > framesMax) throw new StoryFailure(`${frames} frames wait in one stream for node ${slow.id}, which reads slowly`)
+          if (frames > framesMax) throw new ScenarioFailure(`${frames} frames wait in one stream for node ${slow.id}, which reads slowly`)
         }
         await stage.runFor(500)
       }
       const next = sources[1]?.published ?? 0
       const later = (): boolean => [0, 1, 2, 3].some((more) => stage.oracle.hasArrived('listener', `source-1:${next + more};`))
       await stage.until('messages of QoS 0 come again', later)
-      if (listener.client.state !== 'online') throw new StoryFailure('a client has lost its connection because its node was slow')
+      if (listener.client.state !== 'online') throw new ScenarioFailure('a client has lost its connection because its node was slow')
     },
   },
   {
@@ -67,7 +68,7 @@ export const NODE_STORIES: readonly BrokerStory[] = [
       const toRemove = (await stage.world.runUntil(removal)) ? [] : [dying, leaving]
       for (const { id } of toRemove) {
         const isRemoved = await stage.world.runUntil(stage.cluster.order({ action: 'remove', node: id }))
-        if (!isRemoved) throw new StoryFailure(`node ${id} could not be removed`)
+        if (!isRemoved) throw new ScenarioFailure(`node ${id} could not be removed`)
       }
       await stage.act(() => leaving.ruin())
       await stage.runFor(2_000)

@@ -4,9 +4,9 @@ import { must } from '#base/assert'
 import { isBrokerNode } from '#base/node-kind'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { Puppet } from './puppet.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScriptedClient } from './scripted-client.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const TOPICS = ['t/0', 't/1', 't/2', 't/3']
 /** A client that never causes backpressure gets all messages from the feed, and none from catch-up reads. */
@@ -24,7 +24,7 @@ const common = {
   ],
 }
 
-export const FEED_STORIES: readonly BrokerStory[] = [
+export const FEED_SCENARIOS: readonly BrokerScenario[] = [
   {
     ...common,
     name: 'the source of a feed fails while messages flow',
@@ -77,7 +77,7 @@ export const FEED_STORIES: readonly BrokerStory[] = [
       const { broker, source } = rolesIn(stage)
       stage.player('writer', { topics: TOPICS, everyMs: 20 }, { ...FAST, at: () => source.id })
       stage.player('reader', { subscriptions: [{ filter: 't/#', qos: 2 }] }, { ...FAST, at: () => broker.id })
-      const bulk = new Puppet(stage, 'bulk')
+      const bulk = new ScriptedClient(stage, 'bulk')
       await bulk.connect(source)
       await stage.ready()
       await stage.act(() => stage.isolate(broker))
@@ -100,7 +100,7 @@ function rolesIn(stage: Stage): { readonly broker: BrokerNode; readonly source: 
     'the story has a broker-only node',
   )
   if (broker.program?.engine.machines().some(({ storage }) => storage !== 'memory'))
-    throw new StoryFailure('a broker-only node has a replica of a stored log')
+    throw new ScenarioFailure('a broker-only node has a replica of a stored log')
   const source = must(stage.cluster.leaderOf(GROUP.log), 'the stripe has a leader')
   return { broker, source, other: stage.random.pick(stage.others(source)) }
 }

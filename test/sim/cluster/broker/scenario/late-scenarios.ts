@@ -4,9 +4,9 @@ import { must } from '#base/assert'
 import type { StorageType } from '#contract/client/engine-client'
 import { GROUP } from '../../../../../roles/wiring/group-ids.ts'
 import type { BrokerNode } from '../broker-cluster.ts'
-import { Puppet } from './puppet.ts'
-import { type Stage, StoryFailure } from './stage.ts'
-import type { BrokerStory } from './story.ts'
+import type { BrokerScenario } from './scenario.ts'
+import { ScriptedClient } from './scripted-client.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 const TOPIC = 'once'
 /** Longer than a client takes to go on at another node. */
@@ -21,14 +21,14 @@ const oneLog = (storage: StorageType): readonly string[] => [
 
 const PASSES_QOS_0 = [...oneLog('segment'), 'mqtt_offline_message.store_qos0=false']
 
-export const LATE_STORIES: readonly BrokerStory[] = [
+export const LATE_SCENARIOS: readonly BrokerScenario[] = [
   {
     name: 'the release of a packet id is late, and the client has used the id again at another node',
     settings: oneLog('segment'),
     play: async (stage) => {
       const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
       const listener = await listen(stage, meta)
-      const source = new Puppet(stage, 'source')
+      const source = new ScriptedClient(stage, 'source')
       await source.connect(slow)
       source.publish(TOPIC, 'first', 2)
       await source.gets('pubrec')
@@ -54,7 +54,7 @@ export const LATE_STORIES: readonly BrokerStory[] = [
     play: async (stage) => {
       const { meta, leader, follower } = await leadApart(stage, 'segment')
       const listener = await listen(stage, meta)
-      const source = new Puppet(stage, 'source')
+      const source = new ScriptedClient(stage, 'source')
       await source.connect(follower)
       await stage.act(() => leader.slowDisk(stage.random.pick([100, 300])))
       const payloads = ['first', 'second', 'third', 'fourth']
@@ -92,7 +92,7 @@ export const LATE_STORIES: readonly BrokerStory[] = [
     play: async (stage) => {
       const { meta, leader, follower: slow } = await leadApart(stage, 'segment')
       const listener = await listen(stage, meta)
-      const device = new Puppet(stage, 'device')
+      const device = new ScriptedClient(stage, 'device')
       await device.connect(slow, { topic: TOPIC, payload: 'offline', qos: 1, retain: true })
       await stage.act(() => (stage.random.chance(0.5) ? slow.pause(LATE_MS) : stage.cluster.peers.slow(slow.id, leader.id, LATE_MS)))
       device.retain(TOPIC, 'online', stage.random.pick([0, 1, 2] as const))
@@ -100,7 +100,7 @@ export const LATE_STORIES: readonly BrokerStory[] = [
       await device.connect(meta)
       await stage.runFor(4 * LATE_MS)
       listener.checkGot('offline')
-      if (device.acknowledged > 0) throw new StoryFailure('a message that is not stored was acknowledged')
+      if (device.acknowledged > 0) throw new ScenarioFailure('a message that is not stored was acknowledged')
     },
   },
   {
@@ -120,7 +120,7 @@ export const LATE_STORIES: readonly BrokerStory[] = [
     },
   },
   ...(['rocksdb', 'segment'] as const).map(
-    (storage): BrokerStory => ({
+    (storage): BrokerScenario => ({
       name: `a replica of type ${storage} begins anew, and leads when a batch comes again`,
       nodes: 4,
       // The Raft log is cut behind the replica: for its size, or where it holds the records, by their retention.
@@ -131,7 +131,7 @@ export const LATE_STORIES: readonly BrokerStory[] = [
         const deaf = must(learners[0], 'three of four nodes vote')
         const endAt = ({ program }: BrokerNode): number => program?.engine.extent(log).end ?? 0
         const listener = await listen(stage, meta)
-        const source = new Puppet(stage, 'source')
+        const source = new ScriptedClient(stage, 'source')
         await source.connect(deaf)
         const fillers = Array.from({ length: 3 }, (_, at) => stage.player(`filler-${at}`, { topics: ['t'] }, { at: () => leader.id }))
         await stage.act(() => stage.isolate(behind))
@@ -213,11 +213,11 @@ async function leadApart(stage: Stage, storage: StorageType): Promise<Cast> {
 }
 
 /** The way from the publisher's node to the listener's is hindered for a while, and the way through the leader of the log is free. */
-async function passThenStore(stage: Stage, hinder: (from: BrokerNode, to: BrokerNode) => void): Promise<Puppet> {
+async function passThenStore(stage: Stage, hinder: (from: BrokerNode, to: BrokerNode) => void): Promise<ScriptedClient> {
   const { meta, follower } = await leadApart(stage, 'segment')
   const listener = await listen(stage, meta)
   await listener.subscribe('other')
-  const source = new Puppet(stage, 'source')
+  const source = new ScriptedClient(stage, 'source')
   await source.connect(follower)
   source.publish(TOPIC, 'in time', 0)
   await stage.until('messages are passed on', () => listener.has('in time'))
@@ -232,8 +232,8 @@ async function passThenStore(stage: Stage, hinder: (from: BrokerNode, to: Broker
   return listener
 }
 
-async function listen(stage: Stage, node: BrokerNode): Promise<Puppet> {
-  const listener = new Puppet(stage, 'listener')
+async function listen(stage: Stage, node: BrokerNode): Promise<ScriptedClient> {
+  const listener = new ScriptedClient(stage, 'listener')
   await listener.connect(node)
   await listener.subscribe(TOPIC)
   return listener

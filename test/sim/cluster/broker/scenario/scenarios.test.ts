@@ -2,12 +2,12 @@
 // Each story once, on a fixed seed.
 import { it } from 'node:test'
 import { must } from '#base/assert'
-import { BROKER_STORIES } from './stories.ts'
-import { StorySimulation } from './story-simulation.ts'
+import { ScenarioSimulation } from './scenario-simulation.ts'
+import { BROKER_SCENARIOS } from './scenarios.ts'
 
-for (const story of BROKER_STORIES)
-  it(`story: ${story.name}`, async () => {
-    await new StorySimulation({ seed: 2, story }).run()
+for (const scenario of BROKER_SCENARIOS)
+  it(`story: ${scenario.name}`, async () => {
+    await new ScenarioSimulation({ seed: 2, scenario }).run()
   })
 
 const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = [
@@ -23,10 +23,10 @@ const FOUND: readonly (readonly [seed: number, name: string, what: string])[] = 
 
 for (const [seed, name, what] of FOUND)
   it(`story ${seed}: ${what}`, async () => {
-    await new StorySimulation({
+    await new ScenarioSimulation({
       seed,
-      story: must(
-        BROKER_STORIES.find((story) => story.name === name),
+      scenario: must(
+        BROKER_SCENARIOS.find((scenario) => scenario.name === name),
         'stories keep their names',
       ),
     }).run()

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks that every running node serves: what is published at any node, at QoS 0 to 2 or retained, reaches ordinary and shared subscriptions at every node.
 import type { BrokerNode } from '../broker-cluster.ts'
-import { Puppet } from './puppet.ts'
-import { type Stage, StoryFailure } from './stage.ts'
+import { ScriptedClient } from './scripted-client.ts'
+import { ScenarioFailure, type Stage } from './stage.ts'
 
 /** For the whole check. */
 const CHECK_MS_MAX = 15_000
@@ -13,16 +13,16 @@ const TOPICS = 3
 export async function checkService(stage: Stage, round: string): Promise<void> {
   const endMs = stage.world.nowMs + CHECK_MS_MAX
   const nodes = stage.cluster.servers()
-  const connect = async (role: string, node: BrokerNode, filter?: string): Promise<Puppet> => {
-    const client = new Puppet(stage, `${round}-${role}-${node.id}`)
+  const connect = async (role: string, node: BrokerNode, filter?: string): Promise<ScriptedClient> => {
+    const client = new ScriptedClient(stage, `${round}-${role}-${node.id}`)
     await client.connect(node)
     if (filter !== undefined) await client.subscribe(filter)
     return client
   }
-  const expect = (what: string, clients: readonly Puppet[], payloads: readonly string[]): Promise<void> =>
+  const expect = (what: string, clients: readonly ScriptedClient[], payloads: readonly string[]): Promise<void> =>
     stage.until(what, () => clients.every((client) => payloads.every((payload) => client.has(payload))), CHECK_MS_MAX)
 
-  const subscribers: Puppet[] = []
+  const subscribers: ScriptedClient[] = []
   for (const node of nodes)
     subscribers.push(await connect('plain', node, `${round}/#`), await connect('shared', node, `$share/at${node.id}/${round}/#`))
   for (const node of nodes) {
@@ -31,11 +31,11 @@ export async function checkService(stage: Stage, round: string): Promise<void> {
   }
   const retained = nodes.map(({ id }) => `${round}/${id}`)
   for (const node of nodes) await expect(`node ${node.id} has all retained messages`, [await connect('late', node, `${round}/#`)], retained)
-  if (stage.world.nowMs > endMs) throw new StoryFailure(`the nodes took more than ${CHECK_MS_MAX} ms to serve every topic`)
+  if (stage.world.nowMs > endMs) throw new ScenarioFailure(`the nodes took more than ${CHECK_MS_MAX} ms to serve every topic`)
 }
 
 /** Returns the payloads, which equal their topics. The message to `prefix` itself is retained. */
-async function publishAll(source: Puppet, prefix: string): Promise<readonly string[]> {
+async function publishAll(source: ScriptedClient, prefix: string): Promise<readonly string[]> {
   const payloads = [prefix]
   source.retain(prefix, prefix, 1)
   await source.gets('puback')
