@@ -26,6 +26,5 @@ export const archiveOptions = ({ archives, cacheDisk, random }: ArchiveDeps, con
   close: () => archives.stop(),
   kv: meta.kv,
   clusterName: config.clusterName,
-  isSupported: () => meta.supportsArchives,
   cacheBytes: () => config.engine.archiveCacheBytes,
 })

@@ -120,7 +120,7 @@ export function composeMember(
       ? withoutLogs(ports, config, host)
       : composeMessaging(ports, config, service, engine, stores.archives, nodes, alarms, protocols, { clusterDeps, replicas })
   const all = { ...localReplicas(config, host), routes: groupRoutes, statusOf: statusQuery(client), queries: nodes }
-  const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), holdings: holdingsOf(service, engine) }
+  const placed = { ...all, ...logViewOf(engine, replicas, () => settings.isSettled), holdings: holdingsOf(engine) }
   const placement: Placement = composePlacement(ports, config, service, controller, alarms, placed, cluster)
   const time = composeTime(clock, ports, service, cluster, timeViewOf(nodeId, others, metadata.group, host, placement))
   const settings: ClusterSettings = composeSettings(ports, config, view, service.tables, placement.profiles, cluster.worker !== undefined)
@@ -178,8 +178,15 @@ function composeReplicatedEngine(
   const fullNodes = (): readonly number[] => placement().fullNodes()
   const disks = { fullNodes, diskPressureOf: (node: number) => placement().diskPressureOf(node) }
   const placeLog: Placement['placeLog'] = (log) => placement().placeLog(log)
-  const own = { node: config.nodeId, boot: bootEpoch, server, client, directory: service.logDirectory, ...featuresOf(service) }
-  const options = { ...own, incarnations: incarnationsOf(service, controller), others, members, placeLog, replicas, ...disks }
+  const own = {
+    node: config.nodeId,
+    boot: bootEpoch,
+    server,
+    client,
+    directory: service.logDirectory,
+    supportsFormat9: () => service.supportsFormat9,
+  }
+  const options = { ...own, incarnations: incarnationsOf(controller), others, members, placeLog, replicas, ...disks }
   const shared = { routes, options, copies: stores.copies, reserve: stores.reserve }
   return composeEngine(ports, config, host, service, stores.segments, shared, { ...archiveOptions(stores, config, service), fullNodes })
 }
@@ -228,15 +235,6 @@ const brokerDepsOf = (
   isAlone: () => (worker ?? workers)?.isAlone === true,
 })
 
-/** The engine's features that depend on the cluster version. */
-const featuresOf = (service: MetaService) => ({
-  supportsFormat9: () => service.supportsFormat9,
-  supportsForwardingProbes: () => service.supportsForwardingProbes,
-  supportsPartitions: () => service.supportsPartitions,
-  supportsQueues: () => service.supportsQueues,
-  supportsRangeQueues: () => service.supportsRangeQueues,
-})
-
 /** What placement asks the engine about its logs and its disk. */
 const logViewOf = (
   engine: EngineService | undefined,
@@ -250,16 +248,14 @@ const logViewOf = (
 })
 
 /** Gives the logs the brokers' incarnations, for fencing. */
-const incarnationsOf = (service: MetaService, controller: Controller): BrokerIncarnations => ({
-  areFencedInLogs: () => service.supportsLogFences,
+const incarnationsOf = (controller: Controller): BrokerIncarnations => ({
   own: () => controller.incarnation.bootEpoch,
   lastFenced: (node) => controller.lastFenced(node),
   watch: (fenced) => controller.watch({ fenced, cutOff: () => undefined }),
 })
 
 /** Reads and sets whether each replica of a log is full or partial. */
-const holdingsOf = (service: MetaService, engine: EngineService | undefined): ReplicaModes => ({
-  areSupported: () => service.supportsPartialReplicas,
+const holdingsOf = (engine: EngineService | undefined): ReplicaModes => ({
   of: (group, node) => engine?.holdingOf(group - GROUP.log, node) ?? 'whole',
   set: async (group, node, holding) => engine?.setHolding(group - GROUP.log, node, holding),
 })

@@ -69,7 +69,7 @@ export function composeMemberMeta(
     members: () => membersOf(root.raft),
     voters: () => root.raft.status().conf.voters,
   })
-  host.allowQuiescence({ firstGroup: GROUP.log, isSupported: () => service.supportsNodeHeartbeats })
+  host.allowQuiescence(GROUP.log)
   host.allowDiskComparison(() => service.supportsFormat9)
   return { service, metadata: { group: root.raft, signal: root.signal }, metaGroups }
 }

@@ -142,8 +142,7 @@ export function composePlacement(
     leads,
   })
   const table = composeTable(config, service, links)
-  const clusterVersion = async (): Promise<number> => (await members.members()).clusterVersion
-  const planner = new PlacementPlanner(ports, table, nodes, { self, leads, clusterVersion })
+  const planner = new PlacementPlanner(ports, table, nodes, { self, leads })
   const policy = new AssignedMembership(table, nodes, modes, votesMax, groups.mayShrink)
   const followed = (): readonly RaftGroup[] => (routes.isPlaced ? [root] : meta())
   const brokers = new BrokerNodes(ports, self, tables, members, incarnations, statusOf, followed, links.worker === undefined)
@@ -167,7 +166,7 @@ export function composePlacement(
       drain: (node, isDrained) => (isDrained ? nodes.drain(node) : nodes.undrain(node)),
       assignments: async () => planner.assignments(),
     },
-    admin: new ManualPlacement(table, nodes, { firstLogGroup: GROUP.log, queries: groups.queries, root, replicas, clusterVersion }),
+    admin: new ManualPlacement(table, nodes, { firstLogGroup: GROUP.log, queries: groups.queries, root, replicas }),
     profiles: nodes,
     placeLog: (log) => planner.place(log),
     rolesOf: (node) => nodes.rolesOf(node),

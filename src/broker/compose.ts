@@ -58,8 +58,6 @@ export interface BrokerDeps {
     readonly kv: KvClient
     readonly kvShards: KvShards
     readonly supportsFormat9: boolean
-    readonly supportsKafkaSecurity: boolean
-    readonly supportsTransactions: boolean
   }
   readonly engine: ShardStore &
     ShareClient &

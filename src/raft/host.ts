@@ -34,7 +34,6 @@ import { registerLogGauges } from './log-gauges.ts'
 import type { GroupWrite, LogCorruption, LogScrub, LogStore, RecoveredGroup, Throttle } from './log-store.ts'
 import { isLoss, recordLoss } from './member/lost-log-marker.ts'
 import { PeerHub } from './peer/peer-hub.ts'
-import type { QuiescencePolicy } from './peer/quiescence/group-ticker.ts'
 import { RejectionReport } from './peer/rejection-report.ts'
 import type { GroupStatus, RaftGroup } from './raft-group.ts'
 import { bootstrapWrite, checkLogMatchesState, newGroup, newReplicatedGroup, startLogAt } from './restore.ts'
@@ -145,9 +144,9 @@ export class RaftHost implements Component {
     return group
   }
 
-  /** Lets idle groups that this node leads share one heartbeat per peer. */
-  allowQuiescence(policy: QuiescencePolicy): void {
-    must(this.#hub, 'only replicated groups have heartbeats').ticker.policy = policy
+  /** Lets idle groups that this node leads share one heartbeat per peer, from the id `firstGroup` on. */
+  allowQuiescence(firstGroup: GroupId): void {
+    must(this.#hub, 'only replicated groups have heartbeats').ticker.firstQuiescentGroup = firstGroup
   }
 
   /** Lets this node hand over leadership while its disk is stalled, once every peer understands the messages for that. */

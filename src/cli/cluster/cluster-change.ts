@@ -10,7 +10,7 @@ import { hasAssignedId, isAssignedEngine, isBrokerNode } from '#base/node-kind'
 import type { Clock } from '#base/port/clock'
 import type { NodeId } from '#base/port/peer-transport'
 import type { Rejoin, RejoinClient } from '#contract/client/cluster/rejoin-client'
-import type { MetaAdminClient } from '#contract/client/meta-admin-client'
+import { isPlaced, type MetaAdminClient } from '#contract/client/meta-admin-client'
 import {
   appliedBy,
   type ClusterAccess,
@@ -19,7 +19,6 @@ import {
   canHost,
   type GroupSummary,
   isMember,
-  isPlaced,
   lacksRole,
   unreadyNodes,
 } from './cluster-inspector.ts'
@@ -36,7 +35,7 @@ import {
   operatorGroups,
   underReplicatedGroups,
 } from './managed-groups.ts'
-import { rejoinObjection, remainingCatchUp, reuseObjection } from './rejoin.ts'
+import { rejoinObjection, remainingCatchUp } from './rejoin.ts'
 
 export interface ChangeOptions {
   readonly timeoutMs: number
@@ -91,11 +90,7 @@ export class ClusterChange {
     const other = members.find((member) => member.node !== node && member.address === address)
     if (other !== undefined)
       throw refused(`${address} is the address of node ${other.node}: remove that node first, or correct the address`)
-    if (!isKnown && (before?.programVersion ?? 0) > 0) {
-      const objection = reuseObjection(node, first)
-      if (objection !== undefined) throw refused(objection)
-      await this.#retireDisk(node, { ...(await this.#lastRejoin(node)), phase: 'done' })
-    }
+    if (!isKnown && (before?.programVersion ?? 0) > 0) await this.#retireDisk(node, { ...(await this.#lastRejoin(node)), phase: 'done' })
     if (before?.address !== address) {
       await this.#onAnyNode((admin) => admin.setAddress(node, address))
       this.#options.onProgress(`node ${node} is at ${address}`)

@@ -8,12 +8,12 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { RejoinClient } from '#contract/client/cluster/rejoin-client'
 import {
   type GroupAssignment,
+  isPlaced,
   type MetaAdminClient,
   type MetaGroupStatus,
   type MetaMember,
   type MetaMembers,
   type NodeHealth,
-  PLACEMENT_SINCE,
 } from '#contract/client/meta-admin-client'
 
 /** RPC access to the cluster's nodes. */
@@ -53,7 +53,7 @@ export interface GroupSummary {
   readonly partial: readonly NodeId[]
   /** True if the leader reported this state. Followers may be stale, and a node that has just started knows no members. */
   readonly isSaidByLeader: boolean
-  /** The membership that the group is to reach. Absent for the root group, and until all nodes are upgraded. */
+  /** The membership that the group is to reach. Absent for the root group, and before placement. */
   readonly assigned?: Pick<GroupAssignment, 'voters' | 'learners'>
 }
 
@@ -78,8 +78,6 @@ export function canHost({ nodes }: ClusterStatus, node: NodeId, { group }: Group
   if (roles !== undefined) return group < LOGS_FROM || hasLogs(roles)
   return group < LOGS_FROM || own.length === 0 || own.some((some) => some.group >= LOGS_FROM)
 }
-
-export const isPlaced = ({ clusterVersion }: Pick<ClusterStatus, 'clusterVersion'>): boolean => clusterVersion >= PLACEMENT_SINCE
 
 /** The applied index of a node's replica; undefined if it reports none. A binary search, because a node may have thousands. */
 export function appliedBy(node: NodeSummary | undefined, group: number): number | undefined {

@@ -3,7 +3,8 @@
 // change the other groups and wait for these, so that a completed change also covers messages and sessions.
 import { isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
-import { type ClusterStatus, canHost, type GroupSummary, isMember, isPlaced, lacksRole } from './cluster-inspector.ts'
+import { isPlaced } from '#contract/client/meta-admin-client'
+import { type ClusterStatus, canHost, type GroupSummary, isMember, lacksRole } from './cluster-inspector.ts'
 
 export const isLog = ({ votesMax }: Pick<GroupSummary, 'votesMax'>): boolean => votesMax > 0
 

@@ -3,16 +3,8 @@
 import { hasAssignedId } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { lostNodeAdvice } from '#base/recovery-advice'
-import { REJOIN_SINCE } from '#contract/client/cluster/rejoin-client'
 import { appliedBy, type ClusterStatus, type GroupSummary, isMember } from './cluster-inspector.ts'
 import { hasQuorum, isLog, isRunning } from './managed-groups.ts'
-
-/** Why an id cannot be used for a new disk in this cluster; undefined when it can. */
-export const reuseObjection = (node: NodeId, { clusterVersion }: ClusterStatus): string | undefined =>
-  clusterVersion >= REJOIN_SINCE
-    ? undefined
-    : `node ${node} was a member before, and its id can be reused only when all members are upgraded. If it is the last one that is not, ` +
-      `run robustmq ctl cluster remove ${node}, then add it again; otherwise give the new node a node_id that was never used`
 
 /** Why the node cannot rejoin now; undefined when it can. */
 export function rejoinObjection(node: NodeId, status: ClusterStatus): string | undefined {
@@ -20,7 +12,7 @@ export function rejoinObjection(node: NodeId, status: ClusterStatus): string | u
   if (!status.nodes.some((other) => other.node === node && other.address !== ''))
     return `node ${node} is not a member. To add it: robustmq ctl cluster add ${node} HOST:PORT`
   const stuck = status.groups.find((group) => !isLog(group) && !hasQuorum(group, status))
-  if (stuck === undefined) return reuseObjection(node, status)
+  if (stuck === undefined) return undefined
   const silent = stuck.voters.filter((voter) => !isRunning(voter, status)).join(', ')
   return `group ${stuck.group} has no quorum, since these voters do not answer: ${silent}. Start those that have their data; if too few do, see robustmq recover`
 }

@@ -172,8 +172,6 @@ export type KvShard = Pick<KvClient, 'get' | 'range' | 'transaction' | 'openSess
 
 /** One store per offset group, for state that changes too often for the root store, which every node replicates. */
 export interface KvShards {
-  /** Whether this node knows that all members support the shards. They must not be used before some node has seen true. */
-  readonly isEnabled: boolean
   /** A name maps to the same shard on every node. */
   of(name: string): KvShard
 }

@@ -28,8 +28,13 @@ export interface GroupAssignment {
   readonly leaving: readonly NodeId[]
 }
 
-/** The cluster version from which replicas are placed, and the operator changes only the root group's membership. */
-export const PLACEMENT_SINCE = 7
+const PLACEMENT_VERSION = 7
+
+/**
+ * Whether the cluster places replicas, so that operators change only the root group's membership. For callers outside the cluster,
+ * which cannot raise its version: a cluster of the floor release stays at version 1 until all its founders have started.
+ */
+export const isPlaced = ({ clusterVersion }: Pick<MetaMembers, 'clusterVersion'>): boolean => clusterVersion >= PLACEMENT_VERSION
 
 /** A new node starts as a learner and is promoted once it has caught up. */
 export type MemberChange = 'addLearner' | 'promote' | 'remove'
@@ -66,7 +71,7 @@ export type MembershipStatus = 'member' | 'removed' | 'stranger'
 export interface MetaAdminClient {
   /** The replicas on this node. */
   status(): Promise<readonly MetaGroupStatus[]>
-  /** All groups but the root, wherever they are. Needs cluster version PLACEMENT_SINCE. */
+  /** All groups but the root, wherever they are. Requires `isPlaced`. */
   assignments(): Promise<readonly GroupAssignment[]>
   /** Applies one change to all `nodes` at once. Leader only. Resolves when committed and in effect. */
   changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void>

@@ -193,10 +193,8 @@ export interface DeleteConditions {
 }
 
 export interface QueueClient {
-  /** False during a rolling upgrade from a version without queues. */
-  readonly isSupported: boolean
   setOwner(name: string, owner: QueueOwner): void
-  /** Chooses the log for a new queue, and creates the log if necessary. Rejects with notReady until all members support queues. */
+  /** Chooses the log for a new queue, and creates the log if necessary. */
   place(uid: number): Promise<QueueId>
   /** Idempotent. */
   create(queue: QueueId, settings: QueueSettings): Promise<void>

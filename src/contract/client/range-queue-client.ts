@@ -98,8 +98,6 @@ export interface RangeProgress {
 
 /** 'deleted': the queue or its log does not exist. */
 export interface RangeQueueClient {
-  /** False during a rolling upgrade from a version without range queues. */
-  readonly isSupported: boolean
   /** The durable logs that may hold matching records, as far as this node knows. */
   logsOf(filter: string): readonly LogId[]
   /** The queue has the records from `start` on that match `filter`. An existing queue is kept unless `replaces` is set. */

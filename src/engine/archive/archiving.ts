@@ -45,8 +45,6 @@ export interface ArchiveOptions {
   readonly kv: Pick<KvClient, 'get' | 'compareAndSet'>
   readonly clusterName: string
   readonly random: Random
-  /** Whether every cluster member's version supports archive entries. */
-  readonly isSupported: () => boolean
   /** Must fail when full instead of waiting for space. */
   readonly cacheDisk: Disk | undefined
   readonly cacheBytes: () => number
@@ -179,7 +177,6 @@ export class Archiving {
       ...unknown.map(
         (name) => `topics name the archive '${name}', of which this node has no [[archive]] table: their messages stay on the local disk`,
       ),
-      ...(this.#options.isSupported() ? [] : ['nothing is archived before all members of the cluster run a version that knows archives']),
       ...(logs.all.some(({ leading, machine }) => leading && machine.archive.blocksAppends) ? [BACKPRESSURE_WARNING] : []),
       ...access.warnings(),
     ]
@@ -280,8 +277,7 @@ export class Archiving {
     const { logs, archives } = this.#context
     this.#holdAll()
     const archived = logs.all.filter(({ machine }) => this.isArchived(machine))
-    if (this.#options.isSupported())
-      for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
+    for (const stripe of archived) if (stripe.leading) this.#startJob(`log ${stripe.machine.log}`, () => this.#series.reconcile(stripe))
     this.#packing.poll(this.#options.fullNodes?.() ?? [])
     for (const archive of archives.all()) {
       this.#startJob(`confirm ${archive.name}`, () => this.#confirm(archive.name, archived))

@@ -56,14 +56,6 @@ export interface EngineClusterOptions {
   readonly directory: LogDirectory
   /** The replication factor of each topic. */
   readonly replicas: { readonly defaultCount: number; ofTopic(topic: string): number }
-  /** Whether every member's version supports partitions and packed records. */
-  readonly supportsPartitions: () => boolean
-  /** Whether every member's version supports queue logs. */
-  readonly supportsQueues: () => boolean
-  /** Whether every member's version supports queues over the logs of topics. */
-  readonly supportsRangeQueues: () => boolean
-  /** Whether every member's version supports probes on forwarding streams. */
-  readonly supportsForwardingProbes: () => boolean
   /** Whether every member's version supports data format 9. */
   readonly supportsFormat9: () => boolean
 }
@@ -126,7 +118,7 @@ export class EngineCluster {
   #subscribing: { readonly logs: Set<LogId>; readonly done: Promise<void> } | undefined
 
   constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, options: EngineClusterOptions, logs: LocalLogs) {
-    const { node, boot, incarnations, client, server } = options
+    const { node, incarnations, client, server } = options
     this.#clock = clock
     this.#options = options
     this.#logs = logs
@@ -134,7 +126,6 @@ export class EngineCluster {
     this.#catalogue = new Replicas(clock)
     this.#catalogue.add(CATALOGUE, { leader: NO_LEADER, readIndex: () => options.directory.upToDate() })
     this.#fences = new Fences({
-      processBoot: boot,
       incarnations,
       members: () => [node, ...options.others()],
       send: async (leader, log, fences) => {
@@ -153,7 +144,7 @@ export class EngineCluster {
       replicaOf: logs.replicaOf,
       whenForwarded: (topics, done) => this.forwarding.whenForwarded(topics, done),
     })
-    this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory, options.supportsForwardingProbes)
+    this.forwarding = new Forwarding({ clock, metrics }, client, logs.inMemory)
     this.feed = new FeedClient(client, clock, { node, filters: this.forwarding.filters, hostsOf })
     this.calls = new LogCalls(client, clock, { node, leaderOf, hostsOf, isWanted: (log) => !this.#isStopped && this.has(log) })
     this.reads = new RemoteReads(this.calls, clock)
@@ -178,10 +169,6 @@ export class EngineCluster {
 
   get directory(): LogDirectory {
     return this.#options.directory
-  }
-
-  get supportsQueues(): boolean {
-    return this.#options.supportsQueues()
   }
 
   get defaultReplicas(): number {
@@ -313,15 +300,6 @@ export class EngineCluster {
 
   #leaderOf(log: LogId): NodeId {
     return this.#logs.table.remote(log)?.leader ?? this.#replicas.leaderOf(log)
-  }
-
-  /** Throws notReady while a member runs a version that would crash on a packed record. */
-  requirePartitions(): void {
-    if (this.#options.supportsPartitions()) return
-    throw new PlatformError(
-      ERROR_CODES.notReady,
-      'no partition can be created before all members of the cluster run a version that knows partitions; upgrade the nodes that are behind',
-    )
   }
 
   /** Warns about leaderless logs. */

@@ -13,17 +13,12 @@ import type { Fence } from '../log/append/append-number.ts'
 
 export const FENCE_CALL = 'fence'
 
-/**
- * Boot numbers derived from incarnations start here. Process boot numbers are millisecond timestamps and lower, so the number still
- * rises on upgrade.
- */
+/** Boot numbers start here, above the millisecond timestamps that logs written by earlier releases hold. */
 const INCARNATION_BOOTS_FROM = 2 ** 48
 const FENCE_BYTES = 12
 
 /** Broker incarnations, as recorded in the metadata. */
 export interface BrokerIncarnations {
-  /** False while a member's version still writes under its process boot number, which a fence would lock out permanently. */
-  areFencedInLogs(): boolean
   /** Boot epoch of this node's current incarnation. */
   own(): number
   /** A node's latest fenced incarnation, or 0. */
@@ -33,8 +28,6 @@ export interface BrokerIncarnations {
 }
 
 export interface FencesOptions {
-  /** Increases with every start of this node. */
-  readonly processBoot: number
   readonly incarnations: BrokerIncarnations
   /** All nodes that can append, including this one. */
   readonly members: () => readonly NodeId[]
@@ -60,13 +53,12 @@ export class Fences {
 
   /** The boot number for this node's new appends. */
   get boot(): number {
-    const { incarnations, processBoot } = this.#options
-    return incarnations.areFencedInLogs() ? INCARNATION_BOOTS_FROM + incarnations.own() : processBoot
+    return INCARNATION_BOOTS_FROM + this.#options.incarnations.own()
   }
 
   /** Whether the log has accepted every fence known to this node. */
   areAcceptedBy(log: LogId): boolean {
-    return this.#fences.length === 0 || this.#accepted.has(log) || !this.#options.incarnations.areFencedInLogs()
+    return this.#fences.length === 0 || this.#accepted.has(log)
   }
 
   /** Sends the fences to a leader, unless a request is in flight. Calls `onAccepted` only on success. */

@@ -29,7 +29,6 @@ export class Forwarding {
   readonly #clock: Clock
   readonly #client: RpcClient
   readonly #logs: MemoryLogs
-  readonly #supportsProbes: () => boolean
   readonly #dropped: Counter
   /** The source of each uncommitted forwarded batch. */
   readonly #uncommitted = new Map<RecordBatch, ForwardingSource>()
@@ -38,11 +37,10 @@ export class Forwarding {
   readonly filters = new LocalFilters()
   readonly serve: DuplexHandler
 
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs, supportsProbes: () => boolean) {
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, client: RpcClient, logs: MemoryLogs) {
     this.#clock = clock
     this.#client = client
     this.#logs = logs
-    this.#supportsProbes = supportsProbes
     this.#dropped = metrics.counter(
       'robustmq_engine_passing_dropped_total',
       'Unstored messages dropped between nodes because the receiver was too slow or they arrived out of order.',
@@ -94,7 +92,7 @@ export class Forwarding {
   /** Calls `done` when peers have committed the forwarded messages of these topics, or on timeout. */
   whenForwarded(topics: readonly string[], done: () => void): void {
     this.#logs.whenCommitted(() => {
-      const waits = this.#supportsProbes() ? [...this.#targets].flatMap((target) => target.whenCommitted(topics) ?? []) : []
+      const waits = [...this.#targets].flatMap((target) => target.whenCommitted(topics) ?? [])
       if (waits.length === 0) done()
       else void Promise.all(waits).then(done)
     })

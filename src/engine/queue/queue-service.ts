@@ -30,8 +30,7 @@ const SLAB_BYTES = 64 * 1024
 const WARNING_INTERVAL_MS = 60_000
 
 /** `connect` is used only for other nodes. */
-export type QueueServiceDeps = LeaderDeps &
-  SessionDeps & { readonly logs: { readonly isSupported: boolean; place(uid: number): Promise<LogId> } }
+export type QueueServiceDeps = LeaderDeps & SessionDeps & { readonly logs: { place(uid: number): Promise<LogId> } }
 
 export class QueueService implements QueueClient {
   readonly server: QueueServer
@@ -59,10 +58,6 @@ export class QueueService implements QueueClient {
     this.#isStopped = true
     for (const session of this.#sessions.values()) session.stop()
     this.server.stop()
-  }
-
-  get isSupported(): boolean {
-    return this.#deps.logs.isSupported
   }
 
   get isBlocked(): boolean {

@@ -22,7 +22,6 @@ import type { Operation } from './protocol.ts'
 const IDLE_MS = 30_000
 
 export interface RangeServiceDeps extends SessionDeps {
-  readonly isSupported: () => boolean
   readonly supportsFormat9: () => boolean
   logsOf(filter: string): readonly LogId[]
   progress(log: LogId, name: string): Promise<RangeProgress | undefined>
@@ -58,10 +57,6 @@ export class RangeQueueService implements RangeQueueClient {
     this.#isStopped = true
     this.#sweep?.cancel()
     for (const { session } of this.#logs.values()) session.stop()
-  }
-
-  get isSupported(): boolean {
-    return this.#deps.isSupported()
   }
 
   logsOf(filter: string): readonly LogId[] {

@@ -42,7 +42,6 @@ export function createRangeQueues(ports: EnginePorts, wiring: RangeQueueWiring):
   const connect = peers && multiplexedConnector(peers.client)
   return new RangeQueueService({
     ports,
-    isSupported: () => peers?.supportsRangeQueues() ?? true,
     supportsFormat9,
     logsOf: (filter) => table.matchingIds(filter).filter((log) => table.describe(log)?.storage !== 'memory'),
     boot: peers?.boot,

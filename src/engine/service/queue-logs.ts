@@ -2,8 +2,7 @@
 // The logs that store queued messages: up to `engine.stripes` segment logs with their own files, each created on first use. Retention
 // and archiving do not apply to them (D-1120).
 import { PeriodicTask } from '#base/async/periodic-task'
-import { isPlatformError, messageOf, PlatformError } from '#base/error'
-import { ERROR_CODES } from '#base/error-code'
+import { isPlatformError, messageOf } from '#base/error'
 import type { NodeId } from '#base/port/peer-transport'
 import type { LogId } from '#contract/client/engine-client'
 import type { EngineCluster } from '../cluster/engine-cluster.ts'
@@ -29,9 +28,7 @@ export interface QueueLogsDeps {
   readonly diskSpace: Pick<SpaceReclaimer, 'state' | 'onAppend' | 'queueBudget'> | undefined
   /** Undefined on a standalone node, as is `cluster`. */
   readonly reserve: AppendReserve | undefined
-  readonly cluster:
-    | Pick<EngineCluster, 'supportsQueues' | 'supportsQueueBudget' | 'fullVotersOf' | 'queueBlockersOf' | 'hasLaggingPeer'>
-    | undefined
+  readonly cluster: Pick<EngineCluster, 'supportsQueueBudget' | 'fullVotersOf' | 'queueBlockersOf' | 'hasLaggingPeer'> | undefined
 }
 
 interface Replica {
@@ -72,18 +69,8 @@ export class QueueLogs {
     this.#rounds = new PeriodicTask(ports.clock, ROUND_MS, async () => this.#startRounds())
   }
 
-  /** False during a rolling upgrade from a version without queues. */
-  get isSupported(): boolean {
-    return this.#deps.cluster?.supportsQueues ?? true
-  }
-
   /** Chooses the log of a new queue, and creates it if necessary. Errors are retriable. */
   async place(uid: number): Promise<LogId> {
-    if (!this.isSupported)
-      throw new PlatformError(
-        ERROR_CODES.notReady,
-        'a member of the cluster runs a version without queues; upgrade the nodes that are behind',
-      )
     const { table, logs } = this.#deps
     const name = table.queueLogOf(uid)
     let creation = this.#creations.get(name)

@@ -11,8 +11,7 @@ import { ASSIGNED_ENGINES_FROM, isAssignedEngine } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'
 import { removedNodeAdvice } from '#base/recovery-advice'
 import type { KvClient } from '#contract/client/kv-client'
-import type { MetaAdminClient, MetaMember } from '#contract/client/meta-admin-client'
-import { ASSIGNED_ENGINES_SINCE, PLACEMENT_SINCE } from '../program-version.ts'
+import { isPlaced, type MetaAdminClient, type MetaMember } from '#contract/client/meta-admin-client'
 
 /** The cluster, as reached through one member. */
 export interface AdmissionAccess {
@@ -34,7 +33,8 @@ export interface JoiningEngine {
 /** Resolves with the engine's id. Rejects with configInvalid when this data can never join; any other rejection is worth a retry. */
 export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine): Promise<NodeId> {
   const { members, clusterVersion } = await access.member.members()
-  requireUpgraded(members)
+  if (!members.some(({ address, programVersion }) => address !== '' && programVersion > 0))
+    throw notYet('the meta nodes are still starting')
   const node = engine.node ?? (await claimId(access.kv, engine.key))
   if ((await ownerOf(access.kv, node)) !== engine.key)
     throw refused(
@@ -47,17 +47,8 @@ export async function admitEngine(access: AdmissionAccess, engine: JoiningEngine
     throw notYet(`node ${node} is already running at ${before.address}: every engine needs its own data_path, not a shared or copied one`)
   await access.member.setAddress(node, engine.address)
   // Only at the first start: a restart must not undo a removal in progress.
-  if (engine.node === undefined) await addLearner(access, node, members, clusterVersion >= PLACEMENT_SINCE)
+  if (engine.node === undefined) await addLearner(access, node, members, isPlaced({ clusterVersion }))
   return node
-}
-
-/** Looks at the announced versions, because the cluster version of an earlier release stays low until its last founder has started. */
-function requireUpgraded(members: readonly MetaMember[]): void {
-  const registered = members.filter(({ address, programVersion }) => address !== '' && programVersion > 0)
-  if (registered.length === 0) throw notYet('the meta nodes are still starting')
-  const old = registered.find(({ programVersion }) => programVersion < ASSIGNED_ENGINES_SINCE)
-  if (old !== undefined)
-    throw notYet(`node ${old.node} runs an older release: upgrade all nodes, or give this engine a node_id and join = true`)
 }
 
 /** Ids are tried in order and never released, so a repeated claim finds its earlier one before it reaches a free id. */
@@ -70,9 +61,9 @@ async function claimId(kv: AdmissionAccess['kv'], key: string): Promise<NodeId> 
 }
 
 /** Before placement, the engine must join every metadata group. */
-async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[], isPlaced: boolean): Promise<void> {
+async function addLearner(access: AdmissionAccess, node: NodeId, members: readonly MetaMember[], rootOnly: boolean): Promise<void> {
   const groups = await access.member.status()
-  for (const { group, leader, voters, learners, votesMax } of isPlaced ? groups.slice(0, 1) : groups) {
+  for (const { group, leader, voters, learners, votesMax } of rootOnly ? groups.slice(0, 1) : groups) {
     const isLog = votesMax > 0
     if (isLog || voters.includes(node) || learners.includes(node)) continue
     const leading = members.find((member) => member.node === leader && member.address !== '')

@@ -11,19 +11,16 @@ import { forgetDelayed, putDelayed, putDelayedOnce, releaseDelayed, takeDelayed 
 import { scanRange } from '../scan.ts'
 import type { IndexedGroup } from './duty/indexed-group.ts'
 import type { GroupClient } from './group-client.ts'
-import type { VersionGate } from './member/version-gate.ts'
 
 export class DelayedService implements DelayedClient {
   readonly #groups: readonly GroupClient[]
   readonly #indexes: readonly IndexedGroup[]
-  readonly #gate: Pick<VersionGate, 'refusal'>
   /** By ordinal: how many messages each group has ever stored, judging by the ids that it returned to this node. */
   readonly #totals: number[] = []
 
-  constructor(groups: readonly IndexedGroup[], gate: Pick<VersionGate, 'refusal'>) {
+  constructor(groups: readonly IndexedGroup[]) {
     this.#groups = groups.map(({ client }) => client)
     this.#indexes = groups
-    this.#gate = gate
   }
 
   /** Includes messages that are newer than a polled summary, so that a burst cannot exceed the limit. */
@@ -44,10 +41,8 @@ export class DelayedService implements DelayedClient {
   async #put(message: DelayedMessage, dueMs: number, packetId: number | undefined, epoch: number): Promise<DelayedKey> {
     checkName(message.topic, 'topic')
     const group = this.#groupOfPublisher(message.publisher)
-    const once = packetId === undefined || epoch === 0 ? undefined : putDelayedOnce(message, dueMs, packetId, epoch)
-    // Falls back to the unfenced command while any member runs an earlier version.
-    if (once === undefined || this.#gate.refusal(once) !== undefined) return group.submit(putDelayed(message, dueMs, packetId))
-    const key = await group.submit(once)
+    if (packetId === undefined || epoch === 0) return group.submit(putDelayed(message, dueMs, packetId))
+    const key = await group.submit(putDelayedOnce(message, dueMs, packetId, epoch))
     if (key !== undefined) return key
     throw new PlatformError(ERROR_CODES.fenced, 'a newer connection took over the session; the client will resend the message')
   }

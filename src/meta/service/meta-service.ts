@@ -31,21 +31,7 @@ import type { BrokerIdentity, Session, SessionKey, Subscription, Will } from '#c
 import { topicSettingsRoutes } from '../admin/topic-settings-admin.ts'
 import type { MetaGroupKind } from '../codec/applied-codec.ts'
 import type { CursorSave } from '../command/cursor-command.ts'
-import {
-  ARCHIVES_SINCE,
-  FORMAT_9_SINCE,
-  FORWARDING_PROBES_SINCE,
-  KAFKA_SECURITY_SINCE,
-  LOG_FENCES_SINCE,
-  NODE_HEARTBEATS_SINCE,
-  PARTIAL_REPLICAS_SINCE,
-  PARTITIONS_SINCE,
-  type ProgramVersion,
-  QUEUES_SINCE,
-  RANGE_QUEUES_SINCE,
-  THIS_PROGRAM,
-  TRANSACTIONS_SINCE,
-} from '../program-version.ts'
+import { FORMAT_9_SINCE, type ProgramVersion, THIS_PROGRAM } from '../program-version.ts'
 import { DelayedService } from './delayed-service.ts'
 import { DutyService } from './duty/duty-service.ts'
 import { IndexedGroup } from './duty/indexed-group.ts'
@@ -133,18 +119,18 @@ export class MetaService implements MetaClient, Component {
     this.#groups = [metadata, ...offset, ...data]
     this.#kv = new KvService(metadata, groups.metadata.kv, ports.clock)
     this.topicSettings = new TopicSettingsService(this.#kv, ports.clock, this.#logger)
-    this.kvShards = createKvShards(offset, gate, ports.clock)
+    this.kvShards = createKvShards(offset, ports.clock)
     this.tables = new KvTables(this.#kv, ports.clock, this.#logger)
     this.#nodes = new NodeService(metadata, gate, metadata.signal, groups, ports.crash)
     this.members = new MemberService(metadata, this.#nodes)
     this.#catalogue = new LogCatalogueService(metadata, groups.metadata.kv)
     const logDirectory = new LogDirectoryService(metadata, this.#catalogue, ports.crash)
     this.logDirectory = logDirectory
-    this.#sessions = new SessionService(data, offset, this.#logger, gate, share)
+    this.#sessions = new SessionService(data, offset, this.#logger, share)
     this.#retained = new RetainedService(data, share)
     const hasDuties = groups.hasDuties ?? ((ordinal: number) => data[ordinal]?.leads === true)
     const indexed = data.map((group, ordinal) => new IndexedGroup(group, () => hasDuties(ordinal)))
-    this.delayed = new DelayedService(indexed, gate)
+    this.delayed = new DelayedService(indexed)
     this.duties = new DutyService(indexed, ports.clock, this.tables, () => metadata.leads)
     this.#leftovers = new Leftovers(indexed, offset)
     this.#watches = [this.duties, logDirectory]
@@ -199,47 +185,7 @@ export class MetaService implements MetaClient, Component {
     this.#gate.watch(listener)
   }
 
-  /** The `supports…` getters report whether every member runs a version with the feature. */
-  get supportsPartialReplicas(): boolean {
-    return this.#gate.clusterVersion >= PARTIAL_REPLICAS_SINCE
-  }
-
-  get supportsNodeHeartbeats(): boolean {
-    return this.#gate.clusterVersion >= NODE_HEARTBEATS_SINCE
-  }
-
-  get supportsPartitions(): boolean {
-    return this.#gate.clusterVersion >= PARTITIONS_SINCE
-  }
-
-  get supportsQueues(): boolean {
-    return this.#gate.clusterVersion >= QUEUES_SINCE
-  }
-
-  get supportsRangeQueues(): boolean {
-    return this.#gate.clusterVersion >= RANGE_QUEUES_SINCE
-  }
-
-  get supportsTransactions(): boolean {
-    return this.#gate.clusterVersion >= TRANSACTIONS_SINCE
-  }
-
-  get supportsKafkaSecurity(): boolean {
-    return this.#gate.clusterVersion >= KAFKA_SECURITY_SINCE
-  }
-
-  get supportsArchives(): boolean {
-    return this.#gate.clusterVersion >= ARCHIVES_SINCE
-  }
-
-  get supportsLogFences(): boolean {
-    return this.#gate.clusterVersion >= LOG_FENCES_SINCE
-  }
-
-  get supportsForwardingProbes(): boolean {
-    return this.#gate.clusterVersion >= FORWARDING_PROBES_SINCE
-  }
-
+  /** Whether every member runs a version with data format 9. */
   get supportsFormat9(): boolean {
     return this.#gate.clusterVersion >= FORMAT_9_SINCE
   }

@@ -33,12 +33,11 @@ import {
   sessionOf,
   uidOfFirstEpoch,
 } from '../codec/session-codec.ts'
-import { COMMAND, type Command } from '../command/command.ts'
+import type { Command } from '../command/command.ts'
 import { type CursorSave, claimCursors, forgetCursors, saveCursors } from '../command/cursor-command.ts'
 import * as command from '../command/session-command.ts'
 import { scanRange } from '../scan.ts'
 import type { GroupClient } from './group-client.ts'
-import type { VersionGate } from './member/version-gate.ts'
 import { SessionLookups } from './session-lookups.ts'
 import { allSubscriptions, readMemberCounts, readSession, readSubscribers, sharedSubscriptions } from './stored-sessions.ts'
 
@@ -59,21 +58,13 @@ export class SessionService {
   readonly #offsetRoutes: RoutingTable<GroupClient>
   readonly #logger: Logger
   readonly #share: LoopShare
-  readonly #gate: Pick<VersionGate, 'allows'>
   readonly #lookups: ReadonlyMap<GroupClient, SessionLookups>
 
   /** The highest epoch returned to this node by each group. */
   readonly #lastEpochs = new Map<GroupClient, number>()
 
-  constructor(
-    data: readonly GroupClient[],
-    offset: readonly GroupClient[],
-    logger: Logger,
-    gate: Pick<VersionGate, 'allows'>,
-    share: LoopShare,
-  ) {
+  constructor(data: readonly GroupClient[], offset: readonly GroupClient[], logger: Logger, share: LoopShare) {
     this.#share = share
-    this.#gate = gate
     this.#data = data
     this.#dataRoutes = RoutingTable.uniform(data)
     this.#offsetRoutes = RoutingTable.uniform(offset)
@@ -86,10 +77,7 @@ export class SessionService {
   }
 
   async openOwn(request: OpenSessionRequest, claim: SessionClaim, displace?: Displace): Promise<OpenedSession | ForeignSession> {
-    const own = command.openOwnSession(request, claim)
-    // Sessions are not bound to users until all members support it.
-    if (!this.#gate.allows(own.type)) return this.open(request, displace)
-    const reply = await this.#submitOpen(request, own)
+    const reply = await this.#submitOpen(request, command.openOwnSession(request, claim))
     return 'foreign' in reply ? reply : this.#opened(request, reply, displace)
   }
 
@@ -232,7 +220,6 @@ export class SessionService {
   }
 
   async park(key: SessionKey, uid: number, filters: readonly string[]): Promise<ParkOutcome> {
-    if (!this.#gate.allows(COMMAND.parkSubscriptions)) return 'retry'
     const session = await this.record(key)
     if (session?.uid !== uid) return 'refused'
     if (session.owner !== undefined) return 'retry'

@@ -47,8 +47,6 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
     kvShards: meta.kvShards,
     tables: meta.tables,
     nodes,
-    supportsTransactions: () => meta.supportsTransactions,
-    supportsKafkaSecurity: () => meta.supportsKafkaSecurity,
     supportsFormat9: () => meta.supportsFormat9,
     liveness: cluster?.liveness,
     roster: cluster?.roster,
@@ -91,13 +89,9 @@ export function kafkaProtocol({ ports, config, shared, meta, engine, nodes, clus
   }
 }
 
-function produceService(
-  { ports, shared, liveness, supportsTransactions }: KafkaContext,
-  topics: Topics,
-  cluster: ClusterTransactions,
-): Service {
+function produceService({ ports, shared, liveness }: KafkaContext, topics: Topics, cluster: ClusterTransactions): Service {
   const alarms = new AlarmGate([shared.diskAlarm, shared.memoryAlarm])
-  const transactions = { isEnabled: supportsTransactions, addPartitions: cluster.addPartitions.bind(cluster) }
+  const transactions = { addPartitions: cluster.addPartitions.bind(cluster) }
   const produce = new ProduceService({
     ports,
     store: shared.store,

@@ -25,10 +25,6 @@ export interface KafkaContext {
   readonly kvShards: KvShards
   readonly tables: ClusterTables
   readonly nodes: ClusterQueries
-  /** False until every node of the cluster supports transactions. */
-  readonly supportsTransactions: () => boolean
-  /** False until every node enforces ACL bindings and client quotas. */
-  readonly supportsKafkaSecurity: () => boolean
   /** False until every node supports data format 9. */
   readonly supportsFormat9: () => boolean
   /** Undefined on a standalone node. */

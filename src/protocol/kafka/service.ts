@@ -70,10 +70,7 @@ export type Answer<Response extends Shape> = WrittenShape<Response> | undefined
 /** A cluster-wide feature that ApiVersions reports (KIP-584). */
 export interface Feature {
   readonly name: string
-  /** The highest level that this program supports. */
-  readonly max: number
-  /** The level that clients may use now; 0 while the feature is off. */
-  readonly level: () => number
+  readonly level: number
 }
 
 export interface Service<Request extends Shape = Shape, Response extends Shape = Shape> {

@@ -106,12 +106,11 @@ export class MembershipReconciler implements Component {
     const placement = this.#isSettled(group) ? policy.placementOf(id, conf) : undefined
     if (placement === undefined) return undefined
     const index = this.#committed.get(group) ?? commit
-    const areKnown = modes.areSupported()
-    const modeOf = (node: NodeId): ReplicaMode => (areKnown ? modes.of(id, node) : 'whole')
+    const modeOf = (node: NodeId): ReplicaMode => modes.of(id, node)
     const isReady = (node: NodeId): boolean => node === leader || (group.follows(node, index) && modeOf(node) === 'whole')
     const isSpare = (node: NodeId): boolean => group.follows(node, index)
     const { candidates, fullReplicas = [], partialReplicas = [] } = placement
-    const modeChange = areKnown ? nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare }) : undefined
+    const modeChange = nextModeChange(conf, { fullReplicas, partialReplicas, modeOf, isReady, isSpare })
     if (modeChange !== undefined) return modeChange
     const change = changeTowards(conf, { ...placement, leader, isReady })
     if (!change.some(({ node }) => node === leader)) return change.length === 0 ? undefined : { change }

@@ -7,8 +7,6 @@ export type ReplicaMode = 'whole' | 'newest' | 'filling'
 
 /** The replica modes, as stored in the state machines of the groups that this node leads. */
 export interface ReplicaModes {
-  /** False while some member's version lacks partial replicas. All replicas are full then. */
-  readonly areSupported: () => boolean
   readonly of: (group: GroupId, node: NodeId) => ReplicaMode
   /** Resolves when it is committed, and applied here. */
   readonly set: (group: GroupId, node: NodeId, mode: 'newest' | 'filling') => Promise<void>

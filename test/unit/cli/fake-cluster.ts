@@ -1,18 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // A cluster without consensus: what nodes answer to an operator, and groups whose leaders do what they are told, or fail as the test says.
+
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES, type ErrorCode } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { ClusterAccess } from '#cli'
-import {
-  type GroupAssignment,
-  type MemberChange,
-  type MetaAdminClient,
-  type MetaGroupStatus,
-  type MetaMembers,
-  PLACEMENT_SINCE,
-} from '#contract/client/meta-admin-client'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
+import type { GroupAssignment, MemberChange, MetaAdminClient, MetaGroupStatus, MetaMembers } from '#contract/client/meta-admin-client'
 
 export interface FakeGroup {
   readonly group: number
@@ -176,6 +171,6 @@ export class FakeCluster implements ClusterAccess {
     if (this.starting.has(node)) return { clusterVersion: 0, members: [] }
     const ids = [...new Set([...this.addresses.keys(), ...this.versions.keys()])].sort((a, b) => a - b)
     const members = ids.map((node) => ({ node, address: this.addresses.get(node) ?? '', programVersion: this.versions.get(node) ?? 0 }))
-    return { clusterVersion: this.assignments === undefined ? 1 : PLACEMENT_SINCE, members }
+    return { clusterVersion: this.assignments === undefined ? 1 : VERSION_FLOOR, members }
   }
 }

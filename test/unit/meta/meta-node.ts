@@ -68,9 +68,6 @@ export interface MetaNode {
   idle(): Promise<void>
 }
 
-/** As if all members of the cluster had registered with this program: all commands may be proposed. */
-export const CURRENT_PROGRAM: ProgramVersion = { version: 1, floor: 1, commandsSince: new Map() }
-
 export interface MetaNodeOptions {
   readonly kv?: MemoryKv
   readonly offsetGroups?: number

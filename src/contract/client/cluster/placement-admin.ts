@@ -37,8 +37,6 @@ export interface PlacementAdmin {
   assignmentOf(log: LogId): LogAssignment | undefined
   /** Resolves when `assignmentOf` reflects all earlier changes. */
   upToDate(): Promise<void>
-  /** False until every node of the cluster respects manual assignments. */
-  supportsReassignment(): Promise<boolean>
   /** Starts moving each log to the given voters, or cancels its move for null. Resolves with the refusals once the rest is committed. */
   reassign(targets: ReadonlyMap<LogId, readonly NodeId[] | null>): Promise<ReadonlyMap<LogId, ReassignmentRefusal>>
   /** Resolves when `from` has stepped down. Also rejects if `to` is down, drained or short of disk space. */

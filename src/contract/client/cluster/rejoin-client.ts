@@ -31,6 +31,3 @@ export interface RejoinClient {
   /** Records in a log that the node has none of its messages. Only on the leader of the log. */
   resetReplica(group: number, node: NodeId): Promise<void>
 }
-
-/** The cluster version from which members can forget a disk. */
-export const REJOIN_SINCE = 6

@@ -19,7 +19,7 @@ import type { DynamicLogsPorts } from './standalone-logs.ts'
 
 export interface ReplicatedLogsOptions {
   readonly directory: LogDirectory
-  readonly cluster: Pick<EngineCluster, 'replicate' | 'replicasOf' | 'defaultReplicas' | 'requirePartitions'>
+  readonly cluster: Pick<EngineCluster, 'replicate' | 'replicasOf' | 'defaultReplicas'>
   readonly countMax: number
   /** Submits the batches that were queued during creation. */
   readonly append: (log: LogId, batch: RecordBatch, done: (outcome: AppendOutcome) => void) => void
@@ -101,10 +101,9 @@ export class ReplicatedLogs implements DynamicLogs, CatalogueListener {
   createPartition(partition: PartitionName, replicas: number | undefined): Promise<LogId> {
     const { cluster } = this.#options
     const { topic, index } = partition
-    return this.#createNamed(nameOfPartition(partition), `partition ${index} of ${topic}`, () => {
-      cluster.requirePartitions()
-      return cluster.replicate(replicas ?? cluster.replicasOf(topic), true)
-    })
+    return this.#createNamed(nameOfPartition(partition), `partition ${index} of ${topic}`, () =>
+      cluster.replicate(replicas ?? cluster.replicasOf(topic), true),
+    )
   }
 
   createQueueLog(name: string): Promise<LogId> {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The rule of releases without placement, which holds until all members are upgraded and all founders have started: every node
+// The rule of a cluster without a placement table, which is either new or has the data of an early release: every node
 // replicates every group that its roles use, and a log's voters follow from its id. Also derives the first assignments from that rule.
 import { hasLogs, isBrokerNode } from '#base/node-kind'
 import type { NodeId } from '#base/port/peer-transport'

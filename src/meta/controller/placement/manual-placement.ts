@@ -8,7 +8,6 @@ import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluste
 import type { PlacementAdmin, QuorumStatus, ReassignmentRefusal } from '#contract/client/cluster/placement-admin'
 import type { LogId } from '#contract/client/engine-client'
 import type { GroupStatus, RaftGroup, RaftHost } from '#raft'
-import { MANUAL_PLACEMENT_SINCE } from '../../program-version.ts'
 import type { NodeProfiles } from '../node-profiles.ts'
 import { type Assignment, hostsIn, reassigned } from './assignment.ts'
 import { type Host, isActive, repair } from './balancer.ts'
@@ -24,7 +23,6 @@ export interface ManualPlacementOptions {
   readonly queries: Pick<ClusterQueries, 'share'>
   readonly root: Pick<RaftGroup, 'status'>
   readonly replicas: RaftHost['replicas']
-  readonly clusterVersion: () => Promise<number>
 }
 
 type Target = readonly NodeId[] | null
@@ -51,10 +49,6 @@ export class ManualPlacement implements PlacementAdmin {
 
   upToDate(): Promise<void> {
     return this.#table.upToDate()
-  }
-
-  async supportsReassignment(): Promise<boolean> {
-    return (await this.#options.clusterVersion()) >= MANUAL_PLACEMENT_SINCE
   }
 
   async reassign(targets: ReadonlyMap<LogId, Target>): Promise<ReadonlyMap<LogId, ReassignmentRefusal>> {

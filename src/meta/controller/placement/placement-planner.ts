@@ -11,7 +11,6 @@ import type { NodeId } from '#base/port/peer-transport'
 import type { Ports } from '#base/port/ports'
 import type { LogReplication, NewLog } from '#contract/client/cluster/log-catalogue'
 import type { GroupAssignment } from '#contract/client/meta-admin-client'
-import { PLACEMENT_SINCE } from '../../program-version.ts'
 import type { NodeProfiles } from '../node-profiles.ts'
 import { type Assignment, reassigned } from './assignment.ts'
 import { type Host, isActive, Load, planPool, repair, repairPool } from './balancer.ts'
@@ -24,7 +23,6 @@ export interface PlacementPlannerOptions {
   readonly self: NodeId
   /** Whether this node leads the root group. */
   readonly leads: () => boolean
-  readonly clusterVersion: () => Promise<number>
 }
 
 interface Pool {
@@ -94,10 +92,8 @@ export class PlacementPlanner implements Component {
   }
 
   async #round(): Promise<void> {
-    const { leads, clusterVersion } = this.#options
     try {
-      if (!leads() || this.#inputs() === this.#settledInputs) return
-      if (this.#table.state === undefined && (await clusterVersion()) < PLACEMENT_SINCE) return
+      if (!this.#options.leads() || this.#inputs() === this.#settledInputs) return
       do await this.#table.upToDate()
       while (this.#nodes.isMembershipStable && (await this.#step()))
     } catch (error) {

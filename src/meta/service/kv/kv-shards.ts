@@ -5,17 +5,10 @@ import { crc32c } from '#base/binary/crc32c'
 import type { Clock } from '#base/port/clock'
 import { RoutingTable } from '#base/routing-table'
 import type { KvShards } from '#contract/client/kv-client'
-import { KV_SHARDS_SINCE } from '../../program-version.ts'
 import type { GroupClient } from '../group-client.ts'
-import type { VersionGate } from '../member/version-gate.ts'
 import { GroupKv } from './group-kv.ts'
 
-export function createKvShards(offsetGroups: readonly GroupClient[], gate: VersionGate, clock: Clock): KvShards {
+export function createKvShards(offsetGroups: readonly GroupClient[], clock: Clock): KvShards {
   const shards = RoutingTable.uniform(offsetGroups.map((group) => new GroupKv(group, clock)))
-  return {
-    get isEnabled() {
-      return gate.clusterVersion >= KV_SHARDS_SINCE
-    },
-    of: (name) => shards.route(crc32c(Buffer.from(name))),
-  }
+  return { of: (name) => shards.route(crc32c(Buffer.from(name))) }
 }

@@ -14,7 +14,6 @@ import type {
   NodeHealth,
 } from '#contract/client/meta-admin-client'
 import * as proto from '#contract/proto/generated/meta'
-import { PLACEMENT_SINCE } from '../../program-version.ts'
 import * as wire from '../../wire/admin-wire.ts'
 
 /** The administrative operations of a Raft group. */
@@ -88,7 +87,7 @@ export class AdminService implements MetaAdminClient {
 
   async changeMembers(group: number, change: MemberChange, nodes: readonly NodeId[]): Promise<void> {
     const changed = this.#groupOf(group)
-    if (!(await this.#operatorManaged()).some(({ id }) => id === group))
+    if (group !== this.#groups()[0]?.id)
       throw new PlatformError(ERROR_CODES.conflict, `the cluster places group ${group} itself: use the robustmq ctl of the nodes' release`)
     await changed.changeMembers(change, nodes)
   }
@@ -107,7 +106,8 @@ export class AdminService implements MetaAdminClient {
   }
 
   async standing(node: NodeId): Promise<MembershipStatus> {
-    for (const group of await this.#operatorManaged()) if ((await group.currentMembers()).includes(node)) return 'member'
+    const [root] = this.#groups()
+    if ((await root?.currentMembers())?.includes(node)) return 'member'
     const { members } = await this.members()
     return members.some((member) => member.node === node && member.programVersion > 0) ? 'removed' : 'stranger'
   }
@@ -198,12 +198,6 @@ export class AdminService implements MetaAdminClient {
       ]),
       serverStream: new Map(),
     }
-  }
-
-  /** The root group, and before placement the other metadata groups. */
-  async #operatorManaged(): Promise<readonly AdministeredGroup[]> {
-    const { clusterVersion } = await this.#members.members()
-    return clusterVersion >= PLACEMENT_SINCE ? this.#groups().slice(0, 1) : this.#groups()
   }
 
   #groupOf(id: number): AdministeredGroup {

@@ -44,10 +44,6 @@ export class VersionGate {
     this.#listeners.push(listener)
   }
 
-  allows(type: number): boolean {
-    return this.#since(type) <= this.#clusterVersion
-  }
-
   /** Undefined when the command may be proposed. */
   refusal({ type, innerType }: Command<unknown>): PlatformError | undefined {
     const since = Math.max(this.#since(type), innerType === undefined ? 0 : this.#since(innerType))

@@ -96,8 +96,6 @@ export const guarded = (deps: AdminDeps, route: ApiRoute): ApiRoute => ({
   ...route,
   handle: async (request) => {
     selectVhosts(deps, VHOST_FILTER.parse(request.query).vhost)
-    if (route.method !== 'get' && !deps.engine.queues.isSupported)
-      throw new PlatformError(ERROR_CODES.notReady, 'AMQP is unavailable until all nodes of the cluster are upgraded')
     try {
       return await route.handle(request)
     } catch (error) {

@@ -105,8 +105,6 @@ export function checkVirtualHost({ amqp }: Config, vhost: string, access: Access
 export const failoverError = (): AmqpError =>
   new AmqpError('CONNECTION_FORCED', 'this broker has lost contact with the cluster; try another')
 
-export function checkAvailability({ engine, shared, cluster }: AmqpContext): void {
+export function checkAvailability({ shared, cluster }: AmqpContext): void {
   if (shared.membership?.canOpenSessions === false || cluster?.liveness.isIsolated === true) throw failoverError()
-  if (!engine.queues.isSupported)
-    throw new AmqpError('CONNECTION_FORCED', 'AMQP is unavailable until every node of the cluster runs a version with queues')
 }

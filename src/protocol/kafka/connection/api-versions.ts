@@ -28,11 +28,11 @@ export const apiVersionsOf = (ranges: readonly ApiRange[], error: KafkaError): R
 })
 
 export function withFeatures(response: Response, features: readonly Feature[], version: number): Response {
-  const finalizedFeatures = features.map(({ name, level }) => ({ name, max: level(), min: level() })).filter(({ max }) => max > 0)
+  const finalizedFeatures = features.map(({ name, level }) => ({ name, max: level, min: level }))
   return {
     ...response,
     // Java clients before version 4 of the request fail on a minimum of 0.
-    supportedFeatures: features.map(({ name, max }) => ({ name, min: version < 4 ? 1 : 0, max })),
+    supportedFeatures: finalizedFeatures.map(({ name, max }) => ({ name, min: version < 4 ? 1 : 0, max })),
     // Clients keep the levels with the highest epoch, and levels only rise.
     featuresEpoch: finalizedFeatures.reduce((sum, { max }) => sum + max, 0),
     finalizedFeatures,

@@ -266,17 +266,7 @@ export class Coordinator implements Component {
     this.#haveBrokersChanged = false
     this.#unloadIfUnavailable()
     if (!isSettled) return
-    if (this.#context.kvShards.isEnabled) for (const group of this.#loaded.values()) if (!group.isSharded) this.#unloadForMove(group)
     await this.loadAll('stale')
-  }
-
-  /** The next load moves the group from the root store to its shard. Requests wait meanwhile, so that queued writes are not fenced. */
-  #unloadForMove(group: LoadedGroup): void {
-    this.#unload(group)
-    void this.#markBusy(
-      group.id,
-      group.saved().then(() => KAFKA_ERROR.none),
-    )
   }
 
   #onTopics(removed: readonly KafkaTopic[]): void {

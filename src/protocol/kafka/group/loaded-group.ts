@@ -96,10 +96,6 @@ export class LoadedGroup {
     return this.#record.revision
   }
 
-  get isSharded(): boolean {
-    return this.#record.isSharded
-  }
-
   /** Wall-clock time; 0 if the group has members or never had any. */
   get emptySinceMs(): number {
     return this.#emptySinceMs

@@ -34,7 +34,6 @@ export const TRANSACTION_NOT_ALLOWED = new BatchRefusal(
   KAFKA_ERROR.transactionalIdAuthorizationFailed,
   'the request has no transactional id that the client may use',
 )
-export const TRANSACTIONS_DISABLED = retriable('transactions are available once every node of the cluster runs this release')
 export const UNKNOWN_PARTITION = new BatchRefusal(KAFKA_ERROR.unknownTopicOrPartition, 'there is no such topic or partition')
 export const VIEW = new BatchRefusal(
   KAFKA_ERROR.policyViolation,

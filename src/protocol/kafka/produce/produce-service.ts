@@ -114,7 +114,7 @@ export class ProduceService {
   answer(request: Request, call: Call): Promise<Response | undefined> {
     const { acks, transactionalId } = request
     const timeoutMs = Math.min(Math.max(request.timeoutMs, TIMEOUT_MS.min), TIMEOUT_MS.max)
-    const byTopic = entriesOf(request, this.#deps.ports.clock.monotonic() + timeoutMs, call.caller, this.#deps.transactions)
+    const byTopic = entriesOf(request, this.#deps.ports.clock.monotonic() + timeoutMs, call.caller)
     return this.#answer(byTopic, { acks, timeoutMs, transactionalId }, call)
   }
 
@@ -319,12 +319,7 @@ function refusalOfTopic(name: string, acks: number, { permissions }: Caller): Ba
   return permissions.may('write', 'topic', name) ? undefined : NOT_ALLOWED
 }
 
-function entriesOf(
-  { acks, topics, transactionalId }: Request,
-  deadlineMs: number,
-  caller: Caller,
-  transactions: ProduceTransactions,
-): readonly TopicEntries[] {
+function entriesOf({ acks, topics, transactionalId }: Request, deadlineMs: number, caller: Caller): readonly TopicEntries[] {
   return topics.map(({ name, partitions }) => {
     const refusal = refusalOfTopic(name, acks, caller)
     const entries = partitions.map(({ index, records }) => ({
@@ -332,7 +327,7 @@ function entriesOf(
       index,
       batch: records ?? EMPTY,
       deadlineMs,
-      refusal: refusal ?? (isTransactional(records ?? EMPTY) ? refusalOfTransaction(transactions, transactionalId, caller) : undefined),
+      refusal: refusal ?? (isTransactional(records ?? EMPTY) ? refusalOfTransaction(transactionalId, caller) : undefined),
       result: { index, error: KAFKA_ERROR.requestTimedOut },
     }))
     return { name, entries }

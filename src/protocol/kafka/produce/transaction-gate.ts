@@ -2,13 +2,11 @@
 // Admits transactional batches. From Produce version 12 on, a producer's first batch adds the partition to its transaction (KIP-890).
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import type { Caller } from '../service.ts'
-import { type BatchRefusal, refusalOfCoordinator, TRANSACTION_NOT_ALLOWED, TRANSACTIONS_DISABLED } from './batch-refusal.ts'
+import { type BatchRefusal, refusalOfCoordinator, TRANSACTION_NOT_ALLOWED } from './batch-refusal.ts'
 
 export const IMPLICIT_ADD_VERSION = 12
 
 export interface ProduceTransactions {
-  /** False until every node of the cluster supports transactions. */
-  isEnabled(): boolean
   addPartitions(
     transactionalId: string,
     sender: { readonly producer: number; readonly epoch: number },
@@ -16,10 +14,8 @@ export interface ProduceTransactions {
   ): Promise<KafkaError>
 }
 
-export function refusalOfTransaction(transactions: ProduceTransactions, id: string | null, caller: Caller): BatchRefusal | undefined {
-  if (id === null || !caller.permissions.may('write', 'transactionalId', id)) return TRANSACTION_NOT_ALLOWED
-  return transactions.isEnabled() ? undefined : TRANSACTIONS_DISABLED
-}
+export const refusalOfTransaction = (id: string | null, caller: Caller): BatchRefusal | undefined =>
+  id !== null && caller.permissions.may('write', 'transactionalId', id) ? undefined : TRANSACTION_NOT_ALLOWED
 
 interface Partition {
   readonly topicId: string

@@ -6,7 +6,7 @@ import { api, type RequestOf } from '../codec/api.ts'
 import { bool, float64, int8, int16, int32, list, nullableString, string } from '../codec/field.ts'
 import { CHANGES_MAX } from '../codec/wire-reader.ts'
 import type { KafkaContext } from '../context.ts'
-import { authorizeChange, invalid, READ_DEADLINE_MS, type TableChange, updateTable } from '../security/cluster-admin.ts'
+import { invalid, READ_DEADLINE_MS, type TableChange, updateTable } from '../security/cluster-admin.ts'
 import { type Service, serve } from '../service.ts'
 import { authorizeCluster, excerpt, orTimeout, Refusal } from '../topic/refusal.ts'
 import { errorOf } from '../topic/request/outcomes.ts'
@@ -49,7 +49,7 @@ export const quotaServices = (context: KafkaContext, { table }: ClientQuotas): r
     return { ...errorOf(outcome), quotas: quotas.flat() }
   }),
   serve(ALTER_CLIENT_QUOTAS, async ({ entries, validateOnly }, { caller }) => {
-    const refusal = authorizeChange(context, caller, 'alterConfigs')
+    const refusal = authorizeCluster(caller, 'alterConfigs')
     const changes = entries.map((entry) => refusal ?? changeOf(entry))
     const outcomes = validateOnly ? changes : await updateTable(table, changes)
     const count = outcomes.filter((outcome) => outcome === undefined).length

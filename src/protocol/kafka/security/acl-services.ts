@@ -13,7 +13,7 @@ import { authorizeCluster, orTimeout, Refusal } from '../topic/refusal.ts'
 import { errorOf } from '../topic/request/outcomes.ts'
 import { type Acl, type AclFilter, CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS } from './acl-api.ts'
 import { aclOf, bindingOf, bindingsOfRules, keyOf, matchesFilter } from './acl-mapping.ts'
-import { authorizeChange, invalid, READ_DEADLINE_MS, type TableChange, updateTable } from './cluster-admin.ts'
+import { invalid, READ_DEADLINE_MS, type TableChange, updateTable } from './cluster-admin.ts'
 
 export interface AclSources {
   readonly clock: Clock
@@ -61,7 +61,7 @@ export const describeAcls = (sources: AclSources): Service =>
 
 const createAcls = (context: KafkaContext): Service =>
   serve(CREATE_ACLS, async ({ acls }, { caller }) => {
-    const refusal = authorizeChange(context, caller, 'alter')
+    const refusal = authorizeCluster(caller, 'alter')
     if (refusal !== undefined) return { results: acls.map(() => errorOf(refusal)) }
     const changes = await mapInTurns(context.ports.clock, acls, (acl) => {
       const binding = bindingOf(acl)
@@ -72,7 +72,7 @@ const createAcls = (context: KafkaContext): Service =>
 
 const deleteAcls = (context: KafkaContext, sources: AclSources): Service =>
   serve(DELETE_ACLS, async ({ filters }, { caller }) => {
-    const found = authorizeChange(context, caller, 'alter') ?? (await orTimeout(find(sources, filters)))
+    const found = authorizeCluster(caller, 'alter') ?? (await orTimeout(find(sources, filters)))
     if (found instanceof Refusal) return { results: filters.map(() => ({ ...errorOf(found), acls: [] })) }
     const changes = await mapInTurns(sources.clock, found.flat(), ({ acl, isRule }) =>
       isRule ? READ_ONLY : { key: keyOf(acl), apply: () => undefined },

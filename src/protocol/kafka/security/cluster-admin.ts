@@ -4,9 +4,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { SerialTable } from '#contract/client/cluster/cluster-table'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import type { KafkaContext } from '../context.ts'
-import type { Caller } from '../service.ts'
-import { authorizeCluster, orTimeout, Refusal } from '../topic/refusal.ts'
+import { orTimeout, Refusal } from '../topic/refusal.ts'
 
 export const READ_DEADLINE_MS = 5_000
 const ENTRIES_MAX = 20_000
@@ -16,17 +14,6 @@ const CHANGES_PER_COMMIT = 100
 const ATTEMPTS_MAX = 100
 
 export const invalid = (message: string): Refusal => new Refusal(KAFKA_ERROR.invalidRequest, message)
-
-/** Also refuses during a rolling upgrade, because older nodes would not enforce the change. */
-export function authorizeChange(
-  { supportsKafkaSecurity }: KafkaContext,
-  caller: Caller,
-  operation: 'alter' | 'alterConfigs',
-): Refusal | undefined {
-  const refusal = authorizeCluster(caller, operation)
-  if (refusal !== undefined || supportsKafkaSecurity()) return refusal
-  return new Refusal(KAFKA_ERROR.unsupportedVersion, 'ACLs, users and quotas can be changed once every node has been upgraded.')
-}
 
 export interface TableChange<Entry> {
   readonly key: string

@@ -25,7 +25,6 @@ import type { KafkaContext } from '../context.ts'
 import { type Caller, type Service, serve } from '../service.ts'
 import { authorizeCluster, orTimeout, Refusal } from '../topic/refusal.ts'
 import { errorOf } from '../topic/request/outcomes.ts'
-import { authorizeChange } from './cluster-admin.ts'
 
 const MECHANISM: Readonly<Record<HashDigest, number>> = Object.freeze({ sha256: 1, sha512: 2 })
 /** Kafka's limit. */
@@ -73,7 +72,7 @@ export function scramServices(context: KafkaContext): readonly Service[] {
     }),
     serve(ALTER_USER_SCRAM_CREDENTIALS, async ({ deletions, upsertions }, { caller }) => {
       const byUser = groupBy([...deletions, ...upsertions], ({ name }) => name)
-      const refusal = authorizeChange(context, caller, 'alter')
+      const refusal = authorizeCluster(caller, 'alter')
       const outcomes = refusal === undefined ? await oneAtATime.run(() => alterUsers(context, caller, byUser)) : []
       return { results: [...byUser.keys()].map((name, at) => ({ name, ...errorOf(refusal ?? outcomes[at]) })) }
     }),

@@ -9,7 +9,6 @@ import { asMember, hostOfMember, logRejection } from '../group/service/group-dep
 import { type Call, type Caller, type Service, serve } from '../service.ts'
 import { excerpt, Refusal } from '../topic/refusal.ts'
 import { groupOperations } from '../topic/request/operations.ts'
-import { UNSUPPORTED } from '../topic/setting/group-settings.ts'
 import { SHARE_GROUP_DESCRIBE, SHARE_GROUP_HEARTBEAT } from './share-api.ts'
 import { checkIds, invalid, NOT_A_SHARE_GROUP, type ShareDeps } from './share-deps.ts'
 
@@ -31,15 +30,14 @@ export const membershipServices = (deps: ShareDeps): readonly Service[] => [
         },
         (error) => ({ error }),
       ),
-    { feature: { name: 'share.version', max: 1, level: () => Number(deps.queues.isSupported) } },
+    { feature: { name: 'share.version', level: 1 } },
   ),
   serve(SHARE_GROUP_DESCRIBE, async ({ groupIds, asksOperations }, { caller }) => ({
     groups: await forEachGroup(deps, groupIds, (groupId) => describe(deps, caller, groupId, asksOperations)),
   })),
 ]
 
-function check({ queues, topics }: ShareDeps, { groupId, memberId, epoch, topicNames }: Heartbeat, caller: Caller): Refusal | undefined {
-  if (!queues.isSupported) return UNSUPPORTED
+function check({ topics }: ShareDeps, { groupId, memberId, epoch, topicNames }: Heartbeat, caller: Caller): Refusal | undefined {
   if (epoch < EPOCH.leaving) return invalid(`${epoch} is not a valid member epoch.`)
   if (epoch === EPOCH.joining && !topicNames?.length) return invalid('A joining member must specify its topics.')
   const denied = topicNames?.find((name) => !caller.permissions.may('read', 'topic', name, topics.byName(name)?.filter))

@@ -12,7 +12,6 @@ import { LagCalculator } from '../group/operator/lag.ts'
 import { forEachGroup } from '../group/service/each-group.ts'
 import { type Caller, type Service, serve } from '../service.ts'
 import { notAuthorized, Refusal, unknownTopic } from '../topic/refusal.ts'
-import { UNSUPPORTED } from '../topic/setting/group-settings.ts'
 import { hasPartition, type KafkaTopic } from '../topic/topic.ts'
 import { ALTER_SHARE_GROUP_OFFSETS, DELETE_SHARE_GROUP_OFFSETS, DESCRIBE_SHARE_GROUP_OFFSETS } from './share-api.ts'
 import { invalid, NOT_A_SHARE_GROUP, type Outcome, refusalOf, type ShareDeps } from './share-deps.ts'
@@ -112,14 +111,13 @@ function remove(deps: ShareDeps, caller: Caller, request: RequestOf<typeof DELET
 }
 
 async function withEmptyGroup<Response>(
-  { queues, topics, coordinator }: ShareDeps,
+  { topics, coordinator }: ShareDeps,
   { permissions }: Caller,
   operation: 'read' | 'delete',
   groupId: string,
   access: Access,
   change: (group: LoadedGroup, members: ShareGroup) => Promise<Response>,
 ): Promise<Response | Outcome> {
-  if (!queues.isSupported) return UNSUPPORTED
   if (!permissions.may(operation, 'group', groupId)) return { error: KAFKA_ERROR.groupAuthorizationFailed }
   if (groupId === '') return { error: KAFKA_ERROR.invalidGroupId }
   await topics.upToDate()

@@ -8,7 +8,7 @@ import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import type { TopicPartition } from '../fetch/partition-ends.ts'
 import { type Caller, type Service, serve } from '../service.ts'
 import { Refusal } from '../topic/refusal.ts'
-import { GROUP_ID_BYTES_MAX, UNSUPPORTED } from '../topic/setting/group-settings.ts'
+import { GROUP_ID_BYTES_MAX } from '../topic/setting/group-settings.ts'
 import { SHARE_ACKNOWLEDGE, SHARE_FETCH } from './share-api.ts'
 import { checkIds, invalid, type Outcome, refusalOf, type ShareDeps } from './share-deps.ts'
 import type { FetchedPartition, ShareFetcher } from './share-fetcher.ts'
@@ -74,9 +74,8 @@ async function shareFetch(
   return { lockMs: deps.settings.of(session.groupId).leaseMs, topics: byTopic(results.values()) }
 }
 
-function sessionOf({ queues, sessions }: SessionServiceDeps, request: Request, caller: Caller, opens: boolean): ShareSession | Refusal {
+function sessionOf({ sessions }: SessionServiceDeps, request: Request, caller: Caller, opens: boolean): ShareSession | Refusal {
   const [groupId, memberId] = [request.groupId ?? '', request.memberId ?? '']
-  if (!queues.isSupported) return UNSUPPORTED
   if (!caller.permissions.may('read', 'group', groupId)) return new Refusal(KAFKA_ERROR.groupAuthorizationFailed, 'Authorization failed.')
   if (Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX) return invalid(`A group id has at most ${GROUP_ID_BYTES_MAX} bytes.`)
   return (

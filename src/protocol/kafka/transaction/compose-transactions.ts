@@ -53,7 +53,7 @@ export function composeTransactions(context: KafkaContext, topics: KafkaTopics, 
   const cluster = new ClusterTransactions(ports.clock, nodes, topics, coordinator)
   const deps = { context, coordinator, cluster, producerIds, groups }
   const services = [
-    findCoordinatorService(groups, { isEnabled: context.supportsTransactions, nodeOf: (id) => slots.nodeOf(slotOfId(id)) }),
+    findCoordinatorService(groups, { nodeOf: (id) => slots.nodeOf(slotOfId(id)) }),
     ...producerServices(deps),
     txnOffsetCommitService(deps),
     ...adminServices(deps),

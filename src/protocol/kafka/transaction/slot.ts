@@ -38,7 +38,7 @@ export class Slot {
   /** Producer ids below `firstProducer` were issued before a restore. Their logs may be ahead of their states, which are dropped (D-1219). */
   constructor(claim: Claim, gate: WriteGate, firstProducer: number, failed: (error: PlatformError) => void) {
     this.#claim = claim
-    this.#keys = claim.inShard ?? claim.inRoot
+    this.#keys = claim.inShard
     this.#gate = gate
     this.#firstProducer = firstProducer
     this.#failed = failed

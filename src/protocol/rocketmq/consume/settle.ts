@@ -78,7 +78,7 @@ async function withHandle(
   const handle = parseHandle(text)
   // The broker that issued the handle may know a newer log.
   if (engine.describe(handle.log) === undefined) await partitions.catchUp([])
-  if (!rangeQueues.isSupported || !rangeQueues.logsOf(topic.filter).includes(handle.log)) return 'deleted'
+  if (!rangeQueues.logsOf(topic.filter).includes(handle.log)) return 'deleted'
   try {
     return await settle(handle)
   } finally {

@@ -133,8 +133,6 @@ export class GroupStore implements Component {
   }
 
   async #update(name: string, change: (stored: Group) => Group): Promise<void> {
-    if (!this.#context.engine.rangeQueues.isSupported)
-      throw new PlatformError(ERROR_CODES.notReady, 'RocketMQ consumer groups are available once every node of the cluster is upgraded')
     await this.#writes.run(async () => {
       for (;;) {
         const stored = this.#table.entries.get(name)

@@ -62,7 +62,6 @@ export class Transactions implements Component {
     const { config, ports } = this.#context
     const { transactionsMax, transactionTimeout, transactionCheckInterval } = config().rocketmq
     const bytes = half.headers.length + half.payload.length
-    this.#requireUpgrade()
     if (this.#open.count >= transactionsMax) throw new StatusError('TOO_MANY_REQUESTS', 'rocketmq.transactions_max is reached')
     if (this.#open.bytes + bytes > OPEN_BYTES_MAX) throw new StatusError('TOO_MANY_REQUESTS', 'open transactions already hold 1 GiB')
     this.#count(1, bytes)
@@ -86,7 +85,6 @@ export class Transactions implements Component {
   /** Idempotent. Fails if the transaction already has the opposite outcome. */
   async end(topic: Topic, id: string, decision: Decision): Promise<void> {
     if (!TRANSACTION_ID.test(id)) throw new StatusError('INVALID_TRANSACTION_ID', 'the transaction id is malformed')
-    this.#requireUpgrade()
     let transaction = await this.#store.get(id)
     if (transaction !== undefined && transaction.topicName !== topic.name)
       throw new StatusError('INVALID_TRANSACTION_ID', 'the transaction belongs to another topic')
@@ -100,10 +98,6 @@ export class Transactions implements Component {
 
   get #nowMs(): number {
     return this.#context.meta.duties.clock.now()
-  }
-
-  #requireUpgrade(): void {
-    if (!this.#context.meta.kvShards.isEnabled) throw new StatusError('HA_NOT_AVAILABLE', 'transactions need all nodes to be upgraded')
   }
 
   #count(count: number, bytes: number): void {
@@ -133,7 +127,6 @@ export class Transactions implements Component {
   }
 
   async #sweep(): Promise<void> {
-    if (!this.#context.meta.kvShards.isEnabled) return
     const all = await this.#store.list()
     const sizes = new Map(this.#creating)
     for (const { id, bytes } of all) sizes.set(id, bytes)

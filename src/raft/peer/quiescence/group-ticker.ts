@@ -28,13 +28,6 @@ export interface TickedGroup {
   leaderSilent(leader: NodeId): void
 }
 
-export interface QuiescencePolicy {
-  /** Groups with a lower id are always ticked. */
-  readonly firstGroup: GroupId
-  /** Whether every peer understands node heartbeats. Once true, it stays true. */
-  readonly isSupported: () => boolean
-}
-
 export interface GroupTickerOptions<Group> {
   readonly electionTicks: number
   readonly group: (id: GroupId) => Group | undefined
@@ -46,15 +39,15 @@ export interface GroupTickerOptions<Group> {
 }
 
 /**
- * Thousands of groups are awake after a failover, and throughout a rolling upgrade. Beyond this many they take turns, which stretches
+ * Thousands of groups are awake after a failover. Beyond this many they take turns, which stretches
  * their timers. A leader still sends HEARTBEATS_PER_TIMEOUT_MIN, because its followers may be ticked at the full rate.
  */
 const GROUPS_PER_TICK = 256
 const HEARTBEATS_PER_TIMEOUT_MIN = 2.5
 
 export class GroupTicker<Group extends TickedGroup> {
-  /** Without a policy, the groups that this node leads never quiesce. */
-  policy: QuiescencePolicy | undefined
+  /** The groups that this node leads never quiesce if their id is lower. */
+  firstQuiescentGroup: GroupId = Number.POSITIVE_INFINITY
   readonly #options: GroupTickerOptions<Group>
   readonly #awake = new Set<Group>()
   readonly #senders = new Map<NodeId, HeartbeatSender>()
@@ -109,12 +102,11 @@ export class GroupTicker<Group extends TickedGroup> {
   }
 
   #tickGroups(): void {
-    const firstGroup = this.policy?.isSupported() === true ? this.policy.firstGroup : Number.POSITIVE_INFINITY
     const turnsMax = Math.max(1, Math.floor(this.#options.electionTicks / HEARTBEATS_PER_TIMEOUT_MIN))
     const turns = Math.min(turnsMax, Math.ceil(this.#awake.size / GROUPS_PER_TICK))
     for (const group of [...this.#awake]) {
       if ((group.id + this.#tickCount) % turns !== 0 && !this.#options.isInitial(group.id)) continue
-      const isIdleLeader = group.id >= firstGroup && group.isIdleLeader
+      const isIdleLeader = group.id >= this.firstQuiescentGroup && group.isIdleLeader
       if ((isIdleLeader && this.#quiesceLeader(group)) || this.#quiesceFollower(group)) this.#awake.delete(group)
       else group.tick()
     }

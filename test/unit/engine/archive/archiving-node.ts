@@ -21,7 +21,6 @@ export class ArchivingNode {
   readonly warm = new MemoryStore()
   /** What was written, by log. */
   readonly written = new Map<LogId, SeenRecord[]>()
-  areKnown = true
   node = undefined as unknown as EngineNode
   #tables: readonly TopicArchiving[] = []
 
@@ -119,7 +118,6 @@ export class ArchivingNode {
       kv,
       clusterName: 'plant',
       random: new SimRandom(1),
-      isSupported: () => this.areKnown,
       cacheDisk: undefined,
       cacheBytes: () => 0,
     }

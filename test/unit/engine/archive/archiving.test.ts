@@ -89,16 +89,6 @@ test('an earlier table without an archive keeps its topics out of it', async () 
   await assert.rejects(one.read(SEGMENT, ['plant/#']), { code: ERROR_CODES.notReady, message: /is down/ })
 })
 
-test('nothing goes, and nothing is archived, while a member of the cluster does not know archives', async () => {
-  const one = await ArchivingNode.start([], { retention: { maxAgeMs: SECOND, maxBytes: 0, intervalMs: SECOND } })
-  one.areKnown = false
-  one.setTopics([PLANT])
-  await one.write(SEGMENT, MIXED, 20)
-  await one.pass(20 * SECOND)
-  assert.deepEqual([one.cold.objects.size, (await one.read(SEGMENT, ['#'])).length], [0, 60])
-  assert.match(one.engine.warnings().join(), /before all members/)
-})
-
 test('a time is found in packs, among local records, and in the gap that packs have left', async () => {
   const one = await ArchivingNode.start([PLANT])
   const times: number[] = []

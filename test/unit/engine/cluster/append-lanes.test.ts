@@ -45,7 +45,7 @@ test('a leader that goes on refusing is asked every 20 ms', () => {
 })
 
 /** Node 1 of three, which leads log 3 and stores at once what it is given. The test answers what it is asked about fences. */
-function openFencedLanes(areFencedInLogs = true) {
+function openFencedLanes() {
   const clock = new HandClock()
   const fenced = new Map<number, number>()
   const asked: { readonly fences: readonly Fence[]; readonly resolve: () => void; readonly reject: (error: Error) => void }[] = []
@@ -55,8 +55,7 @@ function openFencedLanes(areFencedInLogs = true) {
     tell = onFenced
   }
   const fences: Fences = new Fences({
-    processBoot: 1_000,
-    incarnations: { areFencedInLogs: () => areFencedInLogs, own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, watch },
+    incarnations: { own: () => 1, lastFenced: (node) => fenced.get(node) ?? 0, watch },
     members: () => [1, 2, 3],
     send: (_leader, _log, fences) => new Promise((resolve, reject) => asked.push({ fences, resolve, reject })),
     onChange: () => lanes.fenced(),
@@ -106,13 +105,6 @@ test('a will waits, with what follows it, until its log has taken all fences of 
   await settled()
   await append('next will', ATTRIBUTE.sequence)
   assert.deepEqual([stored, asked.length], [['plain', 'will', 'behind', 'next will'], 3])
-})
-
-test('beside nodes of an earlier version a node writes under the boot of its process, and gives no fences', async () => {
-  const { fences, asked, stored, append, fence } = openFencedLanes(false)
-  fence(2)
-  await append('will', ATTRIBUTE.sequence)
-  assert.deepEqual([fences.boot, stored, asked], [1_000, ['will'], []])
 })
 
 /** A leader that holds every batch until `commit`, and that the lanes stop seeing while `leader.node` is 0. */

@@ -55,7 +55,7 @@ class Logs implements MemoryLogs {
   }
 }
 
-async function setUp({ knowsProbes = true } = {}) {
+async function setUp() {
   const clock = new ManualClock()
   const [down, up, logs] = [new Way(), new Way(), new Logs()]
   let source: DuplexListener | undefined
@@ -63,8 +63,8 @@ async function setUp({ knowsProbes = true } = {}) {
     source = listener
     return up
   }
-  const sender = new Forwarding({ clock, metrics: METRICS }, {} as RpcClient, new Logs(), () => knowsProbes)
-  const receiver = new Forwarding({ clock, metrics: METRICS }, { duplex } as RpcClient, logs, () => knowsProbes)
+  const sender = new Forwarding({ clock, metrics: METRICS }, {} as RpcClient, new Logs())
+  const receiver = new Forwarding({ clock, metrics: METRICS }, { duplex } as RpcClient, logs)
   const target = sender.serve(down, { nodeId: 2, bootEpoch: 1 })
   const delivered: string[] = []
   logs.onCommitted = (batch) => {
@@ -134,11 +134,6 @@ test('nobody waits for a stream that has ended, or for a node that does not want
   target.onEnd(undefined)
   await settle()
   assert.equal(stored.mayGo, true)
-})
-
-test('no probe is sent while a member does not know probes', async () => {
-  const { down, follow } = await setUp({ knowsProbes: false })
-  assert.deepEqual([follow().mayGo, down.frames.length], [true, 1])
 })
 
 test('overtaken messages are dropped, whether they are taken already or still on their way, and no others', async () => {

@@ -152,7 +152,7 @@ export class QueueCluster {
       node,
       boot: ++this.#boots,
       limits: this.#limits,
-      logs: { isSupported: true, place: async () => LOG },
+      logs: { place: async () => LOG },
       supportsFormat9: () => this.supportsFormat9,
       incarnation: () => 1,
       lastFenced: (other) => this.fenced.get(other) ?? 0,
@@ -174,7 +174,6 @@ export class QueueCluster {
       new RangeQueueService({
         ...deps,
         connect,
-        isSupported: () => true,
         supportsFormat9: () => this.#source?.supportsParking() === true,
         logsOf: () => [LOG],
         progress: async (_log, name) => progressIn(this.table, name, 0),

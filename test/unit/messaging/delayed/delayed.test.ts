@@ -10,7 +10,7 @@ import { ATTRIBUTE, RecordCursor } from '#contract/record/record-batch'
 import { ShardRouter } from '#messaging'
 import { DelayedMessages, type DelayedPermission, type DelayedPublish } from '../../../../src/messaging/delayed/delayed.ts'
 import { Publisher } from '../../../../src/messaging/producer/publisher.ts'
-import { CURRENT_PROGRAM, createMetaNode, type MetaNode, opening } from '../../meta/meta-node.ts'
+import { createMetaNode, type MetaNode, opening } from '../../meta/meta-node.ts'
 import { ManualClock } from '../../raft/log/manual-clock.ts'
 import { FakeShardStore, PASSING, payloadOf } from '../shard-store-fake.ts'
 
@@ -312,7 +312,7 @@ test('Q22 a message whose author may not publish it any more is dropped when it 
 
 /** Brokers that share their metadata and one log, which stores each sequence once. */
 async function setUpCluster() {
-  const node = await createMetaNode({ dataGroups: 2, program: CURRENT_PROGRAM })
+  const node = await createMetaNode({ dataGroups: 2 })
   const clock = new ManualClock()
   clock.set(1e12)
   const state = { leader: 1 }

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerIdAfter, isBrokerNode } from '#base/node-kind'
+import { VERSION_FLOOR } from '#contract/client/cluster/version-floor'
 import type { KvItem } from '#contract/client/kv-client'
-import { ASSIGNED_ENGINES_SINCE, PLACEMENT_SINCE } from '../../../../src/meta/program-version.ts'
 import { type AdmissionAccess, admitEngine, type JoiningEngine } from '../../../../src/meta/remote/engine-admission.ts'
 
 class ModelCluster implements AdmissionAccess {
@@ -12,7 +12,7 @@ class ModelCluster implements AdmissionAccess {
   readonly addresses = new Map([[1, 'meta:1228']])
   /** By group. */
   readonly learners: number[][] = [[], [], []]
-  version = ASSIGNED_ENGINES_SINCE
+  version = 1
   writesUntilCrash = Number.POSITIVE_INFINITY
 
   readonly kv: AdmissionAccess['kv'] = {
@@ -28,7 +28,7 @@ class ModelCluster implements AdmissionAccess {
   readonly member: AdmissionAccess['member'] = {
     members: async () => ({
       clusterVersion: this.version,
-      members: [...this.addresses].map(([node, address]) => ({ node, address, programVersion: node === 1 ? this.version : 0 })),
+      members: [...this.addresses].map(([node, address]) => ({ node, address, programVersion: node === 1 ? VERSION_FLOOR : 0 })),
     }),
     standing: async (node) => (this.learners.flat().includes(node) ? 'member' : 'stranger'),
     status: async () => {
@@ -71,7 +71,7 @@ test('an engine that crashes after any write finishes joining under the same id'
 test('with placement, an engine joins only the root group, also after a crash', async () => {
   for (let writes = 1; writes <= 3; writes++) {
     const cluster = new ModelCluster()
-    cluster.version = PLACEMENT_SINCE
+    cluster.version = VERSION_FLOOR
     cluster.writesUntilCrash = writes
     await assert.rejects(admitEngine(cluster, engine('a')), /crashed/)
     await admitEngine(cluster, engine('a'))
@@ -93,13 +93,6 @@ test('a restart neither undoes a removal that is under way nor outlives a finish
   assert.deepEqual(cluster.learners, [[node], [node], []])
   cluster.learners.fill([])
   await assert.rejects(admitEngine(cluster, engine('a', node)), /was removed from the cluster/)
-})
-
-test('nothing is written while a member runs a release without assigned engine ids', async () => {
-  const cluster = new ModelCluster()
-  cluster.version = 5
-  await assert.rejects(admitEngine(cluster, engine('a')), /node 1 runs an older release/)
-  assert.equal(cluster.ids.size, 0)
 })
 
 test('broker ids skip the range of engines', () => {

@@ -7,7 +7,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { EXPIRY_NEVER, type Session } from '#contract/record/session'
 import type { FakeGroup } from '../fake-group.ts'
-import { A, B, CURRENT_PROGRAM, client, createMetaNode, cursor, NOW_MS, opening, subscription, will } from '../meta-node.ts'
+import { A, B, client, createMetaNode, cursor, NOW_MS, opening, subscription, will } from '../meta-node.ts'
 
 const FENCED = { kind: 'fenced' }
 const DONE = { kind: 'done' }
@@ -365,7 +365,7 @@ describe('Q13: wills', () => {
   })
 
   it('of a connection that a client takes over stays in the new session until it is taken, also when that has ended meanwhile', async () => {
-    const node = await createMetaNode({ program: CURRENT_PROGRAM })
+    const node = await createMetaNode()
     const { service } = node
     const open = async (name: string, expirySeconds: number): Promise<Session> => {
       const opened = await service.openOwnSession(opening('c', { will: will(name), expirySeconds }), {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StoredSession } from '#contract/client/meta-client'
 import { SHARE_TENANT } from '#contract/record/session'
-import { CURRENT_PROGRAM, createMetaNode, cursor, NOW_MS, opening, subscription } from '../meta-node.ts'
+import { createMetaNode, cursor, NOW_MS, opening, subscription } from '../meta-node.ts'
 
 test('sessions with a shared subscription are found, in pages, with those subscriptions and their cursors', async () => {
   const { service } = await createMetaNode({ dataGroups: 3, offsetGroups: 2 })
@@ -54,7 +54,7 @@ const SHARED = '$share/g/t'
 const CLOSING = { nowMs: NOW_MS, expirySeconds: 60, keepWill: false }
 
 test('a parked member is counted and fenced, and is listed again once its session is reopened', async () => {
-  const { service } = await createMetaNode({ program: CURRENT_PROGRAM })
+  const { service } = await createMetaNode()
   const { session } = await service.openSession(opening('c'))
   const subscriptions = [subscription(SHARED), subscription('$share/h/t')]
   const listed = async () => (await service.sharedMembers(undefined, 10)).flatMap((member) => member.subscriptions)
@@ -70,14 +70,6 @@ test('a parked member is counted and fenced, and is listed again once its sessio
   const resumed = await service.openSession(opening('c'))
   assert.deepEqual([resumed.subscriptions, await listed()], [subscriptions, subscriptions])
   assert.deepEqual(await service.saveCursors([{ ...resumed.session, cursors: [] }]), [])
-})
-
-test('no member is parked until the cluster version allows it', async () => {
-  const { service } = await createMetaNode()
-  const { session } = await service.openSession(opening('c'))
-  await service.subscribe(session, session.epoch, [subscription(SHARED)])
-  await service.closeSession({ ...session, ...CLOSING })
-  assert.equal(await service.parkSharedMember(session, session.uid, [SHARED]), 'retry')
 })
 
 test('member counts follow every change of a subscription, across data groups and a restart', async () => {

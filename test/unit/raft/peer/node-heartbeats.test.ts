@@ -69,11 +69,10 @@ test('idle leaders take turns until node heartbeats are supported, and then cost
   }
   for (const { id } of groups) ticker.wake(id)
 
-  ticker.policy = { firstGroup: 1, isSupported: () => false }
   tickEightTimes()
   assert.deepEqual([sent.length, ticks[0], new Set(ticks.slice(1))], [0, 8, new Set([2])])
 
-  ticker.policy = { firstGroup: 1, isSupported: () => true }
+  ticker.firstQuiescentGroup = 1
   tickEightTimes()
   tickEightTimes()
   assert.deepEqual([sent.length, ticks[0], new Set(ticks.slice(1)), peer.heartbeats.size], [8, 8, new Set([0]), 1999])

@@ -11,10 +11,8 @@ import type { GroupDeps } from './group-deps.ts'
 type Found = NonNullable<ResponseOf<typeof FIND_COORDINATOR>['coordinators']>[number]
 
 const KEY_TYPE = Object.freeze({ group: 0, transaction: 1 })
-const NOT_UPGRADED = 'transactions are available once every node of the cluster runs this release'
 
 export interface TransactionCoordinators {
-  isEnabled(): boolean
   nodeOf(transactionalId: string): Promise<number>
 }
 
@@ -38,10 +36,6 @@ async function find(
     return refusal(KAFKA_ERROR.invalidRequest, `there are no coordinators of type ${keyType}`)
   if (!isGroup && !caller.permissions.may('describe', 'transactionalId', key))
     return refusal(KAFKA_ERROR.transactionalIdAuthorizationFailed, 'the ACL rules do not allow this transactional id')
-  if (!isGroup && !transactions.isEnabled()) {
-    caller.refused(`a Kafka producer has to wait: ${NOT_UPGRADED}`, { transactionalId: key })
-    return refusal(KAFKA_ERROR.coordinatorNotAvailable, NOT_UPGRADED)
-  }
   if (isGroup && !caller.permissions.may('describe', 'group', key))
     return refusal(KAFKA_ERROR.groupAuthorizationFailed, 'the ACL rules do not allow this group')
   const node = coordinator.isAvailable

@@ -12,14 +12,11 @@ export interface StoredClaim {
   readonly revision: KvRevision
   /** Undefined when the last coordinator has released the resource. */
   readonly node: number | undefined
-  /** Never reverts, so that a node that learns the cluster version late still uses the shard. */
-  readonly isSharded: boolean
 }
 
 export interface Claim {
   readonly inRoot: ClaimedKeys
-  /** Undefined before cluster version 7. */
-  readonly inShard: ClaimedKeys | undefined
+  readonly inShard: ClaimedKeys
 }
 
 export type Consistency = 'linearizable' | 'stale'
@@ -57,12 +54,11 @@ export class ClaimStore {
   /** Replaces the claim `former`, or creates the resource. No former coordinator can change the state afterwards. */
   async acquire(id: string, former: StoredClaim | undefined): Promise<Claim> {
     const space = this.#space
-    const shard = this.#shards.isEnabled || former?.isSharded === true ? this.#shards.of(id) : undefined
+    const shard = this.#shards.of(id)
     // Read before claiming the root, so that a delayed claimant cannot take the shard from its successor.
-    const formerInShard = (await shard?.get(claimKey(space, id), READ))?.item?.modRevision ?? 0
-    const claim = encodeClaim({ node: this.#node, isSharded: shard !== undefined })
-    const inRoot = await ClaimedKeys.claim(this.#batched(this.#root), space, id, former?.revision ?? 0, claim)
-    const inShard = shard && (await ClaimedKeys.claim(this.#batched(shard), space, id, formerInShard, Buffer.alloc(0)))
+    const formerInShard = (await shard.get(claimKey(space, id), READ)).item?.modRevision ?? 0
+    const inRoot = await ClaimedKeys.claim(this.#batched(this.#root), space, id, former?.revision ?? 0, encodeClaim(this.#node))
+    const inShard = await ClaimedKeys.claim(this.#batched(shard), space, id, formerInShard, Buffer.alloc(0))
     return { inRoot, inShard }
   }
 
@@ -82,13 +78,14 @@ export const coordinatorOf = (brokers: Pick<Brokers, 'live' | 'pick'>, id: strin
   claim?.node !== undefined && brokers.live.includes(claim.node) ? claim.node : brokers.pick(id)
 
 /** Takes this node out of the claim. Nothing may be written afterwards. */
-export async function releaseClaim({ inRoot, inShard }: Claim): Promise<void> {
-  await inRoot.replaceClaim(encodeClaim({ node: undefined, isSharded: inShard !== undefined }))
+export async function releaseClaim({ inRoot }: Claim): Promise<void> {
+  await inRoot.replaceClaim(encodeClaim(undefined))
 }
 
-const encodeClaim = (claim: Omit<StoredClaim, 'revision'>): Buffer => Buffer.from(JSON.stringify(claim))
+/** `isSharded` makes a node of the floor release use the shard even if it has not seen the cluster version rise yet. */
+const encodeClaim = (node: number | undefined): Buffer => Buffer.from(JSON.stringify({ node, isSharded: true }))
 
 function claimIn({ modRevision, value }: KvItem): StoredClaim {
-  const { node, isSharded = false } = JSON.parse(value.toString()) as Partial<StoredClaim>
-  return { revision: modRevision, node, isSharded }
+  const { node } = JSON.parse(value.toString()) as Partial<StoredClaim>
+  return { revision: modRevision, node }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Key layout of groups in the meta service's key-value stores. The root store has the claim. The group's shard has a second claim and
-// the state, which is in the root store before cluster version 7.
+// the state, which early releases kept in the root store.
 //
 //   claim   := 'kafka/group-claim/' group id                           names the coordinator, in JSON; its revision fences the writes of former ones
 //   state   := 'kafka/group/' length u16 | group id | one of

@@ -32,7 +32,7 @@ const NO_VALUE = Buffer.alloc(0)
 
 /** Rejects as the calls of a KvClient do, and with fenced when another node has claimed the group. */
 export async function readGroup({ inRoot, inShard }: Claim): Promise<ClaimedGroup> {
-  const values = await (inShard === undefined ? inRoot.read() : readMoved(inRoot, inShard))
+  const values = await readMoved(inRoot, inShard)
   const record = new GroupRecord(inRoot, inShard, values)
   await record.confirm()
   const named = (prefix: string): readonly [string, Buffer][] => [...values].filter(([name]) => name.startsWith(prefix))
@@ -58,25 +58,19 @@ async function readMoved(inRoot: ClaimedKeys, inShard: ClaimedKeys): Promise<Rea
 /** The stored state of a group that this node has claimed. One write at a time, and none after a rejection. */
 export class GroupRecord {
   readonly #inRoot: ClaimedKeys
-  readonly #inShard: ClaimedKeys | undefined
   /** Where members and offsets are written. */
-  readonly #state: ClaimedKeys
+  readonly #inShard: ClaimedKeys
   #slot: number
 
-  constructor(inRoot: ClaimedKeys, inShard: ClaimedKeys | undefined, values: ReadonlyMap<string, Buffer>) {
+  constructor(inRoot: ClaimedKeys, inShard: ClaimedKeys, values: ReadonlyMap<string, Buffer>) {
     this.#inRoot = inRoot
     this.#inShard = inShard
-    this.#state = inShard ?? inRoot
     const head = values.get(HEAD_NAME)
     this.#slot = head === undefined ? 0 : decodeHead(head).slot
   }
 
   get revision(): KvRevision {
     return this.#inRoot.revision
-  }
-
-  get isSharded(): boolean {
-    return this.#inShard !== undefined
   }
 
   /** Resolves if no other node had claimed the group at the time of the call. */
@@ -92,15 +86,15 @@ export class GroupRecord {
       ...staged.map((block) => blockChange(stagedName(block), block)),
     ]
     const bytes = members && encodeMembers(members)
-    await this.#state.write([...offsets, ...(bytes === undefined ? [] : this.#memberChanges(bytes))])
+    await this.#inShard.write([...offsets, ...(bytes === undefined ? [] : this.#memberChanges(bytes))])
     return bytes?.length ?? 0
   }
 
   /** Deletes the outdated state in the root store first and the claims last, so a crash leaves a valid group with fewer offsets. */
   async erase(): Promise<void> {
     await this.#inRoot.clear()
-    await this.#inShard?.clear()
-    await this.#inShard?.replaceClaim(undefined)
+    await this.#inShard.clear()
+    await this.#inShard.replaceClaim(undefined)
     await this.#inRoot.replaceClaim(undefined)
   }
 
@@ -116,7 +110,7 @@ export class GroupRecord {
     for (let at = CHUNK_BYTES; at < bytes.length; at += CHUNK_BYTES)
       chunks.set(chunkName(slot, chunks.size), bytes.subarray(at, at + CHUNK_BYTES))
     const head = encodeHead({ slot, chunkCount: chunks.size, first: bytes.subarray(0, CHUNK_BYTES) })
-    const outdated = this.#state.names.filter((name) => name.startsWith(CHUNK_NAMES) && !chunks.has(name))
+    const outdated = this.#inShard.names.filter((name) => name.startsWith(CHUNK_NAMES) && !chunks.has(name))
     return [...chunks, [HEAD_NAME, head], ...outdated.map((name): Change => [name, undefined])]
   }
 }

@@ -70,8 +70,6 @@ export const alterPartitionReassignmentsService = (deps: TopicDeps): Service =>
 async function alter(deps: TopicDeps, request: Request): Promise<Refusals | Refusal> {
   const { context, topics } = deps
   const placement = context.placement?.()
-  if ((await placement?.supportsReassignment()) === false)
-    return new Refusal(KAFKA_ERROR.unsupportedVersion, 'Partitions can be reassigned once all nodes are upgraded.')
   await Promise.all([topics.upToDate(), context.partitions.catchUp([])])
   const refusals: Refusals = new Map()
   const named = new Map<string, readonly [KafkaTopic, Target]>()

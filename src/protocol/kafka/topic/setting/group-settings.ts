@@ -24,11 +24,6 @@ export interface ShareSettings extends LeasePolicy {
 
 type Overrides = Readonly<Record<string, string>>
 
-export const UNSUPPORTED = new Refusal(
-  KAFKA_ERROR.unsupportedVersion,
-  'Share groups are available once every node of the cluster is upgraded.',
-)
-
 export const GROUP_ID_BYTES_MAX = 2048
 const READ_DEADLINE_MS = 3_000
 const LOG_INTERVAL_MS = 10_000
@@ -123,7 +118,6 @@ export class GroupSettings implements Component {
       return new Refusal(KAFKA_ERROR.invalidRequest, `The name of a group must have 1 to ${GROUP_ID_BYTES_MAX} bytes.`)
     const values = valuesOf(changes)
     if (values instanceof Refusal) return values
-    if (!this.#context.rangeQueues.isSupported) return UNSUPPORTED
     return validateOnly ? undefined : await this.#writes.run(() => this.#store(groupId, values, replacesAll))
   }
 

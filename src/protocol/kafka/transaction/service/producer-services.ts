@@ -17,12 +17,8 @@ import { refusalOfId, report, senderOf, type TransactionDeps } from './transacti
 const TRANSACTION_VERSION = 2
 
 export function producerServices(deps: TransactionDeps): readonly Service[] {
-  const { context, coordinator } = deps
-  const feature = {
-    name: 'transaction.version',
-    max: TRANSACTION_VERSION,
-    level: () => (context.supportsTransactions() ? TRANSACTION_VERSION : 0),
-  }
+  const { coordinator } = deps
+  const feature = { name: 'transaction.version', level: TRANSACTION_VERSION }
   return [
     serve(INIT_PRODUCER_ID, (request, call) => initProducerId(deps, request, call), { feature }),
     serve(ADD_PARTITIONS_TO_TXN, (request, call) => addPartitions(deps, request, call)),
@@ -62,7 +58,6 @@ async function initProducerId(
       : { error: KAFKA_ERROR.none, producer, producerEpoch: 0 }
   }
   const initialize = async (): Promise<Outcome> => {
-    if (!context.supportsTransactions()) return KAFKA_ERROR.coordinatorNotAvailable
     if (timeoutMs < 1 || timeoutMs > context.config().kafka.transactionTimeoutMax) return KAFKA_ERROR.invalidTransactionTimeout
     return await coordinator.initialize(id, request.producer < 0 ? undefined : senderOf(request), timeoutMs)
   }

@@ -16,10 +16,6 @@ import { firstDropMarker, storedLogs } from '../../../../../src/engine/log/store
 import { batchOf, EngineNode, ManualClock, recordsOf, settled } from '../../engine-node.ts'
 
 const CURRENT_VERSION = {
-  supportsPartitions: () => true,
-  supportsQueues: () => true,
-  supportsRangeQueues: () => true,
-  supportsForwardingProbes: () => true,
   supportsFormat9: () => true,
 }
 const HOST = 1
@@ -85,7 +81,7 @@ async function setUp(tailBytes = 1 << 20) {
   const clusterOf = (node: number): EngineClusterOptions => ({
     node,
     boot: 1,
-    incarnations: { areFencedInLogs: () => true, own: () => 1, lastFenced: () => 0, watch: () => undefined },
+    incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
     server: { register: (name, service) => void (name === 'Log' && services.set(node, service)) },
     client: connectTo(() => must(services.get(HOST), 'the host has started'), feed),
     others: () => (node === HOST ? [] : [HOST]),

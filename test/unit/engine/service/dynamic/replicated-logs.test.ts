@@ -20,8 +20,6 @@ const FIRST = 3
 class FakeDirectory implements LogDirectory {
   logs: CataloguedLog[] = []
   nextId = FIRST
-  knowsPartitions = true
-  knowsQueues = true
   failure: PlatformError | undefined
   follower: CatalogueListener | undefined
 
@@ -57,7 +55,7 @@ const startNode = (
     cluster: {
       node: 1,
       boot: 1,
-      incarnations: { areFencedInLogs: () => true, own: () => 1, lastFenced: () => 0, watch: () => undefined },
+      incarnations: { own: () => 1, lastFenced: () => 0, watch: () => undefined },
       server: { register: () => undefined },
       client: {} as RpcClient,
       others: () => [],
@@ -71,10 +69,6 @@ const startNode = (
       routes: { isPlaced: false, hostsOf: () => [], replicaOf: () => ({ voters: [1], learners: [] }), watch: () => undefined },
       directory,
       replicas,
-      supportsPartitions: () => directory.knowsPartitions,
-      supportsQueues: () => directory.knowsQueues,
-      supportsRangeQueues: () => true,
-      supportsForwardingProbes: () => true,
       supportsFormat9: () => true,
     },
   })
@@ -245,14 +239,6 @@ test('a partition is led first by the node that makes it, has the replicas that 
   assert.deepEqual([directory.logs.some(({ id }) => id === logs[0]), engine.partitions.find(partitionOf('orders', 0))], [false, undefined])
 })
 
-test('no partition is made while a member does not know partitions', async () => {
-  const directory = new FakeDirectory()
-  directory.knowsPartitions = false
-  const { engine } = await startNode(directory)
-  await assert.rejects(engine.partitions.create(partitionOf('orders', 0), 3), { code: ERROR_CODES.notReady, message: /upgrade the nodes/ })
-  assert.deepEqual(directory.logs, [])
-})
-
 test('a node that cannot learn which logs there are says so within seconds', async () => {
   const directory = new FakeDirectory()
   const node = await startNode(directory)
@@ -263,13 +249,9 @@ test('a node that cannot learn which logs there are says so within seconds', asy
   await refused
 })
 
-test('no queue log is created before all members support queues, and it gets the default replica count', async () => {
+test('a queue log gets the default replica count', async () => {
   const directory = new FakeDirectory()
-  directory.knowsQueues = false
   const node = await startNode(directory, {}, new ReplicaCounts(3, [{ filter: '#', replicas: 1 }]))
-  await assert.rejects(node.engine.queueLogs.place(1), /upgrade the nodes that are behind/)
-  assert.equal(directory.logs.length, 0)
-  directory.knowsQueues = true
   const [log] = await Promise.all([node.engine.queueLogs.place(1), come(node)])
   assert.deepEqual(
     directory.logs.map(({ id, replication }) => [id, replication?.replicas]),

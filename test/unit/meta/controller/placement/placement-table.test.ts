@@ -66,18 +66,19 @@ async function started({ voters = [1, 2, 3, 4], clusterId = 'one', placement = n
   const routes = new PlacedRoutes(1, () => FOUNDERS)
   const replica = { lastIndex: 1 }
   await routes.follow(table, nodes, ports.clock, () => String(replica.lastIndex)).start()
-  const settings = { version: 6, replicas: 3, mayShrink: true }
-  const planner = new PlacementPlanner(ports, table, nodes, { self: 1, leads: () => true, clusterVersion: async () => settings.version })
+  const settings = { replicas: 3, mayShrink: true }
+  let isElected = false
+  const planner = new PlacementPlanner(ports, table, nodes, { self: 1, leads: () => isElected })
   await planner.start()
+  isElected = true
   const plan = async (): Promise<void> => {
-    settings.version = 7
     ports.clock.pass(500)
     await setImmediate()
   }
   const policy = new AssignedMembership(
     table,
     nodes,
-    { areSupported: () => true, of: () => 'whole', set: async () => {} },
+    { of: () => 'whole', set: async () => {} },
     () => settings.replicas,
     () => settings.mayShrink,
   )

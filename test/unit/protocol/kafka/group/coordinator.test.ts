@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Groups through their requests: what is stored, what the next coordinator finds, and what a former one can still do.
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -26,6 +27,7 @@ import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from '../../../../../src/p
 import { GroupMetrics } from '../../../../../src/protocol/kafka/group/operator/group-metrics.ts'
 import { LagCalculator } from '../../../../../src/protocol/kafka/group/operator/lag.ts'
 import { LocalGroups } from '../../../../../src/protocol/kafka/group/operator/local-groups.ts'
+import { claimKey, GROUP_KEYS, spanOf } from '../../../../../src/protocol/kafka/group/store/group-keys.ts'
 import { type GroupNode, GroupWorld, NO_SHARES, type Tap } from './group-nodes.ts'
 
 const DAY_MS = 86_400_000
@@ -302,11 +304,16 @@ describe('committed offsets', () => {
   })
 })
 
-describe('a group from before cluster version 7', () => {
-  async function oldNode(world: GroupWorld, id: number): Promise<GroupNode> {
-    const node = await world.node(id)
-    node.shards.isEnabled = false
-    return node
+describe('a group that an early release stored in the root store', () => {
+  /** Moves the state of group 'g' from its shard to the root store, under a claim of the old form. */
+  async function moveToRoot(world: GroupWorld): Promise<void> {
+    const { items } = await world.shard.range(spanOf(Buffer.from(GROUP_KEYS.states)))
+    const claim = { key: claimKey(GROUP_KEYS, 'g'), value: Buffer.from('{"node":1}') }
+    for (const { key, value } of [...items, claim]) {
+      await world.meta.service.kv.put(key, value)
+      await world.shard.transaction({ compares: [], success: [{ kind: 'delete', key }], failure: [] })
+    }
+    assert.deepEqual(await world.storedKeys(), [items.length + 1, 0])
   }
 
   const dyingAfter =
@@ -314,32 +321,17 @@ describe('a group from before cluster version 7', () => {
     (run) =>
       budget.left-- > 0 ? run() : Promise.reject(new PlatformError(ERROR_CODES.stopping, 'dies'))
 
-  it('moves to its shard under a committing member, and a node that learns the version late follows it', async () => {
-    const world = await GroupWorld.create()
-    const one = await oldNode(world, 1)
-    const sender = await member(one)
-    await commit(one, 5, sender)
-    assert.deepEqual(await world.storedKeys(), [3, 0])
-    one.shards.isEnabled = true
-    const inFlight = one.send(OFFSET_COMMIT, commitOf(6, sender))
-    await world.pass(5000)
-    assert.equal((await inFlight).topics[0]?.partitions[0]?.error, 0)
-    assert.deepEqual([await world.storedKeys(), await committed(one)], [[3, 4], 6])
-    assert.equal(await commit(one, 7, sender), 0)
-    assert.equal(await committed(await oldNode(world, 2)), 7)
-  })
-
   it('keeps its members and offsets if the move stops after any transaction', async () => {
     const assignment = Buffer.alloc(500_000, 'needs two transactions')
     for (const left of [0, 1, 2, 3, 4]) {
       const world = await GroupWorld.create()
-      const one = await oldNode(world, 1)
+      const one = await world.node(1)
       const sender = await member(one, assignment)
       await commit(one, 5, sender)
+      await moveToRoot(world)
       assert.equal(await committed(await world.node(2, [], dyingAfter({ left }))), left < 4 ? 'error 16' : 5)
-      assert.equal(await commit(one, 6, sender), left === 0 ? 0 : KAFKA_ERROR.notCoordinator)
       const three = await world.node(3)
-      assert.equal(await committed(three), left === 0 ? 6 : 5)
+      assert.equal(await committed(three), 5)
       await commit(three, 7, sender)
       const four = await world.node(4)
       assert.equal(await committed(four), 7)
@@ -350,7 +342,8 @@ describe('a group from before cluster version 7', () => {
   it('keeps newer commits when a delayed move resumes at any transaction', async () => {
     for (const delayed of [0, 1, 2]) {
       const world = await GroupWorld.create()
-      await commit(await oldNode(world, 1), 5)
+      await commit(await world.node(1), 5)
+      await moveToRoot(world)
       let count = 0
       let resume = (): void => assert.fail('the move is delayed')
       const two = await world.node(2, [], async (run) => {
@@ -373,7 +366,8 @@ describe('a group from before cluster version 7', () => {
   it('never returns to its old offsets if its deletion stops after any transaction', async () => {
     for (const left of [0, 1, 2, 3, 4]) {
       const world = await GroupWorld.create()
-      await commit(await oldNode(world, 1), 5)
+      await commit(await world.node(1), 5)
+      await moveToRoot(world)
       const budget = { left: Number.POSITIVE_INFINITY }
       const two = await world.node(2, [], dyingAfter(budget))
       await commit(two, 6)

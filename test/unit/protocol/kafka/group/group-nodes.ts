@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { must } from '#base/assert'
 import { loadConfig } from '#base/config/load'
-import type { KvShard, KvShards } from '#contract/client/kv-client'
+import type { KvShard } from '#contract/client/kv-client'
 import type { Brokers } from '../../../../../src/protocol/kafka/cluster/brokers.ts'
 import type { Api } from '../../../../../src/protocol/kafka/codec/api.ts'
 import type { ReadShape, Shape, WrittenShape } from '../../../../../src/protocol/kafka/codec/field.ts'
@@ -115,8 +115,6 @@ export class GroupWorld {
 export class GroupNode {
   readonly side: GroupDeps
   readonly context: CoordinatorContext
-  /** Disable them for a node that has not seen cluster version 7. */
-  readonly shards: Pick<KvShards, 'of'> & { isEnabled: boolean }
   readonly metrics = new SimMetrics()
   /** Names of topics and groups that the client may not use. */
   readonly denied = new Set<string>()
@@ -129,7 +127,6 @@ export class GroupNode {
 
   constructor(world: GroupWorld, self: number, settings: readonly string[], tap: Tap) {
     const shard = tapped(world.shard, tap)
-    this.shards = { isEnabled: true, of: () => shard }
     this.#world = world
     this.#picked = self
     this.#live = [self]
@@ -157,12 +154,12 @@ export class GroupNode {
       ports,
       config: () => loaded.config,
       kv: tapped(world.meta.service.kv, tap),
-      kvShards: this.shards,
+      kvShards: { of: () => shard },
       liveness: undefined,
     }
     const coordinator = new Coordinator(this.context, brokers, world.topics, this.metrics.counter('rebalances', ''), NO_SHARES)
     this.side = { ports, coordinator, brokers, topics: world.topics, commits: this.metrics.counter('commits', '') }
-    this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { isEnabled: () => true, nodeOf: async () => self })]
+    this.#services = [...groupServices(this.side), findCoordinatorService(this.side, { nodeOf: async () => self })]
     const may = (_operation: string, _type: string, name: string): boolean => !this.denied.has(name)
     const permissions = { can: may, may }
     const connection = { address: '10.0.0.1', userName: undefined, isTls: false, localHost: 'h', isClosed: false }

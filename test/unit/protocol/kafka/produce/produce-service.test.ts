@@ -55,7 +55,7 @@ function rig(filter?: string) {
     traffic: { note: () => undefined },
     liveness,
     alarms: new AlarmGate([alarm]),
-    transactions: { isEnabled: () => false, addPartitions: () => assert.fail('no transaction is admitted') },
+    transactions: { addPartitions: () => assert.fail('no transaction is admitted') },
   })
   /** Resolves with the error code. */
   const send = async (records: Buffer, { index = 0, name = 'orders', acks = -1 } = {}): Promise<number | undefined> => {
@@ -215,13 +215,11 @@ test('a request with many costly batches lets others run between them, and is no
   assert.deepEqual(appended, ['a', 'b', 'c', 'd'])
 })
 
-test('a transactional batch needs a transactional id, and reaches no log before the cluster is upgraded', async () => {
-  const { service, caller, send, appended } = rig()
+test('a transactional batch needs a transactional id', async () => {
+  const { send, appended } = rig()
   const records = changed(numbered(0), (batch) => batch.writeUInt16BE(BATCH_ATTRIBUTE.transactional, BATCH_AT.attributes))
   assert.equal(await send(records), KAFKA_ERROR.transactionalIdAuthorizationFailed)
-  const topics = [{ name: 'orders', partitions: [{ index: 0, records }] }]
-  const response = await service.answer({ transactionalId: 'app', acks: -1, timeoutMs: TIMEOUT_MS, topics }, caller.call(12))
-  assert.deepEqual([response?.topics[0]?.partitions[0]?.error, appended], [notEnoughReplicas, []])
+  assert.deepEqual(appended, [])
 })
 
 test('a log is told how much of the timeout of its request is left', async () => {

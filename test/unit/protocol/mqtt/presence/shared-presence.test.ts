@@ -19,7 +19,7 @@ import type { MetaService } from '#meta'
 import { OfflineSessions } from '../../../../../src/protocol/mqtt/presence/offline-sessions.ts'
 import { WillPublisher } from '../../../../../src/protocol/mqtt/presence/will.ts'
 import { FakeShardStore, payloadOf } from '../../../messaging/shard-store-fake.ts'
-import { CURRENT_PROGRAM, createMetaNode, opening, will } from '../../../meta/meta-node.ts'
+import { createMetaNode, opening, will } from '../../../meta/meta-node.ts'
 import { RpcMesh } from '../../../meta/rpc-mesh.ts'
 import { ManualClock } from '../../../raft/log/manual-clock.ts'
 
@@ -66,7 +66,7 @@ function sequencesOf(node: number, store: FakeShardStore, mesh: RpcMesh, clock: 
 }
 
 async function createCluster() {
-  const node = await createMetaNode({ dataGroups: 2, program: CURRENT_PROGRAM })
+  const node = await createMetaNode({ dataGroups: 2 })
   const clock = new ManualClock()
   clock.set(1e12)
   const logs = new Logs()
