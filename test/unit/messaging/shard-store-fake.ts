@@ -36,7 +36,7 @@ export class FakeShardStore implements ShardStore {
   readonly #batches: RecordBatch[][] = [[], []]
   readonly #ends = [0, 0]
   #sink: TailSink | undefined
-  /** Reads resolve only when this does. */
+  /** Reads wait for this promise. */
   readGate: Promise<void> = Promise.resolve()
   /** The most records that one read looks at. */
   readCount = Number.POSITIVE_INFINITY
@@ -62,7 +62,7 @@ export class FakeShardStore implements ShardStore {
     return id
   }
 
-  /** A stripe that comes later, for topics with one replica. */
+  /** Adds a stripe after startup, for topics with one replica. */
   createStripe(): LogId {
     const id = this.#batches.push([]) - 1
     this.#ends[id] = 0
@@ -70,7 +70,7 @@ export class FakeShardStore implements ShardStore {
     return id
   }
 
-  /** What is under way to it is rejected. */
+  /** Removes the log and rejects its pending appends. */
   remove(log: LogId): void {
     this.#logs.splice(
       this.#logs.findIndex(({ id }) => id === log),
@@ -103,8 +103,8 @@ export class FakeShardStore implements ShardStore {
     this.#sink?.onCommitted(log, batch)
   }
 
-  /** The same of batches that this node is given with the state of the log. */
-  storeUntold(log: LogId, batches: readonly RecordBatch[]): void {
+  /** Stores a batch without live delivery, as installing a snapshot does. */
+  storeWithoutDelivery(log: LogId, batches: readonly RecordBatch[]): void {
     const sink = this.#sink
     const from = this.extent(log).end
     this.#sink = undefined
@@ -188,5 +188,5 @@ export function batchOf(topic: string, payloads: readonly string[], qos = 1): Re
 
 export const payloadOf = (batch: RecordBatch, cursor: RecordCursor): string => batch.bytes.toString('utf8', cursor.payloadStart, cursor.end)
 
-/** All promises that can go on without outside help have gone on. */
+/** Resolves once all runnable promise callbacks have run. */
 export const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

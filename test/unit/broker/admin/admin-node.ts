@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A real node with a caller of its admin API who may do everything.
+// A real node and an admin API client with full permissions.
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,7 +18,7 @@ export interface Stream<T> {
   leave(): void
 }
 
-/** Holds the response: a body that nobody reads yet ends when its response is collected as garbage. */
+/** Keeps the response referenced, because garbage collection would close its unread body. */
 async function* eventsIn<T>(response: Response): AsyncGenerator<T, void> {
   const decoder = new TextDecoder()
   let rest = ''
@@ -96,7 +96,7 @@ export class AdminNode {
     return entries
   }
 
-  /** Follows a stream of events; the stream has begun when it resolves. Ends with the test. */
+  /** Opens an event stream and resolves once it has started. The stream closes with the test. */
   async follow<T>(path: string): Promise<Stream<T>> {
     const stopped = new AbortController()
     const response = await this.request(path, { signal: stopped.signal })
@@ -105,7 +105,7 @@ export class AdminNode {
     return { events: eventsIn<T>(response), leave: () => stopped.abort() }
   }
 
-  /** A client that does not come back by itself. */
+  /** Connects a client with automatic reconnect disabled. */
   async connect(clientId: string, options: IClientOptions = {}): Promise<MqttClient> {
     const url = `mqtt://127.0.0.1:${this.server.port}`
     const client = await connectAsync(url, { protocolVersion: 5, clientId, reconnectPeriod: 0, ...options })

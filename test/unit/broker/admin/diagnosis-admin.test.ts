@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why a client gets no messages of a topic: causes that are planted, and what the node says of each.
+// "Why no messages?": each test sets up one cause and checks the node's diagnosis.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { AdminNode } from './admin-node.ts'
@@ -14,7 +14,7 @@ const node = new AdminNode()
 const diagnose = (clientId: string, topic: string): Promise<Diagnosis> =>
   node.get(`/diagnosis?clientId=${encodeURIComponent(clientId)}&topic=${encodeURIComponent(topic)}`)
 
-/** The only cause that is found, as one text. */
+/** Returns the single diagnosed cause as a string. */
 async function causeOf(clientId: string, topic: string): Promise<string> {
   const { data, meta } = await diagnose(clientId, topic)
   const causes = data.filter(({ kind }) => kind === 'cause').map(({ code, text }) => `${code}: ${text}`)
@@ -23,7 +23,7 @@ async function causeOf(clientId: string, topic: string): Promise<string> {
   return causes[0] ?? ''
 }
 
-it('says that nothing is in the way of a client that gets its messages', async () => {
+it('reports no problem for a client that receives its messages', async () => {
   const client = await node.connect('display')
   await client.subscribeAsync('plant/#', { qos: 1 })
   await client.publishAsync('plant/line1', 'x', { qos: 1 })
@@ -53,7 +53,7 @@ it('names the subscription that nearly matches', async () => {
   assert.match(await causeOf('narrow', 'yard/door'), /^filter-differs: .*case and by blanks\.$/)
 })
 
-it('sees a client that does not acknowledge what it has got', async () => {
+it('detects a client that does not acknowledge its messages', async () => {
   const client = await node.connect('stuck', { properties: { receiveMaximum: 2 } })
   client.handleMessage = () => undefined
   await client.subscribeAsync('jobs', { qos: 1 })
@@ -62,7 +62,7 @@ it('sees a client that does not acknowledge what it has got', async () => {
   assert.match(await causeOf('stuck', 'jobs'), /^window-full: .*is full with 2 messages/)
 })
 
-it('remembers that the session of a client has expired, also when the client is back without its subscriptions', async () => {
+it('reports an expired session, even after the client reconnects without its subscriptions', async () => {
   const lasting = { clean: false, properties: { sessionExpiryInterval: 3 } }
   const client = await node.connect('sleeper', lasting)
   await client.subscribeAsync('news', { qos: 1 })
@@ -91,7 +91,7 @@ it('finds the topic to which the messages go instead', async () => {
   }
 })
 
-it('knows no client that never was there, and takes no filter for a topic', async () => {
+it('reports an unknown client, and rejects a filter given as the topic', async () => {
   assert.match(await causeOf('nobody', 'plant/line1'), /^unknown-client: /)
   assert.equal((await node.request('/diagnosis?clientId=a&topic=plant/%23')).status, 400)
 })

@@ -12,7 +12,7 @@ interface Event {
 
 const node = new AdminNode()
 
-it('tells of connections, subscriptions, takeovers and refusals as they happen, also where $SYS/events is off', async () => {
+it('streams connection, subscription, takeover and refusal events, even with $SYS/events disabled', async () => {
   const all = await node.follow<Event>('/events')
   const ofOther = await node.follow<Event>('/events?clientId=other&kind=client_disconnected,session_taken_over')
   const first = await node.connect('press 1')
@@ -24,8 +24,8 @@ it('tells of connections, subscriptions, takeovers and refusals as they happen, 
   await node.connect('other')
   await node.connect('other')
   await assert.rejects((await node.connect('c')).publishAsync('$SYS/x', 'x', { qos: 1 }))
-  const told = (await take(all, 12)).map(({ kind, clientId }) => `${kind} ${clientId}`)
-  assert.deepEqual(told, [
+  const notified = (await take(all, 12)).map(({ kind, clientId }) => `${kind} ${clientId}`)
+  assert.deepEqual(notified, [
     'client_connected press 1',
     'session_subscribed press 1',
     'session_unsubscribed press 1',
@@ -49,7 +49,7 @@ it('tells of connections, subscriptions, takeovers and refusals as they happen, 
   )
 })
 
-it('has places for a few callers, and a new one when one leaves', async () => {
+it('limits concurrent event streams, and frees a slot when one closes', async () => {
   assert.equal((await node.request('/events?kind=nonsense')).status, 400)
   const streams: Stream<Event>[] = []
   let refusal: Response | undefined

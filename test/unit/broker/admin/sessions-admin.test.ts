@@ -11,7 +11,7 @@ interface Session {
 
 const node = new AdminNode()
 
-it('a session shows its subscriptions, whether it outlives its connection or not, and what waits while its client is away', async () => {
+it('a session shows its subscriptions, whether persistent or not, and its backlog while offline', async () => {
   const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
   const [short, long] = [await node.connect('short', {}), await node.connect('long', lasting)]
   for (const client of [short, long]) await client.subscribeAsync('plant/#', { qos: 1 })

@@ -13,7 +13,7 @@ interface Group {
 const node = new AdminNode()
 const figures = ({ name, members, inFlight, waiting }: Group) => [name, members.connected, members.away, inFlight, waiting.messages]
 
-it('lists shared groups with their members and what waits for them', async () => {
+it('lists shared subscriptions with their members and backlog', async () => {
   const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
   const [worker, other, publisher] = [await node.connect('worker', lasting), await node.connect('other'), await node.connect('publisher')]
   await worker.subscribeAsync({ '$share/press/orders/#': { qos: 1 }, '$share/a/x': { qos: 0 } })

@@ -12,7 +12,7 @@ interface Slow {
 
 const node = new AdminNode(['mqtt.slow_subscriptions.threshold=5ms'])
 
-it('names a client that takes its time with an acknowledgement, before it has sent it and after', async () => {
+it('lists a client that is slow to acknowledge, both before and after its ack', async () => {
   assert.deepEqual(await node.get('/slow-subscriptions'), { data: [], meta: { total: 0 } })
   let acknowledge: (() => void) | undefined
   const slow = await node.connect('slow 1', {

@@ -15,7 +15,7 @@ const node = new AdminNode()
 const named = (subscriptions: readonly Subscription[]): readonly string[] =>
   subscriptions.map(({ clientId, node, filter }) => `${node === undefined ? 'away' : 'here'} ${clientId} ${filter}`)
 
-it('lists subscriptions of connected clients and of those that are away, in pages of any length', async () => {
+it('lists subscriptions of online and offline clients at any page size', async () => {
   const lasting = { clean: false, properties: { sessionExpiryInterval: 3600 } }
   const [first, second, gone] = [await node.connect('ä=1', lasting), await node.connect('b'), await node.connect('away 1', lasting)]
   await first.subscribeAsync({ 'plant/+/heat': { qos: 1 }, 'a=b': { qos: 0 }, '$share/press/plant/#': { qos: 2 } })
@@ -47,7 +47,7 @@ it('lists subscriptions of connected clients and of those that are away, in page
   assert.deepEqual(await node.all('/subscriptions?clientId=nobody', 2), [])
 })
 
-it('refuses what is no page and no topic', async () => {
+it('rejects invalid paging parameters and topics', async () => {
   for (const query of ['after=x', 'after=c5:abc', 'after=c1:ab', 'topic=a/%23', 'limit=0'])
     assert.equal((await node.request(`/subscriptions?${query}`)).status, 400, query)
 })

@@ -45,7 +45,7 @@ it('shows the packets of one client from CONNECT to DISCONNECT, in both directio
   assert.ok(!JSON.stringify(packets).includes('secret'))
 })
 
-it('begins in the middle of a connection, and finds the messages of a topic that has been given an alias', async () => {
+it('starts mid-connection, and matches messages that use a topic alias', async () => {
   const [reader, writer] = [await node.connect('reader', { properties: { topicAliasMaximum: 5 } }), await node.connect('writer')]
   await reader.subscribeAsync('plant/#', { qos: 1 })
   const received = new Promise((resolve) => reader.once('message', resolve))
@@ -64,7 +64,7 @@ it('begins in the middle of a connection, and finds the messages of a topic that
   ])
 })
 
-it('asks whom to trace, and for how long at most', async () => {
+it('requires a trace target and a bounded duration', async () => {
   for (const query of ['', '?minutes=5', '?clientId=a&minutes=61', '?topic=a%23'])
     assert.equal((await node.request(`/trace${query}`)).status, 400, query)
 })

@@ -10,13 +10,13 @@ import { HandClock } from '../../hand-clock.ts'
 
 const SILENT: Logger = { log: () => undefined, scope: () => SILENT }
 
-class Stage {
+class Fixture {
   readonly clock = new HandClock()
   free: number | Error = 1000
   readonly #disk = { space: async () => ({ freeBytes: this.#measure(), sizeBytes: 10_000 }) }
   readonly alarm = new DiskAlarm(this.clock, this.#disk, SILENT, { report: () => undefined }, 100)
 
-  async freeIs(free: number | Error): Promise<void> {
+  async setFree(free: number | Error): Promise<void> {
     this.free = free
     this.clock.pass(1000)
     await nextTurn()
@@ -28,43 +28,43 @@ class Stage {
   }
 }
 
-test('it is raised below the minimum, ends a tenth above it, and tells those who wait once', async () => {
-  const stage = new Stage()
-  await stage.alarm.start()
+test('the disk alarm is raised below the minimum, clears 10 % above it, and notifies waiters once', async () => {
+  const fixture = new Fixture()
+  await fixture.alarm.start()
   let resumed = 0
   const publisher = { resumeReading: () => resumed++ }
   const gone = { resumeReading: () => assert.fail('it has left') }
-  await stage.freeIs(100)
-  assert.equal(stage.alarm.raised, false)
-  await stage.freeIs(99)
-  assert.equal(stage.alarm.raised, true)
-  stage.alarm.wait(publisher)
-  stage.alarm.wait(gone)
-  stage.alarm.forget(gone)
-  await stage.freeIs(109)
-  assert.deepEqual([stage.alarm.raised, resumed], [true, 0])
-  await stage.freeIs(110)
-  await stage.freeIs(1000)
-  assert.deepEqual([stage.alarm.raised, resumed], [false, 1])
+  await fixture.setFree(100)
+  assert.equal(fixture.alarm.raised, false)
+  await fixture.setFree(99)
+  assert.equal(fixture.alarm.raised, true)
+  fixture.alarm.wait(publisher)
+  fixture.alarm.wait(gone)
+  fixture.alarm.forget(gone)
+  await fixture.setFree(109)
+  assert.deepEqual([fixture.alarm.raised, resumed], [true, 0])
+  await fixture.setFree(110)
+  await fixture.setFree(1000)
+  assert.deepEqual([fixture.alarm.raised, resumed], [false, 1])
 })
 
 test('a disk that cannot be measured changes nothing, and is measured again', async () => {
-  const stage = new Stage()
-  await stage.alarm.start()
-  await stage.freeIs(10)
-  await stage.freeIs(new PlatformError(ERROR_CODES.diskFailed, 'statfs failed'))
-  assert.equal(stage.alarm.raised, true)
-  await stage.freeIs(500)
-  assert.equal(stage.alarm.raised, false)
+  const fixture = new Fixture()
+  await fixture.alarm.start()
+  await fixture.setFree(10)
+  await fixture.setFree(new PlatformError(ERROR_CODES.diskFailed, 'statfs failed'))
+  assert.equal(fixture.alarm.raised, true)
+  await fixture.setFree(500)
+  assert.equal(fixture.alarm.raised, false)
 })
 
-test('it ends when it is turned off, and nothing is left running when it stops', async () => {
-  const stage = new Stage()
-  await stage.alarm.start()
-  await stage.freeIs(10)
-  stage.alarm.freeMinBytes = 0
-  await stage.freeIs(10)
-  assert.equal(stage.alarm.raised, false)
-  stage.alarm.stop()
-  assert.equal(stage.clock.timerCount, 0)
+test('disabling the disk alarm clears it, and stopping it leaves no timer', async () => {
+  const fixture = new Fixture()
+  await fixture.alarm.start()
+  await fixture.setFree(10)
+  fixture.alarm.freeMinBytes = 0
+  await fixture.setFree(10)
+  assert.equal(fixture.alarm.raised, false)
+  fixture.alarm.stop()
+  assert.equal(fixture.clock.timerCount, 0)
 })

@@ -10,7 +10,7 @@ function setUp() {
   const lines: string[] = []
   const logger: Logger = { log: (level, text) => void lines.push(`${level} ${text}`), scope: () => logger }
   const disk = new FullDisk(clock, logger)
-  /** Looks at the disk ten times a second. */
+  /** Polls the disk ten times a second. */
   const pass = (ms: number, hasRoom: boolean): void => {
     for (let left = ms; left > 0; left -= 100) {
       clock.pass(100)
@@ -20,7 +20,7 @@ function setUp() {
   return { disk, lines, pass }
 }
 
-test('clients are refused while the disk stays full, and not for a moment without room', () => {
+test('clients are refused while the disk stays full, but not when it is only briefly full', () => {
   const { disk, pass } = setUp()
   pass(500, false)
   assert.equal(disk.refuses(), false)
@@ -33,20 +33,20 @@ test('clients are refused while the disk stays full, and not for a moment withou
   assert.equal(disk.refuses(), false)
 })
 
-test('whose session is being opened when the disk is full is turned away once; who was served before is left alone', async () => {
+test('a full disk refuses a connecting client once, and leaves established clients connected', async () => {
   const { disk, pass } = setUp()
-  const turnedAway: string[] = []
-  const newcomer = (name: string) => ({ reject: () => void turnedAway.push(name) })
+  const refused: string[] = []
+  const newcomer = (name: string) => ({ reject: () => void refused.push(name) })
   await disk.during(newcomer('served'), Promise.resolve())
   let done = (): void => undefined
   const opening = disk.during(newcomer('waits'), new Promise<void>((resolve) => (done = resolve)))
   pass(5_000, false)
-  assert.deepEqual(turnedAway, ['waits'])
+  assert.deepEqual(refused, ['waits'])
   done()
   await opening
 })
 
-test('however many are refused, the log has one line a minute', () => {
+test('refusals log one line a minute, regardless of their number', () => {
   const { disk, lines, pass } = setUp()
   for (let minute = 0; minute < 3; minute++) {
     pass(60_000, false)

@@ -20,24 +20,24 @@ function setUp() {
     machineBytes: 2 ** 40,
     heapBytesMax: 148 * MIB,
   }
-  return { clock, heap, room: new HeapBudget(clock, memory) }
+  return { clock, heap, budget: new HeapBudget(clock, memory) }
 }
 
-test('things that stay are refused before the heap is full, and taken again when there is room', () => {
-  const { clock, heap, room } = setUp()
-  while (room.take(1024)) heap.liveBytes += 1024
+test('long-lived allocations are refused before the heap is full, and accepted again once memory is free', () => {
+  const { clock, heap, budget } = setUp()
+  while (budget.take(1024)) heap.liveBytes += 1024
   assert.ok(heap.liveBytes > 60 * MIB && heap.liveBytes < 75 * MIB, `${heap.liveBytes} bytes`)
   heap.liveBytes /= 2
   clock.pass(10_000)
-  assert.equal(room.take(1024), true)
+  assert.equal(budget.take(1024), true)
 })
 
-test('garbage keeps nobody out, and is not collected for each refusal', () => {
-  const { heap, room } = setUp()
+test('garbage causes no refusals, and not every refusal triggers a collection', () => {
+  const { heap, budget } = setUp()
   heap.garbageBytes = 90 * MIB
-  assert.equal(room.take(1024), true)
+  assert.equal(budget.take(1024), true)
   assert.equal(heap.collections, 1)
   heap.liveBytes = 90 * MIB
-  for (let at = 0; at < 100; at++) room.take(MIB)
-  assert.deepEqual([room.take(1024), heap.collections], [false, 1])
+  for (let at = 0; at < 100; at++) budget.take(MIB)
+  assert.deepEqual([budget.take(1024), heap.collections], [false, 1])
 })

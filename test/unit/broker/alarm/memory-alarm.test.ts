@@ -21,37 +21,37 @@ function setUp(highBytes: number, heapBytesMax = 900) {
   }
   const alarm = new MemoryAlarm(clock, memory, new HeapBudget(clock, memory), SILENT, { report: () => undefined }, highBytes, () => 0)
   alarm.start()
-  const residentIs = (bytes: number): boolean => {
+  const setResident = (bytes: number): boolean => {
     residentBytes = bytes
     clock.pass(1000)
     return alarm.raised
   }
-  return { clock, alarm, residentIs }
+  return { clock, alarm, setResident }
 }
 
-test('it is raised above the watermark, ends well below it, and tells those who wait once', () => {
-  const { alarm, residentIs } = setUp(600)
+test('the memory alarm is raised above the watermark, clears well below it, and notifies waiters once', () => {
+  const { alarm, setResident } = setUp(600)
   let resumed = 0
-  assert.deepEqual([residentIs(600), residentIs(601)], [false, true])
+  assert.deepEqual([setResident(600), setResident(601)], [false, true])
   alarm.wait({ resumeReading: () => resumed++ })
   const gone = { resumeReading: () => assert.fail('it has left') }
   alarm.wait(gone)
   alarm.forget(gone)
-  assert.deepEqual([residentIs(571), resumed], [true, 0])
-  assert.deepEqual([residentIs(569), resumed], [false, 1])
-  assert.deepEqual([residentIs(601), residentIs(569), resumed], [true, false, 1])
+  assert.deepEqual([setResident(571), resumed], [true, 0])
+  assert.deepEqual([setResident(569), resumed], [false, 1])
+  assert.deepEqual([setResident(601), setResident(569), resumed], [true, false, 1])
 })
 
-test('without a setting the watermark is a share of the machine, and never more than the heap may have', () => {
+test('the default watermark is a fraction of system memory, capped by the heap limit', () => {
   assert.equal(setUp(Number.POSITIVE_INFINITY).alarm.watermarkBytes, 800)
   assert.equal(setUp(Number.POSITIVE_INFINITY, 500).alarm.watermarkBytes, 500)
 })
 
-test('it ends when it is turned off, and nothing is left running when it stops', () => {
-  const { clock, alarm, residentIs } = setUp(600)
-  assert.equal(residentIs(700), true)
+test('disabling the memory alarm clears it, and stopping it leaves no timer', () => {
+  const { clock, alarm, setResident } = setUp(600)
+  assert.equal(setResident(700), true)
   alarm.highBytes = 0
-  assert.equal(residentIs(700), false)
+  assert.equal(setResident(700), false)
   alarm.stop()
   assert.equal(clock.timerCount, 0)
 })
@@ -77,7 +77,7 @@ function setUpUsage() {
   }
 }
 
-test('it ends when what was held is gone, although the process keeps the memory', () => {
+test('the alarm clears once memory is freed, even if the resident size stays high', () => {
   const raisedWith = setUpUsage()
   assert.equal(raisedWith(700, 600), true)
   assert.equal(raisedWith(700, 500), true)
@@ -85,7 +85,7 @@ test('it ends when what was held is gone, although the process keeps the memory'
   assert.equal(raisedWith(700, 550), true, 'it is used again')
 })
 
-test('it ends also when garbage had just been collected as the process grew, so that free memory was taken for other needs', () => {
+test('the alarm also clears if the process grew right after a collection, so that free memory was counted as overhead', () => {
   const raisedWith = setUpUsage()
   assert.equal(raisedWith(800, 200), true)
   let checks = 1

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The listeners of a broker, on a network and files that are made up: limits, and certificates that change while it runs.
+// Listener limits and certificate reloads, on a fake network and file system.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { InputKind } from '#base/async/coalescing'
@@ -37,12 +37,12 @@ class FakeListener implements Listener {
     this.#take(tls)
   }
 
-  /** What the listener shows: the content of the certificate. */
+  /** The content of the certificate that the listener presents. */
   get shown(): string | undefined {
     return this.materials.at(-1)?.pair.cert.bytes.toString()
   }
 
-  /** Unusable is a pair that does not belong together. */
+  /** Rejects a certificate and key that do not match. */
   #take(tls: TlsMaterial): void {
     const [cert, key] = [tls.pair.cert.bytes.toString(), tls.pair.key.bytes.toString()]
     if (cert !== key) throw new PlatformError(ERROR_CODES.configInvalid, `${cert} and ${key} are no pair`)
@@ -50,12 +50,12 @@ class FakeListener implements Listener {
   }
 }
 
-class Stage {
+class Fixture {
   readonly lines: string[] = []
   readonly timers: { readonly atMs: number; readonly fire: () => void }[] = []
   readonly listeners: FakeListener[] = []
   readonly options: ListenOptions[] = []
-  /** By path: content and stamp. */
+  /** The content and modification stamp of each file, by path. */
   readonly contents = new Map<string, string>([
     ['c', 'one'],
     ['k', 'one'],
@@ -139,23 +139,23 @@ const HANDLER: ChannelHandler = { onData: () => undefined, onDrain: () => undefi
 
 describe('listener set', () => {
   it('suspends coalescing for a connection storm, but not for occasional connections', async () => {
-    const stage = new Stage()
-    await stage.set({}).start(() => HANDLER)
+    const fixture = new Fixture()
+    await fixture.set({}).start(() => HANDLER)
     const kindAfterConnections = (gapMs: number): InputKind | undefined => {
       for (let count = 0; count < 20; count++) {
-        stage.nowMs += gapMs
-        stage.listeners[0]?.accept?.({} as Channel)
+        fixture.nowMs += gapMs
+        fixture.listeners[0]?.accept?.({} as Channel)
       }
-      return stage.inputKinds.at(-1)
+      return fixture.inputKinds.at(-1)
     }
     assert.equal(kindAfterConnections(50), 'sporadic')
     assert.equal(kindAfterConnections(1), 'interactive')
   })
 
-  it('opens each as it is configured, and tells where', async () => {
-    const stage = new Stage()
-    stage.contents.set('ca', 'issuers')
-    const set = stage.set(
+  it('opens each listener as configured, and reports its address', async () => {
+    const fixture = new Fixture()
+    fixture.contents.set('ca', 'issuers')
+    const set = fixture.set(
       { transport: 'tcp' },
       { transport: 'tls', port: 2, tls: TLS },
       { transport: 'ws', port: 3, path: '/w', origins: ['null'] },
@@ -164,7 +164,7 @@ describe('listener set', () => {
     assert.deepEqual(set.addresses, [])
     await set.start(() => HANDLER)
     assert.deepEqual(set.addresses, ['mqtt h:1', 'mqtts h:2', 'ws h:3', 'wss h:4'])
-    const [tcp, tls, ws, wss] = stage.options
+    const [tcp, tls, ws, wss] = fixture.options
     assert.deepEqual(tcp, { transport: 'tcp', host: 'h', port: 1, connectionsMax: 10 })
     assert.ok(tls?.transport === 'tls' && tls.verifyClient === 'none' && tls.tls.ca === undefined)
     assert.ok(ws?.transport === 'ws')
@@ -174,115 +174,115 @@ describe('listener set', () => {
     assert.ok(wss?.transport === 'wss' && wss.verifyClient === 'required')
     assert.deepEqual([wss.tls.ca?.bytes.toString(), wss.tls.others.length], ['issuers', 1])
     await set.stop()
-    assert.deepEqual(stage.timers, [])
+    assert.deepEqual(fixture.timers, [])
   })
 
-  it('a file that is missing, or cannot be used, refuses the start as a mistake of the configuration', async () => {
+  it('a missing or invalid file fails startup with a configuration error', async () => {
     for (const content of [undefined, 'two']) {
-      const stage = new Stage()
-      stage.write('k', content)
+      const fixture = new Fixture()
+      fixture.write('k', content)
       await assert.rejects(
-        stage.set({ transport: 'tls', tls: TLS }).start(() => HANDLER),
+        fixture.set({ transport: 'tls', tls: TLS }).start(() => HANDLER),
         (error) => isPlatformError(error, ERROR_CODES.configInvalid),
       )
     }
   })
 
-  it('changed certificates are taken within 30 seconds, unchanged ones are left alone', async () => {
-    const stage = new Stage()
-    const set = stage.set({ transport: 'tls', tls: TLS })
+  it('changed certificates are reloaded within 30 seconds, and unchanged ones are not', async () => {
+    const fixture = new Fixture()
+    const set = fixture.set({ transport: 'tls', tls: TLS })
     await set.start(() => HANDLER)
-    const [listener] = stage.listeners as [FakeListener]
-    await stage.pass(WATCH_MS)
+    const [listener] = fixture.listeners as [FakeListener]
+    await fixture.pass(WATCH_MS)
     assert.equal(listener.materials.length, 1)
-    stage.write('c', 'two')
-    stage.write('k', 'two')
-    await stage.pass(WATCH_MS - 1)
+    fixture.write('c', 'two')
+    fixture.write('k', 'two')
+    await fixture.pass(WATCH_MS - 1)
     assert.equal(listener.shown, 'one')
-    await stage.pass(1)
+    await fixture.pass(1)
     assert.equal(listener.shown, 'two')
-    assert.deepEqual(stage.lines, ['info certificates reloaded c'])
+    assert.deepEqual(fixture.lines, ['info certificates reloaded c'])
     await set.stop()
   })
 
-  it('half a change keeps the old certificate, is told once, and is made good by the other half', async () => {
-    const stage = new Stage()
-    const set = stage.set({ transport: 'wss', tls: TLS })
+  it('a half-replaced key pair keeps the old certificate, is logged once, and loads when complete', async () => {
+    const fixture = new Fixture()
+    const set = fixture.set({ transport: 'wss', tls: TLS })
     await set.start(() => HANDLER)
-    const [listener] = stage.listeners as [FakeListener]
-    stage.write('c', 'two')
-    for (let times = 0; times < 3; times++) await stage.pass(WATCH_MS)
+    const [listener] = fixture.listeners as [FakeListener]
+    fixture.write('c', 'two')
+    for (let times = 0; times < 3; times++) await fixture.pass(WATCH_MS)
     assert.equal(listener.shown, 'one')
-    assert.deepEqual(stage.lines, ['error certificate reload failed: keeping the previous certificates two and one are no pair'])
-    stage.write('k', undefined)
-    await stage.pass(WATCH_MS)
+    assert.deepEqual(fixture.lines, ['error certificate reload failed: keeping the previous certificates two and one are no pair'])
+    fixture.write('k', undefined)
+    await fixture.pass(WATCH_MS)
     assert.equal(listener.shown, 'one')
-    stage.write('k', 'two')
-    await stage.pass(WATCH_MS)
+    fixture.write('k', 'two')
+    await fixture.pass(WATCH_MS)
     assert.equal(listener.shown, 'two')
     await set.stop()
   })
 
-  it('a refresh reads them all at once, changed or not', async () => {
-    const stage = new Stage()
-    const set = stage.set({ transport: 'tls', tls: TLS }, { transport: 'tcp' }, { transport: 'wss', tls: TLS })
+  it('a refresh reloads all certificates immediately, changed or not', async () => {
+    const fixture = new Fixture()
+    const set = fixture.set({ transport: 'tls', tls: TLS }, { transport: 'tcp' }, { transport: 'wss', tls: TLS })
     await set.start(() => HANDLER)
     await set.refresh()
     assert.deepEqual(
-      stage.listeners.map(({ materials }) => materials.length),
+      fixture.listeners.map(({ materials }) => materials.length),
       [2, 0, 2],
     )
     await set.stop()
     await set.refresh()
-    assert.equal(stage.listeners[0]?.materials.length, 2)
+    assert.equal(fixture.listeners[0]?.materials.length, 2)
   })
 
   it('nothing is watched when there are no certificates', async () => {
-    const stage = new Stage()
-    await stage.set({ transport: 'tcp' }, { transport: 'ws' }).start(() => HANDLER)
-    assert.deepEqual(stage.timers, [])
+    const fixture = new Fixture()
+    await fixture.set({ transport: 'tcp' }, { transport: 'ws' }).start(() => HANDLER)
+    assert.deepEqual(fixture.timers, [])
   })
 })
 
 describe('acceptor', () => {
-  it('lets connections beyond the rate go on in groups, and none before the rate allows it', async () => {
-    const stage = new Stage()
+  it('resumes rate-limited connections in batches, never ahead of the rate', async () => {
+    const fixture = new Fixture()
     const limits = { maxConnectRate: 100, connectionsPerIpMax: 0 }
     const acceptor = new Acceptor(
-      stage.set({ name: 'a', connectionsMax: 1000 }),
+      fixture.set({ name: 'a', connectionsMax: 1000 }),
       1000,
       () => HANDLER,
       () => assert.fail('none is refused'),
       () => limits,
-      stage.clock,
+      fixture.clock,
     )
     await acceptor.start()
     let paused = 0
     const resumedAtMs: number[] = []
-    const channel = { remote: '192.0.2.1:1', pause: () => paused++, resume: () => resumedAtMs.push(stage.nowMs) } as unknown as Channel
-    for (let times = 0; times < 107; times++) stage.listeners[0]?.accept?.(channel)
+    const channel = { remote: '192.0.2.1:1', pause: () => paused++, resume: () => resumedAtMs.push(fixture.nowMs) } as unknown as Channel
+    for (let times = 0; times < 107; times++) fixture.listeners[0]?.accept?.(channel)
     assert.equal(paused, 7)
-    for (const { atMs, fire } of stage.timers.splice(0)) {
-      stage.nowMs = atMs
+    for (const { atMs, fire } of fixture.timers.splice(0)) {
+      fixture.nowMs = atMs
       fire()
     }
     // The rate allows one every 10 ms.
     assert.deepEqual(resumedAtMs, [60, 60, 60, 60, 60, 60, 120])
-    // The rate has room again, but the storm may only have a gap.
-    stage.listeners[0]?.accept?.(channel)
+    // The rate limit has recovered, but the connection storm may only have paused.
+    fixture.listeners[0]?.accept?.(channel)
     assert.equal(paused, 8)
-    stage.nowMs = 170
-    stage.listeners[0]?.accept?.(channel)
+    fixture.nowMs = 170
+    fixture.listeners[0]?.accept?.(channel)
     assert.equal(paused, 8)
     await acceptor.stop()
   })
 
-  it('closes what is over the limit of its listener or of the node, and takes more when there is room again', async () => {
-    const stage = new Stage()
+  it('closes connections over the listener or node limit, and accepts again below it', async () => {
+    const fixture = new Fixture()
     const taken: ListenerSettings[] = []
     let refused = 0
     const acceptor = new Acceptor(
-      stage.set({ name: 'a', connectionsMax: 2 }, { name: 'b' }),
+      fixture.set({ name: 'a', connectionsMax: 2 }, { name: 'b' }),
       3,
       (_channel, listener) => {
         taken.push(listener)
@@ -290,12 +290,12 @@ describe('acceptor', () => {
       },
       () => refused++,
       () => ({ maxConnectRate: 0, connectionsPerIpMax: 0 }),
-      stage.clock,
+      fixture.clock,
     )
     await acceptor.start()
     const reasons: (string | undefined)[] = []
     const channel = { remote: '192.0.2.1:1', destroy: (reason?: string) => reasons.push(reason) } as unknown as Channel
-    const arrive = (index: number): void => void stage.listeners[index]?.accept?.(channel)
+    const arrive = (index: number): void => void fixture.listeners[index]?.accept?.(channel)
     for (let times = 0; times < 3; times++) arrive(0)
     assert.deepEqual([taken.length, refused], [2, 1])
     arrive(1)

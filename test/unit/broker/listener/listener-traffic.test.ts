@@ -21,7 +21,7 @@ function setUp(maxMessageRate: number, maxByteRate: number) {
   return { clock, counts, traffic: new ListenerTraffic(clock, { maxMessageRate, maxByteRate }, meters) }
 }
 
-test('all connections of a listener pay from one account, and the larger debt decides', () => {
+test('all connections of a listener share its rate limits, and the longer delay applies', () => {
   const { clock, counts, traffic } = setUp(10, 1000)
   assert.equal(traffic.take(10, 100), 0)
   assert.equal(traffic.take(5, 100), 500)
@@ -30,7 +30,7 @@ test('all connections of a listener pay from one account, and the larger debt de
   assert.deepEqual(counts, { messages: 15, bytes: 3200, limited: 2 })
 })
 
-test('without rates nobody waits, and all is counted', () => {
+test('without rate limits traffic is counted but never throttled', () => {
   const { counts, traffic } = setUp(0, 0)
   assert.equal(traffic.take(1_000_000, 1_000_000_000), 0)
   assert.deepEqual(counts, { messages: 1_000_000, bytes: 1_000_000_000, limited: 0 })

@@ -16,7 +16,7 @@ function setUp() {
   return { clock, lines, log: new RefusalLog(clock, logger) }
 }
 
-test('a client is named once for each reason and minute, and the rest is counted', () => {
+test('a refused client is logged once per reason and minute, and further refusals are counted', () => {
   const { clock, lines, log } = setUp()
   const meter = { clientId: 'meter', address: '192.0.2.1' }
   for (let at = 0; at < 5; at++) log.refused(meter, 'wrong password')
@@ -28,7 +28,7 @@ test('a client is named once for each reason and minute, and the rest is counted
   assert.deepEqual(lines.slice(3), ['suppressed further refusals in the last minute: 4', 'wrong password: meter'])
 })
 
-test('a client without an id is known by its host, however often it connects', () => {
+test('a client without an id is identified by its host across connections', () => {
   const { lines, log } = setUp()
   log.refused({ clientId: undefined, address: '192.0.2.1' }, 'no CONNECT')
   log.refused({ clientId: undefined, address: '192.0.2.1' }, 'no CONNECT')

@@ -36,7 +36,7 @@ test('the slowest pairs of client and topic are remembered, by their last delay 
   assert.deepEqual(seconds, [0.099, 0.1, 0.3, 0.2, 0.25])
 })
 
-test('a delay is forgotten when it is old, and at once what a new setting has no room for', () => {
+test('entries expire with age, and are evicted immediately when the limit is lowered', () => {
   const { clock, slow, names, took } = setUp()
   took('a', 't', 400)
   clock.pass(9_999)
@@ -66,7 +66,7 @@ function recordAt(appendTimeMs: number) {
   return [batch, cursor] as const
 }
 
-test('one message at a time is followed to its acknowledgement, and none for longer than the client was there', () => {
+test('one message at a time is timed until its ack, and time spent offline does not count', () => {
   const seen: string[] = []
   const observer = {
     observe: (clientId: string, topic: string, qos: number, publishedMs: number) =>

@@ -55,7 +55,7 @@ class SteadyClient implements SessionClient {
   async expel(): Promise<void> {}
 }
 
-test('the rate of a client is that of the last seconds, whenever it is asked for and however many others there are', () => {
+test("a client's rate covers the last few seconds, regardless of query time and client count", () => {
   const clock = new HandClock()
   const clients = new ConnectedClients(clock)
   const all = Array.from({ length: 25 }, (_, at) => new SteadyClient(`c${at}`, clock))
@@ -80,7 +80,7 @@ test('the rate of a client is that of the last seconds, whenever it is asked for
   assert.equal(clock.timerCount, 0)
 })
 
-test('a client that has just come is not told to be a flood', () => {
+test('a newly connected client does not show an inflated rate', () => {
   const clock = new HandClock()
   const client = new SteadyClient('c', clock)
   client.second()

@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import { DeadlineWheel } from '../../../../src/broker/network/deadline-wheel.ts'
 
-/** A clock that is moved by hand. */
-class HandClock implements Clock {
+/** A manually advanced clock. */
+class ManualClock implements Clock {
   nowMs = 0
   #timers: { atMs: number; fire: () => void }[] = []
   readonly #turnEnd: (() => void)[] = []
@@ -26,7 +26,7 @@ class HandClock implements Clock {
   get armed(): number {
     return this.#timers.length
   }
-  /** Timers fire late when the loop was blocked: all at `atMs`, and before the input that has come meanwhile. */
+  /** Simulates a blocked event loop: all due timers fire at `atMs`, before pending input is read. */
   stallUntil(atMs: number, input = () => {}): void {
     this.nowMs = atMs
     for (const timer of this.#timers.splice(0)) timer.fire()
@@ -38,8 +38,8 @@ class HandClock implements Clock {
   }
 }
 
-test('a deadline is called after it has passed, within two seconds', () => {
-  const clock = new HandClock()
+test('a deadline fires within two seconds after it has passed', () => {
+  const clock = new ManualClock()
   const wheel = new DeadlineWheel(clock)
   const calledMs = new Map<number, number>()
   for (const deadlineMs of [500, 1000, 15_000, 90_000, 600_000, 98_000_000]) {
@@ -50,8 +50,8 @@ test('a deadline is called after it has passed, within two seconds', () => {
   for (const [deadlineMs, atMs] of calledMs) assert.ok(atMs >= deadlineMs && atMs <= deadlineMs + 2000, `${deadlineMs} at ${atMs}`)
 })
 
-test('a deadline that was moved on is not called at its old time', () => {
-  const clock = new HandClock()
+test('a postponed deadline does not fire at its old time', () => {
+  const clock = new ManualClock()
   const wheel = new DeadlineWheel(clock)
   let called = 0
   const item = { deadlineMs: 3000, onDeadline: () => called++ }
@@ -64,8 +64,8 @@ test('a deadline that was moved on is not called at its old time', () => {
   assert.equal(called, 1)
 })
 
-test('a removed deadline is not called, and a stall of the loop loses none', () => {
-  const clock = new HandClock()
+test('a removed deadline does not fire, and an event-loop stall loses none', () => {
+  const clock = new ManualClock()
   const wheel = new DeadlineWheel(clock)
   let removed = 0
   let kept = 0
@@ -79,16 +79,16 @@ test('a removed deadline is not called, and a stall of the loop loses none', () 
   assert.equal(kept, 1)
 })
 
-test('M7: what has arrived during a stall of the loop is read before deadlines are looked at', () => {
-  const clock = new HandClock()
+test('M7: input that arrived during an event-loop stall is read before deadlines are checked', () => {
+  const clock = new ManualClock()
   const wheel = new DeadlineWheel(clock)
   const expired: string[] = []
   const silent = { deadlineMs: 5000, onDeadline: () => expired.push('silent') }
-  const heard = { deadlineMs: 5000, onDeadline: () => expired.push('heard') }
+  const received = { deadlineMs: 5000, onDeadline: () => expired.push('heard') }
   const gone = { deadlineMs: 5000, onDeadline: () => expired.push('gone') }
-  for (const item of [silent, heard, gone]) wheel.add(item)
+  for (const item of [silent, received, gone]) wheel.add(item)
   clock.stallUntil(9000, () => {
-    heard.deadlineMs = 14_000
+    received.deadlineMs = 14_000
     wheel.remove(gone)
   })
   assert.deepEqual(expired, ['silent'])
@@ -96,8 +96,8 @@ test('M7: what has arrived during a stall of the loop is read before deadlines a
   assert.deepEqual(expired, ['silent', 'heard'])
 })
 
-test('however often the last deadline goes and another comes, there is one timer, and none for nothing', () => {
-  const clock = new HandClock()
+test('repeatedly emptying and refilling the wheel uses one timer, and an idle wheel has none', () => {
+  const clock = new ManualClock()
   const wheel = new DeadlineWheel(clock)
   for (let at = 0; at < 5; at++) {
     const item = { deadlineMs: clock.nowMs + 10_000, onDeadline: () => {} }
@@ -109,8 +109,8 @@ test('however often the last deadline goes and another comes, there is one timer
   assert.equal(clock.armed, 0)
 })
 
-test('a deadline that is removed because another one has passed is not called', () => {
-  const clock = new HandClock()
+test("a deadline removed by another deadline's callback does not fire", () => {
+  const clock = new ManualClock()
   const wheel = new DeadlineWheel(clock)
   const called: string[] = []
   const second = { deadlineMs: 5000, onDeadline: () => called.push('second') }

@@ -18,7 +18,7 @@ function setUp(writeMs: number) {
   return { clock, queue, written, add }
 }
 
-test('thousands of connections are written in turns of the loop, each once and in their order', () => {
+test('thousands of connections are flushed over several event-loop turns, once each and in order', () => {
   const { clock, written, add } = setUp(0.1)
   const names = Array.from({ length: 5000 }, (_, at) => String(at))
   for (const name of names) add(name)
@@ -27,7 +27,7 @@ test('thousands of connections are written in turns of the loop, each once and i
   assert.deepEqual(written, names)
 })
 
-test('who has something to send while thousands are written does not wait behind them, nor do they wait for ever', () => {
+test('a new flush neither waits behind a backlog of thousands nor starves it', () => {
   const { clock, written, add } = setUp(0.1)
   for (let at = 0; at < 1000; at++) add('crowd')
   clock.endTurn()
@@ -38,18 +38,18 @@ test('who has something to send while thousands are written does not wait behind
   assert.ok(written.length > before + 1)
 })
 
-test('what is written before the end of a turn leaves the rest to the next ones', () => {
+test('flushing before the end of a turn defers the remainder to later turns', () => {
   const { clock, queue, written, add } = setUp(0.1)
   for (let at = 0; at < 1000; at++) add('crowd')
   queue.flush()
   assert.ok(written.length < 1000)
   while (clock.endTurn()) {
-    // Until nothing waits.
+    // Drain the queue.
   }
   assert.equal(written.length, 1000)
 })
 
-test('those that are late share the time of a turn with as many that come anew', () => {
+test('deferred and newly queued connections share a turn equally', () => {
   const { clock, written, add } = setUp(0.02)
   for (let at = 0; at < 2000; at++) add('late')
   clock.endTurn()

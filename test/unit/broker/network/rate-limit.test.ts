@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { RateLimit } from '../../../../src/broker/network/rate-limit.ts'
 import { HandClock } from '../../hand-clock.ts'
 
-test("one second's worth is free, the rest is waited for", () => {
+test("a burst of one second's allowance passes, and the excess is delayed", () => {
   const clock = new HandClock()
   const limit = new RateLimit(clock)
   assert.equal(limit.take(100, 100), 0)
@@ -13,7 +13,7 @@ test("one second's worth is free, the rest is waited for", () => {
   assert.equal(limit.take(1, 100), 10)
 })
 
-test('over any time no more is taken than the rate and one second of it', () => {
+test('usage over any period is at most the rate plus a one-second burst', () => {
   const clock = new HandClock()
   const limit = new RateLimit(clock)
   let taken = 0
@@ -24,7 +24,7 @@ test('over any time no more is taken than the rate and one second of it', () => 
   assert.ok(taken >= 6000 && taken <= 6137, `${taken}`)
 })
 
-test('a pause saves up one second and no more', () => {
+test('idle time accumulates at most one second of allowance', () => {
   const clock = new HandClock()
   const limit = new RateLimit(clock)
   limit.take(100, 100)
@@ -33,7 +33,7 @@ test('a pause saves up one second and no more', () => {
   assert.equal(limit.take(1, 100), 10)
 })
 
-test('a rate of 0 is no limit, and another rate begins anew', () => {
+test('a rate of 0 is unlimited, and changing the rate resets the bucket', () => {
   const limit = new RateLimit(new HandClock())
   assert.equal(limit.take(1_000_000, 100), 9_999_000)
   assert.equal(limit.take(1_000_000, 0), 0)

@@ -36,7 +36,7 @@ const VALUE = {
 
 const check = (schema: unknown, payload: Buffer) => compile(JSON.stringify(schema)).check(payload)
 
-test('what the library of Avro writes fits', () => {
+test('payloads encoded by the Avro library are valid', () => {
   const type = avsc.Type.forSchema(READING as avsc.Schema)
   const payload = type.toBuffer(VALUE)
   assert.equal(check(READING, payload), undefined)
@@ -45,7 +45,7 @@ test('what the library of Avro writes fits', () => {
   assert.equal(check(READING, Buffer.concat([payload, Buffer.of(0)]))?.problem, '1 bytes follow the value')
 })
 
-test('the problem names the field', () => {
+test('a validation error names the field', () => {
   const inner = { type: 'record', name: 'Inner', fields: [{ name: 'ok', type: 'boolean' }] }
   const outer = { type: 'record', name: 'Outer', fields: [{ name: 'inner', type: inner }] }
   assert.deepEqual(check(outer, Buffer.of(2)), { reason: 'mismatch', problem: 'inner.ok: a boolean is neither 0 nor 1' })
@@ -62,7 +62,7 @@ test('a payload of a few bytes that claims millions of values is refused', () =>
   assert.equal(check(list, Buffer.alloc(100_000, 2))?.reason, 'limit')
 })
 
-test('a later schema reads what an earlier one has written, or says why not', () => {
+test('a new schema is backward compatible, or the check gives the reason', () => {
   const record = (...fields: readonly object[]): string => JSON.stringify({ type: 'record', name: 'R', fields })
   const before = compile(record({ name: 'a', type: 'int' }))
   assert.equal(before.obstacleFor(compile(record({ name: 'a', type: 'long' }, { name: 'b', type: 'string', default: '' }))), undefined)
@@ -76,7 +76,7 @@ test('a later schema reads what an earlier one has written, or says why not', ()
   assert.equal(optional.obstacleFor(optional), undefined)
 })
 
-test('what is no schema is refused', () => {
+test('an invalid schema is rejected', () => {
   for (const text of ['', 'record', '{"type": "recrd"}', '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "S"}]}'])
     assert.throws(() => compile(text), Error)
 })

@@ -16,7 +16,7 @@ const READING = schemaOf({
   properties: { temp: { type: 'number', minimum: -50 }, at: { type: 'string', format: 'date-time' }, unit: { enum: ['C', 'F'] } },
 })
 
-test('a payload fits, or the problem names the place', () => {
+test('a payload is valid, or the error gives the path', () => {
   assert.equal(check(READING, '{"temp": 21.5, "at": "2026-01-31T09:30:00Z", "unit": "C"}'), undefined)
   const problems = [
     ['{"temp": "warm"}', 'mismatch', 'temp: must be number'],
@@ -28,7 +28,7 @@ test('a payload fits, or the problem names the place', () => {
   for (const [payload, reason, problem] of problems) assert.deepEqual(check(READING, payload), { reason, problem })
 })
 
-test('what is no JSON is malformed', () => {
+test('invalid JSON is reported as malformed', () => {
   for (const payload of ['', 'hello', '{"temp": 1', '\ufeff{"temp": 1}', Buffer.from([0x22, 0xff, 0x22])])
     assert.equal(check(READING, payload)?.reason, 'malformed', String(payload))
   assert.equal(check(schemaOf({}), '"\ufffd"'), undefined, 'the character itself is one')
@@ -51,7 +51,7 @@ test('schemas of drafts 4, 6, 7, 2019-09 and 2020-12 are known', () => {
   assert.throws(() => schemaOf({ $ref: 'https://example.org/other.json' }), /can't resolve reference/)
 })
 
-test('each expression is matched by itself, and in linear time', () => {
+test('each pattern is matched independently and in linear time', () => {
   const schema = schemaOf({
     properties: { a: { pattern: '^(a|a)*$' }, b: { pattern: '^\\d+$' } },
     patternProperties: { '^x-': { type: 'number' } },
@@ -64,8 +64,8 @@ test('each expression is matched by itself, and in linear time', () => {
   assert.throws(() => schemaOf({ pattern: '(?=a)' }), /can't be used/)
 })
 
-test('a payload that would keep its check busy is refused', () => {
-  // Both branches look at all that is inside: twice as much with each level.
+test('a payload that is too expensive to validate is rejected', () => {
+  // Both branches validate all nested values, so the work doubles at each level.
   const branch = { type: 'object', properties: { c: { $ref: '#' } } }
   const doubling = schemaOf({ anyOf: [{ ...branch, maxProperties: 1 }, branch, { const: 1 }] })
   const nested = (levels: number): string => `${'{"c":'.repeat(levels)}2${'}'.repeat(levels)}`
@@ -78,7 +78,7 @@ test('a payload that would keep its check busy is refused', () => {
   assert.equal(check(schemaOf({ uniqueItems: true }), distinct), undefined)
 })
 
-test('a schema can not make the check wait', () => {
+test('a schema cannot make validation asynchronous', () => {
   const inner = { $async: true, type: 'string' }
   assert.equal(check(schemaOf({ ...inner, properties: {} }), '1')?.problem, 'must be string')
   assert.equal(check(schemaOf({ $ref: '#/$defs/inner', $defs: { inner } }), '1')?.problem, 'must be string')
@@ -101,7 +101,7 @@ test('a property whose name is that of a keyword keeps its meaning', () => {
   assert.notEqual(check(schema, '{"$ref": "x"}'), undefined)
 })
 
-test('a later schema may take more, and not less', () => {
+test('a new schema version may accept more payloads, but not fewer', () => {
   const base = { type: 'object', required: ['a'], properties: { a: { type: 'integer', minimum: 0 }, b: { enum: ['x', 'y'] } } }
   const changed = (properties: object, rest: object = {}): object => ({
     ...base,
@@ -126,7 +126,7 @@ test('a later schema may take more, and not less', () => {
   for (const [later, problem] of cases) assert.equal(schemaOf(base).obstacleFor(schemaOf(later)), problem, JSON.stringify(later))
 })
 
-test('comparing follows references and branches', () => {
+test('the compatibility check follows references and branches', () => {
   const withText = (text: object) => schemaOf({ properties: { a: { $ref: '#/$defs/text' }, next: { $ref: '#' } }, $defs: { text } })
   assert.equal(withText({ type: 'string' }).obstacleFor(withText({ type: 'string', title: 'new' })), undefined)
   assert.equal(withText({ type: 'string' }).obstacleFor(withText({ type: 'number' })), "a can't be of type string any more")
@@ -195,7 +195,7 @@ test('a definition is compiled once, however often it is referenced', () => {
   assert.equal(check(schema, '{"p7": {"p9": "x"}}')?.problem, 'p7.p9: must be number')
 })
 
-test('every keyword pays for work that grows with the payload', () => {
+test('every keyword charges payload-dependent work to the budget', () => {
   const [text, digits] = [JSON.stringify('a'.repeat(50_000)), '7'.repeat(50_000)]
   const members = JSON.stringify(Object.fromEntries(times(5000, (at) => [`p${at}`, 1])))
   const cases = [

@@ -2,7 +2,7 @@
 // Cluster tables of a single node, in memory.
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
 
-/** The table of schemas holds, and changes, `schemas`. The others start empty. */
+/** The schema table is backed by `schemas` and modifies it. The other tables start empty. */
 export const tablesWith = (schemas: Map<string, unknown>): ClusterTables =>
   ({ table: (name: string) => tableOf(name === 'schemas' ? schemas : new Map()) }) as unknown as ClusterTables
 

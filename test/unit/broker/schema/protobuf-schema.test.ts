@@ -47,14 +47,14 @@ const VALUE = {
   notes: ['a', ''],
 }
 
-test('what the library of Protobuf writes fits', () => {
+test('payloads encoded by the Protobuf library are valid', () => {
   const payload = written(READING, 'plant.v1.Reading', VALUE)
   assert.equal(check(READING, payload), undefined)
   assert.equal(check(READING, new Uint8Array(0)), undefined, 'a message without fields has no bytes')
   assert.equal(check(READING, payload.subarray(0, payload.length - 1))?.reason, 'mismatch')
 })
 
-test('fields that the schema does not know are passed over, and one that it knows has its type', () => {
+test('unknown fields are skipped, and known fields must have their declared type', () => {
   const schema = (fields: string): string => `syntax = "proto3"; message M { ${fields} }`
   const more = written(schema('int32 a = 1; string b = 2; M c = 3; fixed64 d = 4; float e = 5;'), 'M', { a: 1, b: 'b', c: {}, d: 4, e: 5 })
   assert.equal(check(schema('int32 a = 1;'), more), undefined)
@@ -65,12 +65,12 @@ test('fields that the schema does not know are passed over, and one that it know
   assert.equal(check(schema('repeated int32 a = 1 [packed = false];'), Buffer.of(0x0a, 2, 1, 2)), undefined)
 })
 
-test('text is no message', () => {
+test('plain text is not a valid message', () => {
   for (const text of ['hello', '{"temp": 21.5}', '21.5', 'on', '{}', 'ON', '<a/>'])
     assert.notEqual(check(READING, Buffer.from(text)), undefined, text)
 })
 
-test('version 2 has required fields and groups', () => {
+test('proto2 supports required fields and groups', () => {
   const schema = 'syntax = "proto2"; message M { required int32 a = 1; optional group G = 2 { optional int32 b = 1; } }'
   assert.equal(check(schema, Buffer.of(8, 1, 0x13, 8, 1, 0x14)), undefined)
   assert.equal(check(schema, Buffer.of(0x13, 0x14))?.problem, 'a is missing')
@@ -78,13 +78,13 @@ test('version 2 has required fields and groups', () => {
   assert.equal(check(schema, Buffer.of(8, 1, 0x1b, 0x1c)), undefined)
 })
 
-test('messages are nested to a limit', () => {
+test('message nesting is limited', () => {
   const schema = 'syntax = "proto3"; message M { M m = 1; }'
   assert.equal(check(schema, Buffer.alloc(20_000, 0x0b))?.reason, 'mismatch')
   assert.equal(check(schema, Buffer.alloc(20_000, 0x13))?.reason, 'limit')
 })
 
-test('numbers keep their types', () => {
+test('field numbers must keep their types across versions', () => {
   const schema = (fields: string) =>
     compile(`syntax = "proto3"; message M { ${fields} } message N { int32 a = 1; } message O { string a = 1; }`)
   const before = schema('int32 a = 1; repeated string b = 2; N c = 3; map<string, N> d = 4;')
@@ -101,7 +101,7 @@ test('numbers keep their types', () => {
   assert.equal(before.obstacleFor(required), 'M.a has become required')
 })
 
-test('what is no schema is refused', () => {
+test('an invalid schema is rejected', () => {
   assert.throws(() => compile('hello'), /illegal token/)
   assert.throws(() => compile('syntax = "proto3"; package plant;'), /it has no message/)
   assert.throws(() => compile('syntax = "proto3"; message M { N n = 1; }'), /no such Type/)

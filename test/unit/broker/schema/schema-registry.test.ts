@@ -6,7 +6,7 @@ import { SchemaRegistry } from '../../../../src/broker/schema/schema-registry.ts
 import { times } from './languages.ts'
 import { tablesWith } from './memory-tables.ts'
 
-/** Starts on stored versions of the subject 's'. Time passes with every look at the clock, so each slice of work ends a turn. */
+/** Starts on stored versions of the subject 's'. Every clock read advances time, so each slice of work ends a turn. */
 async function open(schemas: readonly string[], inUse: readonly string[] = ['s']) {
   const loop = { nowMs: 0, turns: 0 }
   const endOfTurn = (run: () => void): void => {

@@ -8,7 +8,7 @@ import { tablesWith } from './memory-tables.ts'
 
 const HOUR_MS = 3_600_000
 
-/** A node that starts on these entries, and changes them. */
+/** A node whose schema table is backed by these entries and modifies them. */
 async function open(entries: Map<string, unknown>, time = { nowMs: HOUR_MS }) {
   const versions = new SchemaVersions(tablesWith(entries), { realtime: () => time.nowMs } as Clock)
   await versions.follow(() => {})

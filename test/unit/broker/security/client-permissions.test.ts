@@ -18,7 +18,7 @@ const rule = (permission: 'allow' | 'deny', action: RuleSettings['action'], ...t
   ...(topics.length > 0 ? { topics } : {}),
 })
 
-test('the first rule that matches decides, and the default where none does', () => {
+test('the first matching ACL rule decides, and the default applies if none matches', () => {
   const acl = [rule('deny', 'publish', 'a/secret'), rule('allow', 'publish', 'a/#')]
   assert.equal(accessOf(acl).mayPublish('a/b', 1, false), true)
   assert.equal(accessOf(acl).mayPublish('a/secret', 1, false), false)
@@ -27,18 +27,18 @@ test('the first rule that matches decides, and the default where none does', () 
   assert.equal(accessOf([...acl].reverse()).mayPublish('a/secret', 1, false), true)
 })
 
-test('a rule about publishing says nothing about subscribing, and one about both says something about either', () => {
+test('a publish rule does not affect subscribing, and a rule for both actions applies to each', () => {
   assert.equal(accessOf([rule('allow', 'publish', 'a')]).maySubscribe('a', 0), false)
   assert.equal(accessOf([rule('allow', 'subscribe', 'a')]).mayPublish('a', 0, false), false)
   const both = accessOf([rule('allow', 'all', 'a')])
   assert.deepEqual([both.mayPublish('a', 0, false), both.maySubscribe('a', 0)], [true, true])
 })
 
-test('a rule without topics is about every topic, those of the server too', () => {
+test('a rule without topics covers every topic, including system topics', () => {
   assert.equal(accessOf([rule('deny', 'subscribe')], 'allow').maySubscribe('$SYS/#', 0), false)
 })
 
-test('a rule that denies # denies all, topics that begin with $ too; one that allows it allows no more than MQTT means by it', () => {
+test('denying # also covers $ topics, while allowing # follows MQTT wildcard matching', () => {
   const closed = accessOf([rule('deny', 'all', '#')], 'allow')
   assert.deepEqual([closed.maySubscribe('$SYS/events/#', 0), closed.mayPublish('$other/a', 0, false)], [false, false])
   assert.equal(accessOf([rule('allow', 'subscribe', '#')]).maySubscribe('$SYS/events/#', 0), false)
@@ -46,7 +46,7 @@ test('a rule that denies # denies all, topics that begin with $ too; one that al
   assert.deepEqual([watching.maySubscribe('$SYS/broker/uptime', 0), watching.maySubscribe('$SYS/#', 0)], [true, false])
 })
 
-test('a rule about $share/, $exclusive/ or $delayed/ is about the way, whatever the topic', () => {
+test('a rule on $share/, $exclusive/ or $delayed/ controls that feature for any topic', () => {
   const access = accessOf([rule('deny', 'all', '$share/#', '$exclusive/a/#', '$delayed/#')], 'allow')
   assert.deepEqual(
     ['$share/g/a', '$share/g/#', 'a/#', '#'].map((filter) => access.maySubscribe(filter, 0)),
@@ -64,7 +64,7 @@ test('a rule about $share/, $exclusive/ or $delayed/ is about the way, whatever 
   )
 })
 
-test('a rule that denies holds whatever a client calls itself', () => {
+test('a client cannot evade a deny rule through its choice of name', () => {
   const acl = [rule('deny', 'all', 'locked/%c/#', 'of/%u')]
   const of = (clientId: string, userName?: string) => accessOf(acl, 'allow', { clientId, userName, address: '192.0.2.7' })
   assert.deepEqual([of('a/b').mayPublish('locked/a/b/x', 0, false), of('a/b').mayPublish('locked/a/c', 0, false)], [false, true])
@@ -73,7 +73,7 @@ test('a rule that denies holds whatever a client calls itself', () => {
   assert.deepEqual([of('c', 'a/b').mayPublish('of/a/b', 0, false), of('c').mayPublish('of/', 0, false)], [false, true])
 })
 
-test('of many rules those for a user and for a client id are found in the order of the file', () => {
+test('among many rules, user and client id rules are evaluated in file order', () => {
   const about = (changes: Partial<RuleSettings>): RuleSettings => ({ ...rule('deny', 'publish', 'a'), ...changes })
   const acl = [
     ...Array.from({ length: 100 }, (_, at) => about({ users: [`u${at}`] })),
@@ -87,7 +87,7 @@ test('of many rules those for a user and for a client id are found in the order 
   assert.equal(accessOf(acl, 'deny', { ...PRINCIPAL, userName: 'bob', clientId: 'c2' }).mayPublish('a', 0, false), true)
 })
 
-test('QoS and retain of a rule leave what they do not name to the rules after it', () => {
+test("a publish that does not match a rule's QoS or retain flag falls through to later rules", () => {
   const access = accessOf([
     { ...rule('deny', 'publish', '#'), qos: [2] },
     { ...rule('deny', 'publish', 'a'), retain: true },
@@ -102,7 +102,7 @@ test('QoS and retain of a rule leave what they do not name to the rules after it
   assert.equal(access.mayPublish('b', 1, true), true)
 })
 
-test('QoS of a rule counts for the QoS that a subscription asks for', () => {
+test("a rule's QoS applies to the requested QoS of a subscription", () => {
   const access = accessOf([{ ...rule('allow', 'subscribe', 'a/#'), qos: [0, 1] }])
   assert.deepEqual(
     [0, 1, 2].map((qos) => access.maySubscribe('a/+', qos)),
@@ -123,12 +123,12 @@ test('CVE-2017-7650 a client id or user name with a wildcard or a slash in it fi
   }
 })
 
-test('a client id that begins with $ does not reach the topics of the server', () => {
+test('a client id starting with $ gains no access to system topics', () => {
   const access = accessOf([rule('allow', 'all', '%c/#')], 'deny', { ...PRINCIPAL, clientId: '$SYS' })
   assert.equal(access.maySubscribe('$SYS/#', 0), false)
 })
 
-test('an anonymous client has no user name: rules for users are not about it', () => {
+test('user rules do not apply to an anonymous client', () => {
   const anonymous = { ...PRINCIPAL, userName: undefined }
   assert.equal(accessOf([{ ...rule('allow', 'all'), users: ['ann'] }], 'deny', anonymous).mayPublish('a', 0, false), false)
   assert.equal(accessOf([rule('allow', 'all', 'u/%u')], 'deny', anonymous).mayPublish('u/undefined', 0, false), false)
@@ -157,7 +157,7 @@ test('nobody publishes to $SYS, not even a superuser', () => {
   )
 })
 
-test('no rule is about a superuser', () => {
+test('a superuser bypasses all ACL rules', () => {
   const list = new AccessList({ acl: [rule('deny', 'all')], aclDefault: 'deny' })
   const access = new Access(list, PRINCIPAL, {
     userName: 'root',
@@ -169,7 +169,7 @@ test('no rule is about a superuser', () => {
   assert.deepEqual([access.mayPublish('a', 2, true), access.maySubscribe('#', 2)], [true, true])
 })
 
-test('of a shared or exclusive subscription, the filter inside counts', () => {
+test('a shared or exclusive subscription is authorized by its inner filter', () => {
   const access = accessOf([rule('allow', 'subscribe', 'a/#')])
   assert.deepEqual(
     ['$share/g/a/b', '$share/g/b', '$exclusive/a/b', '$exclusive/b', '$share/a'].map((filter) => access.maySubscribe(filter, 0)),
@@ -177,7 +177,7 @@ test('of a shared or exclusive subscription, the filter inside counts', () => {
   )
 })
 
-test('Q22 what was decided under other rules counts no more', () => {
+test('Q22 a rule change invalidates cached decisions', () => {
   const list = new AccessList({ acl: [], aclDefault: 'allow' })
   const access = new Access(list, PRINCIPAL, undefined)
   assert.deepEqual([access.mayPublish('a', 0, false), access.maySubscribe('a', 0)], [true, true])
@@ -185,7 +185,7 @@ test('Q22 what was decided under other rules counts no more', () => {
   assert.deepEqual([access.mayPublish('a', 0, false), access.maySubscribe('a', 0)], [false, false])
 })
 
-test('what is remembered for a client is bounded, and forgetting changes no decision', () => {
+test("a client's decision cache is bounded, and eviction changes no decision", () => {
   const access = accessOf([rule('deny', 'publish', 'n/+/odd'), rule('allow', 'publish', 'n/#')])
   for (let round = 0; round < 2; round++) {
     for (let at = 0; at < 1000; at++) {
@@ -207,7 +207,7 @@ const TOPICS = ['a', 'b', 'z'].flatMap((x) => [
   ...['a', 'b', 'z'].flatMap((y) => [`${x}/${y}`, ...['a', 'b', 'z'].map((z) => `${x}/${y}/${z}`)]),
 ])
 
-test('a subscription that is granted has no topic that would be refused by itself', () => {
+test('a granted subscription matches no topic that would be denied individually', () => {
   let granted = 0
   fc.assert(
     fc.property(
@@ -230,7 +230,7 @@ test('a subscription that is granted has no topic that would be refused by itsel
   assert.ok(granted > 300, `only ${granted} subscriptions were granted: the property says little`)
 })
 
-test('a client with more topics than are remembered may do the same', () => {
+test('a client with more topics than the cache holds keeps the same permissions', () => {
   const level = fc.constantFrom('a', 'b', '', '$x', '+')
   const filter = fc
     .tuple(fc.array(level, { minLength: 1, maxLength: 3 }), fc.boolean())

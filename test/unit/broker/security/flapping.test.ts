@@ -13,7 +13,7 @@ function newFlapping(changes: Partial<FlappingSettings> = {}): { flapping: Flapp
 
 const times = (count: number, admit: () => boolean): readonly boolean[] => Array.from({ length: count }, admit)
 
-test('a client id is banned with the first connection that is too many, for the time of a ban', () => {
+test('the first connection over the limit bans the client id for the ban duration', () => {
   const { flapping, clock } = newFlapping()
   assert.deepEqual(
     times(5, () => flapping.admit('c', undefined)),
@@ -40,7 +40,7 @@ test('connections of different windows are not added up', () => {
   }
 })
 
-test('who has not proven who it is, or is another user, gets nobody banned', () => {
+test('an unauthenticated client or a different user cannot get a client banned', () => {
   const { flapping } = newFlapping()
   times(100, () => flapping.receive('192.0.2.1', 'c', 'ann'))
   times(100, () => flapping.admit('c', 'bob'))
@@ -48,7 +48,7 @@ test('who has not proven who it is, or is another user, gets nobody banned', () 
   assert.deepEqual([flapping.receive('192.0.2.1', 'c', 'ann'), flapping.admit('c', 'ann')], [true, true])
 })
 
-test('an address is banned only where it is asked for, whoever connects from it', () => {
+test('an address is banned only if configured, regardless of which clients use it', () => {
   const { flapping } = newFlapping({ maxConnectsPerIp: 4 })
   assert.deepEqual(
     times(6, () => flapping.receive('192.0.2.1', '', undefined)),
@@ -59,13 +59,13 @@ test('an address is banned only where it is asked for, whoever connects from it'
   assert.ok(times(100, () => plain.receive('192.0.2.1', '', undefined) && plain.admit('', undefined)).every((isAdmitted) => isAdmitted))
 })
 
-test('a client id cannot pass for an address', () => {
+test('a client id is never confused with an address', () => {
   const { flapping } = newFlapping({ maxConnects: 1, maxConnectsPerIp: 100 })
   times(2, () => flapping.admit('192.0.2.9', undefined))
   assert.equal(flapping.receive('192.0.2.9', 'x', undefined), true)
 })
 
-test('what is remembered is bounded, and forgotten when it is turned off', () => {
+test('flapping state is bounded, and cleared when detection is disabled', () => {
   const { flapping } = newFlapping()
   for (let at = 0; at < 60_000; at++) flapping.admit(`c${at}`, undefined)
   assert.equal(flapping.counted, 50_000)

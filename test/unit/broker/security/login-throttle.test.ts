@@ -24,7 +24,7 @@ function newThrottle(attemptsMax = 3, waitingMax = 100) {
   return { throttle, pass, fail }
 }
 
-test('wrong passwords are free at first, then cost a wait that doubles up to its maximum', async () => {
+test('the first failed logins have no delay, and later ones back off exponentially up to a maximum', async () => {
   const { throttle, pass, fail } = newThrottle()
   const waits: number[] = []
   for (let attempt = 0; attempt < 8; attempt++) {
@@ -37,7 +37,7 @@ test('wrong passwords are free at first, then cost a wait that doubles up to its
   assert.deepEqual(waits, [0, 0, 1000, 2000, 4000, 8000, 10_000, 10_000])
 })
 
-test('a wait is for one user name from one address', async () => {
+test('the backoff applies per user name and address', async () => {
   const { throttle, fail } = newThrottle(1)
   await fail('192.0.2.1', 'ann')
   assert.equal(throttle.isBlocked('192.0.2.1', 'ann'), true)
@@ -45,7 +45,7 @@ test('a wait is for one user name from one address', async () => {
   assert.equal(throttle.isBlocked('192.0.2.2', 'ann'), false)
 })
 
-test('a right password ends the count, and so does a long time without a wrong one', async () => {
+test('a successful login or a long quiet period resets the failure count', async () => {
   const { throttle, pass, fail } = newThrottle()
   await fail('192.0.2.1', 'ann')
   await fail('192.0.2.1', 'ann')
@@ -58,7 +58,7 @@ test('a right password ends the count, and so does a long time without a wrong o
   assert.equal(await fail('192.0.2.1', 'ann'), 0)
 })
 
-test('what is remembered is bounded: who failed longest ago makes room', async () => {
+test('the failure table is bounded, and evicts the oldest failure', async () => {
   const { throttle, fail } = newThrottle(1)
   for (let at = 0; at < 12_000; at++) await fail('192.0.2.1', `user ${at}`)
   assert.equal(throttle.size, 10_000)
@@ -66,13 +66,13 @@ test('what is remembered is bounded: who failed longest ago makes room', async (
   assert.equal(throttle.isBlocked('192.0.2.1', 'user 11999'), true)
 })
 
-test('0 attempts turns it off', async () => {
+test('a limit of 0 attempts disables throttling', async () => {
   const { throttle, fail } = newThrottle(0)
   for (let at = 0; at < 100; at++) assert.equal(await fail('192.0.2.1', 'ann'), 0)
   assert.equal(throttle.size, 0)
 })
 
-test('of attempts that come together, as many are looked at as may be wrong; the others are refused when these were', async () => {
+test('concurrent logins are verified only up to the failure limit, and the rest are refused if those fail', async () => {
   const { throttle } = newThrottle(3)
   const attempts = Array.from({ length: 40 }, () => throttle.begin('192.0.2.1', 'ann'))
   assert.deepEqual(await Promise.all(attempts.slice(0, 3)), ['go', 'go', 'go'])
@@ -80,7 +80,7 @@ test('of attempts that come together, as many are looked at as may be wrong; the
   assert.ok((await Promise.all(attempts.slice(3))).every((turn) => turn === 'blocked'))
 })
 
-test('of attempts that come together, all are looked at when the passwords are right', async () => {
+test('concurrent logins are all verified when their passwords are correct', async () => {
   const { throttle } = newThrottle(3)
   let count = 0
   const attempts = Array.from({ length: 40 }, async () => {
@@ -92,7 +92,7 @@ test('of attempts that come together, all are looked at when the passwords are r
   assert.equal(count, 40)
 })
 
-test('when nobody answers those who are looked at, the others do not hang after them', async () => {
+test('queued logins do not hang when the verifications ahead of them get no answer', async () => {
   const { throttle } = newThrottle(2)
   const attempts = Array.from({ length: 40 }, () => throttle.begin('192.0.2.1', 'ann', 'web'))
   assert.deepEqual(await Promise.all(attempts.slice(0, 2)), ['go', 'go'])
@@ -101,7 +101,7 @@ test('when nobody answers those who are looked at, the others do not hang after 
   assert.equal(await throttle.begin('192.0.2.1', 'ann', 'web'), 'go')
 })
 
-test('those who wait for others are bounded', async () => {
+test('the queue of waiting logins is bounded', async () => {
   const { throttle } = newThrottle(1, 2)
   assert.equal(await throttle.begin('192.0.2.1', 'ann'), 'go')
   const waiting = [throttle.begin('192.0.2.1', 'ann'), throttle.begin('192.0.2.1', 'ann')]

@@ -14,8 +14,8 @@ const SECRET = Buffer.from('the secret of the server')
 const hashing = new NodeHashing(16)
 
 const begin = (method: string, users: UserSettings): ScramExchange => {
-  const ground = { hashing, random: new CryptoRandom(), users: new UserTable(users), iterations: ITERATIONS_MIN, secret: SECRET }
-  const exchange = startScram(method, ground)
+  const deps = { hashing, random: new CryptoRandom(), users: new UserTable(users), iterations: ITERATIONS_MIN, secret: SECRET }
+  const exchange = startScram(method, deps)
   assert.ok(exchange !== undefined, `${method} is known`)
   return exchange
 }
@@ -30,7 +30,7 @@ async function run(exchange: ScramExchange, client: ScramClient): Promise<Exchan
   return exchange.respond(client.final(await challenged(exchange, client.first())))
 }
 
-test('RFC 7677 section 3: the client of these tests writes what the specification writes', () => {
+test('RFC 7677 section 3: the test client reproduces the example exchange', () => {
   const client = new ScramClient('SCRAM-SHA-256', 'user', 'pencil', 'rOprNGfwEbeRWgbNEkqO')
   assert.equal(client.first().toString(), 'n,,n=user,r=rOprNGfwEbeRWgbNEkqO')
   const serverFirst = 'r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096'
@@ -42,7 +42,7 @@ test('RFC 7677 section 3: the client of these tests writes what the specificatio
 for (const method of METHODS) {
   const digest = method === 'SCRAM-SHA-256' ? 'sha256' : 'sha512'
 
-  test(`RFC 5802 ${method} lets a client in that knows the password, and proves itself to it`, async () => {
+  test(`RFC 5802 ${method} accepts the correct password, and returns a valid server signature`, async () => {
     const stored = await hashForScram(hashing, digest, Buffer.from('pencil'), SALT, ITERATIONS_MIN)
     for (const user of [{ password: 'pencil' }, { passwordHash: formatStoredPassword(stored) }]) {
       const client = new ScramClient(method, 'user', 'pencil')
@@ -91,7 +91,7 @@ test('RFC 5802 section 5.1: a user name with a comma and an equals sign is writt
   assert.equal((await run(begin('SCRAM-SHA-256', [{ userName: 'a=b,c', password: 'pencil' }]), client)).kind, 'accepted')
 })
 
-test('RFC 5802 section 6: a client that could bind to a channel, and knows that the server cannot, is let in', async () => {
+test('RFC 5802 section 6: a client that supports channel binding but assumes the server does not is accepted', async () => {
   const client = new ScramClient('SCRAM-SHA-256', 'user', 'pencil', undefined, 'y,,')
   assert.equal((await run(begin('SCRAM-SHA-256', [{ userName: 'user', password: 'pencil' }]), client)).kind, 'accepted')
 })
@@ -129,7 +129,7 @@ test('RFC 5802 section 7: a first message that is not UTF-8 is not accepted', as
   assert.equal(step.kind, 'invalid')
 })
 
-test('RFC 5802 section 5.1: a last message with another nonce, another header, or a cut proof is not accepted', async () => {
+test('RFC 5802 section 5.1: a final message with a wrong nonce, wrong header or truncated proof is rejected', async () => {
   const changes: readonly ((final: string) => string)[] = [
     (final) => final.replace(/r=([^,]*)/, 'r=$1x'),
     (final) => final.replace('c=biws', 'c=eSws'),
@@ -145,16 +145,16 @@ test('RFC 5802 section 5.1: a last message with another nonce, another header, o
   }
 })
 
-test('a last message that was overheard is worth nothing: the nonce is another one', async () => {
+test('a replayed final message is rejected because the nonce differs', async () => {
   const users: UserSettings = [{ userName: 'user', password: 'pencil' }]
   const client = new ScramClient('SCRAM-SHA-256', 'user', 'pencil')
-  const overheard = client.final(await challenged(begin('SCRAM-SHA-256', users), client.first()))
+  const captured = client.final(await challenged(begin('SCRAM-SHA-256', users), client.first()))
   const exchange = begin('SCRAM-SHA-256', users)
   await challenged(exchange, client.first())
-  assert.equal((await exchange.respond(overheard)).kind, 'invalid')
+  assert.equal((await exchange.respond(captured)).kind, 'invalid')
 })
 
-test('RFC 4422 section 3: a client that says nothing at first is asked to begin', async () => {
+test('RFC 4422 section 3: a client without an initial response gets an empty challenge', async () => {
   const exchange = begin('SCRAM-SHA-256', [{ userName: 'user', password: 'pencil' }])
   assert.deepEqual(await exchange.respond(undefined), { kind: 'challenge', data: undefined })
   assert.equal((await run(exchange, new ScramClient('SCRAM-SHA-256', 'user', 'pencil'))).kind, 'accepted')

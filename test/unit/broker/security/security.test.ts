@@ -78,7 +78,7 @@ function newSecurity(given: Readonly<Record<string, unknown>>, hashing: Hashing 
   return { security, login, pass, lines, counts }
 }
 
-/** Counts what is derived, and derives nothing. */
+/** Counts key derivations without performing them. */
 class CountingHashing extends NodeHashing {
   derivations = 0
 
@@ -90,7 +90,7 @@ class CountingHashing extends NodeHashing {
 
 const ANN = { user_name: 'ann', password: 'wonderland' }
 
-test('a user is let in with the password and no other, and what happened is counted', async () => {
+test('only the correct password authenticates a user, and outcomes are counted', async () => {
   const stored = await hashWithScrypt(new NodeHashing(1), Buffer.from('builder'), Buffer.from('salt'))
   const { login, counts } = newSecurity({ users: [ANN, { user_name: 'bob', password_hash: formatStoredPassword(stored) }] })
   assert.deepEqual(
@@ -106,7 +106,7 @@ test('a user is let in with the password and no other, and what happened is coun
   assert.deepEqual([counts.get('accepted'), counts.get('refused')], [2, 3])
 })
 
-test('whoever tries, one derivation is made: how long it takes does not tell who exists', async () => {
+test('every login costs one key derivation, so timing does not reveal which users exist', async () => {
   const hashing = new CountingHashing(1)
   const hash = `scrypt$16384$8$1$c2FsdA==$${Buffer.alloc(32, 1).toString('base64')}`
   const { login } = newSecurity({ users: [ANN, { user_name: 'bob', password_hash: hash }] }, hashing)
@@ -117,7 +117,7 @@ test('whoever tries, one derivation is made: how long it takes does not tell who
   }
 })
 
-test('after wrong passwords even the right one has to wait, and none is looked at', async () => {
+test('after failed logins even the correct password is throttled without being verified', async () => {
   const { login, pass, lines, counts } = newSecurity({ users: [ANN], login_attempts_max: 2 })
   assert.deepEqual(
     [await login('ann', 'x'), await login('ann', 'y'), await login('ann', 'wonderland')],
@@ -129,7 +129,7 @@ test('after wrong passwords even the right one has to wait, and none is looked a
   assert.equal(lines.filter(({ fields }) => fields?.['wait_ms'] === 1000).length, 1)
 })
 
-test('the longest wait is a setting, and so is the number of attempts; both can change while it runs', async () => {
+test('the maximum backoff and the attempt limit can be changed at run time', async () => {
   const { login, pass, security, lines } = newSecurity({ users: [ANN], login_attempts_max: 1, login_backoff_max: '1500ms' })
   const waits = (): readonly unknown[] => lines.flatMap(({ fields }) => fields?.['wait_ms'] ?? [])
   for (const waitMs of [1000, 1500, 1500]) {
@@ -149,7 +149,7 @@ test('no password, right or wrong, is in any line of the log', async () => {
   for (const word of ['wonderland', 'guess', 'another']) assert.ok(!JSON.stringify(lines).includes(word), word)
 })
 
-test('too many who wait are told that the server is busy, and it counts as no attempt', async () => {
+test('a full login queue answers "server busy", which does not count as an attempt', async () => {
   const hashing = new CountingHashing(1)
   hashing.scrypt = () => Promise.reject(new PlatformError(ERROR_CODES.quotaExceeded, 'too many'))
   const hash = `scrypt$16384$8$1$c2FsdA==$${Buffer.alloc(32, 1).toString('base64')}`
@@ -178,13 +178,13 @@ test('the first authenticator that knows the user decides, and one that fails re
   assert.deepEqual(lines, [{ source: 'broken', user: 'ann' }], 'one line for each source and minute')
 })
 
-test('where there are users, clients without a name are let in only by a deliberate setting', () => {
+test('once users exist, anonymous clients must be allowed explicitly', () => {
   assert.equal(newSecurity({}).security.allowsAnonymous(DEFAULT_ADMISSION), true)
   assert.equal(newSecurity({ users: [ANN] }).security.allowsAnonymous(DEFAULT_ADMISSION), false)
   assert.equal(newSecurity({ users: [ANN], allow_anonymous: true }).security.allowsAnonymous(DEFAULT_ADMISSION), true)
 })
 
-test('Q22 a review tells who was removed, whose password was changed, and gives others their new account', async () => {
+test('Q22 a review reports removed users and changed passwords, and updates the other accounts', async () => {
   const { security } = newSecurity({ users: [ANN, { user_name: 'bob', password: 'b' }, { user_name: 'cid', password: 'c' }] })
   const accesses = await Promise.all(
     [
@@ -224,7 +224,7 @@ test('a reload that changes nothing asks for no review', async () => {
   assert.equal(security.version, version)
 })
 
-test('Q22 a will is fired only if its author is still known and may still publish it', async () => {
+test('Q22 a will message is published only if its author still exists and has permission', async () => {
   const will = {
     topic: 'wills/ann',
     qos: 1,
@@ -249,7 +249,7 @@ test('Q22 a will is fired only if its author is still known and may still publis
   assert.equal(counts.get('will'), 4)
 })
 
-test('a listener says for its clients whether they may be anonymous, and which name of a certificate is theirs', () => {
+test('each listener configures anonymous access and which certificate field is the user name', () => {
   const { security } = newSecurity({ users: [ANN] })
   const certificate = { commonName: 'meter', subject: 'CN=meter,O=Example', dnsNames: [], uris: [], emails: [] }
   const open = { ...DEFAULT_ADMISSION, allowAnonymous: true, identity: 'dn' } as const

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
 import { temporaryDirectory } from '../../../cluster/server-process.ts'
-import { type Json, newSecurity } from './source-ground.ts'
+import { type Json, newSecurity } from './source-fixture.ts'
 
 const SECRET = 'a secret that only the issuer has'
 const SOON = Math.floor(Date.now() / 1000) + 600
@@ -26,7 +26,7 @@ function sign(claims: Json, key: string | KeyObject = SECRET, header: Json = {})
   return `${content}.${signature.toString('base64url')}`
 }
 
-/** Answers each request with what `answer` makes of its body. */
+/** Responds to each request with the result of `answer` for its body. */
 async function serve(
   context: TestContext,
   answer: (body: string) => { status?: number; body: unknown } | 'nothing' | 'reset',
@@ -52,7 +52,7 @@ async function serve(
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
 }
 
-/** The address of a server that is no more. */
+/** Returns the address of a server that has been closed. */
 async function closed(): Promise<string> {
   const server = createServer()
   server.listen(0, '127.0.0.1')
@@ -66,7 +66,7 @@ async function closed(): Promise<string> {
 suite('tokens', () => {
   const jwt = { name: 'tokens', secret: SECRET, audience: 'robustmq', rights_claim: 'mqtt' }
 
-  test('a token is believed for its signature, audience and times, and names the user', async (context) => {
+  test('a token is verified by signature, audience and validity period, and identifies the user', async (context) => {
     const { login, kind, lines } = newSecurity(context, { jwt: [jwt] })
     const claims = { sub: 'meter-7', aud: ['x', 'robustmq'], exp: SOON }
     const verdict = await login(sign(claims))
@@ -98,7 +98,7 @@ suite('tokens', () => {
     )
   })
 
-  test('the rights of a token are rules behind those that all have', async (context) => {
+  test('token permissions are evaluated after the global ACL rules', async (context) => {
     const acl = [{ permission: 'deny', action: 'all', topics: ['a/closed/#'] }]
     const { access } = newSecurity(context, { jwt: [jwt] }, { acl })
     const claims = { sub: 'ann', aud: 'robustmq' }
@@ -153,7 +153,7 @@ suite('tokens', () => {
     assert.match(lines.join(), /answered 429: it is throttling/)
   })
 
-  test('a client has to go when its token expires, or what it rests on changes', async (context) => {
+  test('a client is disconnected when its token expires or its authentication source changes', async (context) => {
     const { guard, access, pass, reload } = newSecurity(context, { jwt: [jwt] })
     const client = await access(sign({ sub: 'ann', aud: 'robustmq', exp: SOON }))
     assert.equal(guard.review(client), 'good')
@@ -167,7 +167,7 @@ suite('tokens', () => {
     assert.equal(guard.review(client), 'removed')
   })
 
-  test('a public key in a file verifies its own algorithms, and is no secret', async (context) => {
+  test('a public key file verifies only its own algorithms, and cannot be used as an HMAC secret', async (context) => {
     const [old, young] = [generateKeyPairSync('rsa', { modulusLength: 2048 }), generateKeyPairSync('ec', { namedCurve: 'P-256' })]
     const file = join(temporaryDirectory(context), 'issuer.pem')
     const pem = old.publicKey.export({ type: 'spki', format: 'pem' }).toString()
@@ -183,7 +183,7 @@ suite('tokens', () => {
     )
   })
 
-  test('published keys are asked for when one is missing, and no more often than every 30 s', async (context) => {
+  test('an unknown key triggers a JWKS fetch, at most every 30 s', async (context) => {
     const keys = [1, 2].map((id) => ({ id: `k${id}`, ...generateKeyPairSync('ec', { namedCurve: 'P-256' }) }))
     const signed = (at: number): string => sign({ sub: 'ann' }, keys[at]?.privateKey, { kid: keys[at]?.id })
     let [published, requests] = [1, 0]
@@ -208,8 +208,8 @@ suite('tokens', () => {
   })
 })
 
-suite('a web service', () => {
-  test('is asked in order, and decides on users that it knows', async (context) => {
+suite('an HTTP authentication service', () => {
+  test('is queried in configured order, and decides for the users it knows', async (context) => {
     const questions: Json[] = []
     const answers: Readonly<Record<string, Json>> = {
       ann: { result: 'allow', publish: 'a/#, b', superuser: 0 },
@@ -243,7 +243,7 @@ suite('a web service', () => {
     assert.deepEqual([await kind('a'), await kind('a'), requests], ['accepted', 'accepted', 3])
   })
 
-  test('that hangs, lies or dies refuses its own clients, in time and with one line a minute', async (context) => {
+  test('that hangs, answers invalidly or is down fails only its own clients, within the timeout and with one log line a minute', async (context) => {
     let body: unknown = 'x'.repeat(5_000_000)
     const url = await serve(context, () => ({ body }))
     const silent = await serve(context, () => 'nothing')
@@ -257,7 +257,7 @@ suite('a web service', () => {
       const credentials = { userName, password: Buffer.from('a'), clientId: 'c', address: '192.0.2.1' }
       return (await guard.login(credentials, { ...DEFAULT_ADMISSION, sources })).kind
     }
-    const lies = [
+    const invalidReplies = [
       '{',
       '[]',
       'null',
@@ -269,7 +269,7 @@ suite('a web service', () => {
       { result: 'allow', publish: ['a/#/b'] },
       { result: 'allow', superuser: 'maybe' },
     ]
-    for (body of [body, ...lies]) assert.equal(await ask('bob', 'liar'), 'failed')
+    for (body of [body, ...invalidReplies]) assert.equal(await ask('bob', 'liar'), 'failed')
     assert.equal(await ask('bob', 'dead', 'users'), 'failed')
     assert.equal(lines.filter((line) => line.startsWith('a client is refused')).length, 2, lines.join('\n'))
     const waiting = ['p', 'q', 'r'].map((name) => ask(name, 'silent'))

@@ -11,30 +11,30 @@ interface Entry {
 
 const ORDER = { cursorOf: ({ key }: Entry) => key, compare: compareKeys, newer: (a: Entry, b: Entry) => (a.node > b.node ? a : b) }
 
-/** A node that looks at few entries for each page, and passes over those that a filter leaves out. */
-function pageOf(entries: readonly Entry[], after: string, limit: number, lookedAtMax: number): NodePage<Entry, string> {
+/** A node that scans only a few entries per page, and skips those that the filter excludes. */
+function pageOf(entries: readonly Entry[], after: string, limit: number, scannedMax: number): NodePage<Entry, string> {
   const behind = entries.filter(({ key }) => key > after)
   const found: Entry[] = []
   for (const [at, entry] of behind.entries()) {
-    if (found.length === limit || at === lookedAtMax) return { entries: found, next: behind[at - 1]?.key }
+    if (found.length === limit || at === scannedMax) return { entries: found, next: behind[at - 1]?.key }
     if (!entry.key.endsWith('x')) found.push(entry)
   }
   return { entries: found, next: undefined }
 }
 
-it('pages of several nodes make one list: every entry once, in order, whatever the pages leave for later', () => {
+it('pages from several nodes merge into one ordered list without duplicates, even when pages are partial', () => {
   const random = new Seeded(7)
   for (let round = 0; round < 300; round++) {
     const nodes = [1, 2, 3].map((node) => {
       const keys = new Set(Array.from({ length: random.below(40) }, () => `${random.below(60) + 100}${random.below(4) === 0 ? 'x' : ''}`))
       return [...keys].sort(compareKeys).map((key) => ({ key, node }))
     })
-    const [limit, lookedAtMax] = [1 + random.below(9), 1 + random.below(12)]
+    const [limit, scannedMax] = [1 + random.below(9), 1 + random.below(12)]
     const listed: Entry[] = []
     for (let after: string | undefined = ''; after !== undefined; ) {
       const place: string = after
       const merged = mergePages(
-        nodes.map((entries) => pageOf(entries, place, limit, lookedAtMax)),
+        nodes.map((entries) => pageOf(entries, place, limit, scannedMax)),
         limit,
         ORDER,
       )

@@ -60,38 +60,38 @@ function listOf(connected: ReadonlyMap<string, readonly string[]>, away: readonl
   )
   const all = async (limit: number, filter: SubscriptionFilter = {}) => {
     const found: string[] = []
-    let [pages, lookedAtMost] = [0, 0]
+    let [pages, scannedMax] = [0, 0]
     let after: SubscriptionPageCursor | undefined
     do {
       looked.at = 0
       const page = await list.page(after, limit, filter)
       found.push(...page.subscriptions.map(({ clientId }) => clientId))
-      lookedAtMost = Math.max(lookedAtMost, looked.at)
+      scannedMax = Math.max(scannedMax, looked.at)
       pages++
       after = page.next
     } while (after !== undefined)
-    return { found, pages, lookedAtMost }
+    return { found, pages, scannedMax }
   }
   return { all }
 }
 
-it('looks at a bounded number of clients for each page, and finds the one that fits among many', async () => {
+it('scans a bounded number of clients per page, and finds the one match among many', async () => {
   const clients = numbered(25_000)
   const isLast = (clientId: string): boolean => clientId === clients.at(-1)
   const connected = listOf(new Map(clients.map((clientId) => [clientId, [isLast(clientId) ? 'b' : 'a']])), [])
   const ofConnected = await connected.all(10, { topic: 'b' })
   assert.deepEqual(ofConnected.found, [clients.at(-1)])
-  assert.ok(ofConnected.pages > 1 && ofConnected.lookedAtMost < 15_000, JSON.stringify(ofConnected))
+  assert.ok(ofConnected.pages > 1 && ofConnected.scannedMax < 15_000, JSON.stringify(ofConnected))
   const away = listOf(
     new Map(),
     clients.slice(-2_500).map((clientId) => stored(clientId, isLast(clientId) ? 'b' : 'a')),
   )
-  const ofAway = await away.all(10, { topic: 'b' })
-  assert.deepEqual(ofAway.found, [clients.at(-1)])
-  assert.ok(ofAway.pages > 1 && ofAway.lookedAtMost <= 1_000, JSON.stringify(ofAway))
+  const ofOffline = await away.all(10, { topic: 'b' })
+  assert.deepEqual(ofOffline.found, [clients.at(-1)])
+  assert.ok(ofOffline.pages > 1 && ofOffline.scannedMax <= 1_000, JSON.stringify(ofOffline))
 })
 
-it('goes on behind filters that are too long for an address', async () => {
+it('paging continues past filters that are too long for a URL', async () => {
   const long = (end: string): string => `${end}${'ä/'.repeat(5_000)}`
   const { all } = listOf(new Map([['a', [long('1'), long('2'), 'x']]]), [stored('b', long('1'), 'x')])
   assert.deepEqual((await all(1)).found, ['a', 'a', 'a', 'b', 'b'])

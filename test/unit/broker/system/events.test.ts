@@ -19,7 +19,7 @@ const SETTINGS: EventSettings = {
   rateMax: 2,
 }
 
-test('beyond the rate of its kind an event is counted, and the next one says how many there were', () => {
+test("events over their type's rate limit are dropped, and the next event reports how many", () => {
   const clock = new HandClock(5000)
   const published: string[] = []
   let suppressed = 0
@@ -54,7 +54,7 @@ test('times are written as RFC 3339, over leap days and centuries', () => {
   }
 })
 
-test('a load average comes to what happens in a minute, the shorter ones sooner', () => {
+test('load averages converge to the per-minute rate, shorter windows first', () => {
   let count = 1000
   const load = new LoadAverage(() => count)
   for (let sample = 0; sample < 12; sample++) {

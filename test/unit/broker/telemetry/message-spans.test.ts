@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which messages are traced, and what becomes of spans when the collector does not take them.
+// Message sampling, and spans that the collector rejects.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -15,7 +15,7 @@ const MESSAGE = { clientId: 'c', topic: 't', qos: 1, payloadBytes: 3 }
 const APPENDED = { kind: 'appended', basePosition: 0 } as const
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 
-it('one of so many messages is traced, those that ask for it besides, and no more in a second than may be', () => {
+it('one in N messages is traced, plus those that request it, up to a per-second limit', () => {
   const clock = new HandClock(1_000_000.25)
   const spans: Span[] = []
   const tracing = new MessageSpans(clock, new CryptoRandom(), { add: (span) => void spans.push(span) }, { oneIn: 3, rateMax: 3 })
@@ -38,7 +38,7 @@ it('one of so many messages is traced, those that ask for it besides, and no mor
   assert.deepEqual([spans.length, spans[0]?.traceId, spans[0]?.endMs], [1, TRACE, 1_001_002.25])
 })
 
-it('spans that the collector refuses are counted and told once, and it gets the next ones', async (context) => {
+it('rejected spans are counted and logged once, and later spans are still exported', async (context) => {
   const statuses = [400, 400]
   const bodies: string[] = []
   const server = createServer((request, response) => {

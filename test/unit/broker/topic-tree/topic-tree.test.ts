@@ -26,7 +26,7 @@ test('a topic has its last message and its rate, which falls to zero when it is 
   assert.deepEqual(shown(), [['a', '2', 24_000, 0, 0]])
 })
 
-test('a full table counts all messages, and makes room for the page that is being read', () => {
+test('a full table counts all messages, and evicts entries for the page that is being read', () => {
   const live = new LiveTopics(new HandClock(), new SimRandom(1), 20)
   const batch = batchTo(...Array.from({ length: 900 }, (_, at) => `many/${100 + at}`), 'other/deep/topic')
   const namesOf = (parent: string, from: string) => live.read({ parent, from, count: 3 }).children.map(({ name }) => name)

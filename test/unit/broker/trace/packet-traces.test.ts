@@ -37,7 +37,7 @@ class Connection implements TracedConnection {
 }
 
 describe('a trace', () => {
-  it('taps the connections that it concerns, ends after its time, and lets go of them', async () => {
+  it('attaches to matching connections, and detaches when its duration ends', async () => {
     const clock = new HandClock()
     const traces = new PacketTraces(clock)
     const [traced, other] = [new Connection('a'), new Connection('b')]
@@ -60,7 +60,7 @@ describe('a trace', () => {
     assert.equal(clock.timerCount, 0)
   })
 
-  it('reads any bytes to their end without failing', () => {
+  it('consumes arbitrary bytes without failing', () => {
     const version = fc.constantFrom(3 as const, 4 as const, 5 as const)
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), version, (bytes, dialect) => {

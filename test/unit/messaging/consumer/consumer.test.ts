@@ -10,7 +10,7 @@ import { type Subscriber, SubscriptionTable, type Target } from '../../../../src
 import { HandClock } from '../../hand-clock.ts'
 import { batchOf, DURABLE, FakeShardStore, payloadOf, settled } from '../shard-store-fake.ts'
 
-/** Takes as many records as it has room for. */
+/** Accepts records up to its capacity. */
 class Receiver implements ConsumerSink, Subscriber {
   readonly uid = 1
   readonly consumer: Consumer
@@ -19,7 +19,7 @@ class Receiver implements ConsumerSink, Subscriber {
   readonly removals: number[] = []
   storesQos0 = false
   since = 0
-  room = Number.POSITIVE_INFINITY
+  capacity = Number.POSITIVE_INFINITY
   failure: unknown
   manyFilters: readonly string[] | undefined
   readonly #store: FakeShardStore
@@ -60,8 +60,8 @@ class Receiver implements ConsumerSink, Subscriber {
   }
 
   offer(_target: Target, _log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
-    if (this.room === 0) return false
-    this.room--
+    if (this.capacity === 0) return false
+    this.capacity--
     this.received.push(payloadOf(batch, cursor))
     return true
   }
@@ -71,7 +71,7 @@ class Receiver implements ConsumerSink, Subscriber {
   }
 
   get credit(): number {
-    return this.room
+    return this.capacity
   }
 
   missed(_log: LogId, from: number, to: number): void {
@@ -101,11 +101,11 @@ test('D5 at the tail a consumer is fed from memory: nothing is read', async () =
   assert.deepEqual(store.reads, [])
 })
 
-test('records that came with the state of a log, and not live, are read from it, in their place', async () => {
+test('records installed by a snapshot are read from the log and delivered in order', async () => {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
   store.store(DURABLE, batchOf('t', ['a']))
-  store.storeUntold(DURABLE, [batchOf('t', ['b', 'c']), batchOf('u', ['for nobody'])])
+  store.storeWithoutDelivery(DURABLE, [batchOf('t', ['b', 'c']), batchOf('u', ['for nobody'])])
   store.store(DURABLE, batchOf('t', ['d']))
   await settled()
   assert.deepEqual(receiver.received, ['a', 'b', 'c', 'd'])
@@ -114,36 +114,36 @@ test('records that came with the state of a log, and not live, are read from it,
   assert.deepEqual(receiver.received, ['a', 'b', 'c', 'd', 'e'], 'live again')
 })
 
-test('Q20 a session is told of records that the retention of their topics has removed, once it has passed them', async () => {
+test('Q20 a session is notified of records lost to topic retention once it has read past them', async () => {
   const store = new FakeShardStore()
   const read = store.read.bind(store)
   store.read = async (request) => ({ ...(await read(request)), removed: 3 })
   const receiver = new Receiver(store, 't')
-  receiver.room = 1
+  receiver.capacity = 1
   store.store(DURABLE, batchOf('t', ['a', 'b', 'c']))
-  receiver.room = 1
+  receiver.capacity = 1
   receiver.consumer.resume()
   await settled()
   assert.deepEqual(receiver.removals, [])
-  receiver.room = 10
+  receiver.capacity = 10
   receiver.consumer.resume()
   await settled()
   assert.deepEqual(receiver.received, ['a', 'b', 'c'])
   assert.deepEqual(receiver.removals, [3])
 })
 
-test('D5 without room a consumer keeps a position, and gets everything in order once there is room', async () => {
+test('D5 a consumer under backpressure keeps its position, and later receives everything in order', async () => {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
-  receiver.room = 2
+  receiver.capacity = 2
   store.store(DURABLE, batchOf('t', ['a', 'b', 'c', 'd']))
   store.store(DURABLE, batchOf('t', ['e']))
   assert.deepEqual(receiver.consumer.positions(), [{ log: DURABLE, next: 2 }])
-  receiver.room = 2
+  receiver.capacity = 2
   receiver.consumer.resume()
   await settled()
   assert.deepEqual(receiver.received, ['a', 'b', 'c', 'd'])
-  receiver.room = 10
+  receiver.capacity = 10
   receiver.consumer.resume()
   await settled()
   store.store(DURABLE, batchOf('t', ['f']))
@@ -151,16 +151,16 @@ test('D5 without room a consumer keeps a position, and gets everything in order 
   assert.deepEqual(receiver.consumer.positions(), [{ log: DURABLE, next: receiver.end }])
 })
 
-test('what is committed while a read is under way is neither lost nor delivered twice', async () => {
+test('records committed during a read are neither lost nor duplicated', async () => {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
-  receiver.room = 0
+  receiver.capacity = 0
   store.store(DURABLE, batchOf('t', ['a']))
   let open = (): void => undefined
   store.readGate = new Promise((resolve) => {
     open = resolve
   })
-  receiver.room = 10
+  receiver.capacity = 10
   receiver.consumer.resume()
   store.store(DURABLE, batchOf('t', ['b']))
   open()
@@ -169,7 +169,7 @@ test('what is committed while a read is under way is neither lost nor delivered 
   assert.deepEqual(receiver.received, ['a', 'b', 'c'])
 })
 
-test('a consumer that was away begins at its cursor and skips what came before its subscription', async () => {
+test('a consumer that was offline resumes at its cursor, and skips records older than its subscription', async () => {
   const store = new FakeShardStore()
   store.store(DURABLE, batchOf('t', ['a', 'b', 'c', 'd']))
   const receiver = new Receiver(store, 't')
@@ -181,7 +181,7 @@ test('a consumer that was away begins at its cursor and skips what came before i
   assert.deepEqual(receiver.received, ['c', 'd'])
 })
 
-test('D-505 QoS 0 is sent late only where it is stored, once, and before what follows it', async () => {
+test('D-505 QoS 0 messages are delivered from the backlog only if stored, once and in order', async () => {
   for (const stored of [false, true]) {
     const store = new FakeShardStore()
     store.store(DURABLE, batchOf('t', ['seen'], 0))
@@ -196,15 +196,15 @@ test('D-505 QoS 0 is sent late only where it is stored, once, and before what fo
   }
 })
 
-test('what is live at QoS 0 does not overtake what a consumer without room has yet to read, and is read with it', async () => {
+test("live QoS 0 messages do not overtake a blocked consumer's backlog, and are read with it", async () => {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
-  receiver.room = 1
+  receiver.capacity = 1
   store.store(DURABLE, batchOf('t', ['a', 'b']))
   store.store(DURABLE, batchOf('t', ['c'], 0))
   store.store(DURABLE, batchOf('t', ['d']))
   assert.deepEqual(receiver.received, ['a'])
-  receiver.room = 10
+  receiver.capacity = 10
   receiver.consumer.resume()
   await settled()
   assert.deepEqual(receiver.received, ['a', 'b', 'c', 'd'])
@@ -223,7 +223,7 @@ test('a closed consumer is offered nothing, not even by a read that is under way
   assert.deepEqual(receiver.consumer.positions(), [{ log: DURABLE, next: 0 }])
 })
 
-test('Q20 records that retention removed before they were read are told', async () => {
+test('Q20 unread records removed by retention are reported', async () => {
   const store = new FakeShardStore()
   store.store(DURABLE, batchOf('t', ['a', 'b', 'c']))
   const receiver = new Receiver(store, 't')
@@ -236,7 +236,7 @@ test('Q20 records that retention removed before they were read are told', async 
   assert.deepEqual(receiver.received, ['c'])
 })
 
-test('a read that fails is the session’s end, not silence', async () => {
+test('a failed read ends the session instead of stalling it', async () => {
   const store = new FakeShardStore()
   store.store(DURABLE, batchOf('t', ['a']))
   const receiver = new Receiver(store, 't')
@@ -248,21 +248,21 @@ test('a read that fails is the session’s end, not silence', async () => {
   assert.equal(receiver.failure, broken)
 })
 
-test('D5 a log that comes while a consumer is at the tail is followed from its first record', async () => {
+test('D5 a log created while a consumer is at the tail is followed from its first record', async () => {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
   const own = store.create('t')
   store.store(own, batchOf('t', ['a']))
-  receiver.room = 0
+  receiver.capacity = 0
   store.store(own, batchOf('t', ['b']))
   assert.deepEqual(receiver.consumer.positions(), [{ log: own, next: 1 }])
-  receiver.room = 10
+  receiver.capacity = 10
   receiver.consumer.resume()
   await settled()
   assert.deepEqual(receiver.received, ['a', 'b'])
 })
 
-test('of many logs that are behind a few are read at a time, and each has its turn', async () => {
+test('many lagging logs are read a few at a time, and none is starved', async () => {
   const store = new FakeShardStore()
   const logs = Array.from({ length: 100 }, () => store.create('t'))
   for (const log of logs) store.store(log, batchOf('t', [`first of ${log}`, `second of ${log}`]))
@@ -272,13 +272,13 @@ test('of many logs that are behind a few are read at a time, and each has its tu
   store.readGate = new Promise((resolve) => {
     open = resolve
   })
-  receiver.room = 1
+  receiver.capacity = 1
   receiver.consumer.resume()
   assert.ok(store.reads.length < 20, `${store.reads.length} reads at once`)
   open()
   await settled()
   const before = store.reads.length
-  receiver.room = 1
+  receiver.capacity = 1
   receiver.consumer.resume()
   await settled()
   const next = store.reads[before]?.log
@@ -286,14 +286,14 @@ test('of many logs that are behind a few are read at a time, and each has its tu
     store.reads.slice(0, before).every(({ log }) => log !== next),
     'one that was not read yet comes first',
   )
-  receiver.room = 1000
+  receiver.capacity = 1000
   receiver.consumer.resume()
   await settled()
   assert.equal(new Set(receiver.received).size, 200)
   assert.equal(receiver.received.length, 200)
 })
 
-test('logs in which nothing has happened are not read', async () => {
+test('logs without new records are not read', async () => {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
   for (let count = 0; count < 5000; count++) receiver.consumer.restore(store.create('t'), 0, 0)
@@ -302,26 +302,26 @@ test('logs in which nothing has happened are not read', async () => {
   assert.deepEqual(store.reads, [])
 })
 
-/** Has a thousand filters, and lacks 300 records in batches of seven. */
+/** A consumer with a thousand filters and a backlog of 300 records in batches of seven. */
 function behindWithManyFilters() {
   const store = new FakeShardStore()
   const receiver = new Receiver(store, 't')
   receiver.manyFilters = ['t', ...Array.from({ length: 1000 }, (_, at) => `other/${at}`)]
-  receiver.room = 0
+  receiver.capacity = 0
   const payloads = Array.from({ length: 300 }, (_, at) => String(at))
   for (let at = 0; at < payloads.length; at += 7) store.store(DURABLE, batchOf('t', payloads.slice(at, at + 7)))
   const take = async (count: number): Promise<void> => {
-    receiver.room = count
+    receiver.capacity = count
     receiver.consumer.resume()
     await settled()
   }
   return { store, receiver, payloads, take }
 }
 
-test('D-518 a consumer with many filters does not read anew each time that it has room for a few records', async () => {
+test('D-518 a consumer with many filters does not re-read whenever it gains a little capacity', async () => {
   const { store, receiver, payloads, take } = behindWithManyFilters()
   const read = store.read.bind(store)
-  // One page for all that is there.
+  // One page holds the whole backlog.
   store.read = async (request) => {
     const page = await read(request)
     const rest = page.atEnd ? undefined : await store.read({ ...request, from: page.next })
@@ -338,7 +338,7 @@ test('D-518 a consumer with many filters does not read anew each time that it ha
   assert.deepEqual(receiver.received, [...payloads, 'later'])
 })
 
-test('D-518 what was read for other filters is not used', async () => {
+test('D-518 a cached page is discarded when the filters change', async () => {
   const { store, receiver, take } = behindWithManyFilters()
   await take(3)
   receiver.manyFilters = [...(receiver.manyFilters ?? []), 'one/more']

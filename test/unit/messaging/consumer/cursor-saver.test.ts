@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The order in which cursors are saved: what a session lets go of, its shared groups must know of first.
+// The order of cursor saves: shared subscriptions must be saved before a session's cursor releases their messages.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PlatformError } from '#base/error'
@@ -18,7 +18,7 @@ class Source implements CursorSource {
   readonly epoch = 1
   readonly before: readonly Source[]
   stored = true
-  /** What its cursor says. */
+  /** The value of the source's cursor. */
   next = 0
 
   constructor(uid: number, before: readonly Source[] = []) {
@@ -59,12 +59,12 @@ const commitNext = async (writes: { readonly saved: string; readonly commit: () 
   return write?.saved
 }
 
-test('what a source has lost to others while its groups were saved is not saved with it', async () => {
+test('messages withdrawn from a source while its groups were being saved are left out of its save', async () => {
   const { saver, writes } = createSaver()
   const answers = [true, false]
   const group = Object.assign(new Source(9), {
     save: async () => {
-      // Another broker hands out by now: what had not been sent yet is withdrawn.
+      // Another broker now owns the group, so unsent messages are withdrawn.
       if (answers[0] === true) session.next = 7
       return answers.shift() === true
     },
@@ -78,7 +78,7 @@ test('what a source has lost to others while its groups were saved is not saved 
   assert.deepEqual([answers, session.marks], [[], [7]])
 })
 
-test('a source is saved once its groups are, as it was before they were looked at', async () => {
+test('a source is saved after its groups, with the state captured before theirs', async () => {
   const { saver, writes } = createSaver()
   const group = new Source(9)
   const session = new Source(1, [group])
@@ -107,7 +107,7 @@ test('a later save of the same source never overtakes an earlier one', async () 
   assert.deepEqual(order, ['9@0', '1@0', '9@0', '1@1'])
 })
 
-test('one save of a group serves all who wait for it', async () => {
+test('one save of a group serves all waiters', async () => {
   const { saver, writes } = createSaver()
   const group = new Source(9)
   for (const uid of [1, 2, 3]) void saver.saveNow(new Source(uid, [group]))
@@ -123,7 +123,7 @@ test('one save of a group serves all who wait for it', async () => {
   )
 })
 
-test('of a session that ends with its connection, only the groups are saved', async () => {
+test('a non-persistent session saves only its groups', async () => {
   const { saver, writes } = createSaver()
   const session = new Source(1, [new Source(9)])
   session.stored = false
@@ -134,7 +134,7 @@ test('of a session that ends with its connection, only the groups are saved', as
   assert.equal(writes.length, 0)
 })
 
-test('what has moved is saved within 100 ms, groups once, and before those who wait for them', async () => {
+test('changed cursors are saved within 100 ms, each group once and before the sessions that depend on it', async () => {
   const { saver, clock, writes } = createSaver()
   const group = new Source(9)
   const sources = [new Source(1, [group]), new Source(2), group]
@@ -155,7 +155,7 @@ test('a group that has lost its record meanwhile is left out', async () => {
   assert.equal(await commitNext(writes), '1@0')
 })
 
-test('a source is told what is saved when it is, and not before', async () => {
+test('a source is notified only after its save commits', async () => {
   const { saver, writes } = createSaver()
   const session = new Source(1)
   session.next = 5
@@ -168,7 +168,7 @@ test('a source is told what is saved when it is, and not before', async () => {
   assert.deepEqual(session.marks, [5])
 })
 
-test('a source in which nothing has moved costs no write', async () => {
+test('an unchanged source causes no write', async () => {
   const { saver, writes } = createSaver()
   const session = new Source(1)
   session.unsaved = () => ({ cursors: [], mark: 0 })
@@ -229,7 +229,7 @@ test('a save outlasts an outage of the metadata, and gives up when there is no l
   assert.equal(hasFailed, true)
 })
 
-test('cursors that their session calls outdated once its groups are saved are taken anew', async () => {
+test('cursors that became stale while their groups were being saved are captured again', async () => {
   const { saver, writes } = createSaver()
   const asked: (number | undefined)[] = []
   const session = Object.assign(new Source(1, [new Source(9)]), {

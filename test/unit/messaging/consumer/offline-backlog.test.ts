@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Q20: what a client that comes back does not get is decided by declared limits, the oldest first, and counted.
+// Q20: configured limits decide which offline messages are dropped. The oldest go first, and drops are counted.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { RecordBatchBuilder } from '../../../../src/contract/record/batch-builder.ts'
@@ -10,7 +10,7 @@ import { batchOf, DURABLE, FakeShardStore } from '../shard-store-fake.ts'
 const NONE = Number.POSITIVE_INFINITY
 const OWNER: BacklogOwner = { filters: () => ['#'], isDeliverable: () => true, closed: () => false }
 
-/** What is left of each record, by its payload: undefined, or the reason for which it is dropped. */
+/** The outcome for each record, by payload: the drop reason, or undefined if kept. */
 async function outcomes(
   limits: Partial<OfflineLimits>,
   topics: readonly string[],
@@ -26,17 +26,17 @@ async function outcomes(
 
 const numbered = (count: number, topic: string): readonly string[] => Array.from({ length: count }, () => topic)
 
-describe('Q20 limits of what a client that comes back gets', () => {
+describe('Q20 offline backlog limits', () => {
   it('the newest messages are kept, however many reads they take', async () => {
     const found = await outcomes({ maxMessages: 4 }, numbered(10, 'a'))
     assert.deepEqual(found, [...Array(6).fill('offline_count'), ...Array(4).fill(undefined)])
   })
 
-  it('exactly as many as are allowed are all kept', async () => {
+  it('a backlog exactly at the limit is kept in full', async () => {
     assert.deepEqual(await outcomes({ maxMessages: 10 }, numbered(10, 'a')), Array(10).fill(undefined))
   })
 
-  it('too old ones go, whatever their number', async () => {
+  it('messages over the age limit are dropped regardless of count', async () => {
     assert.deepEqual(await outcomes({ maxAge: 99, nowMs: 100 }, numbered(3, 'a')), Array(3).fill('offline_age'))
     assert.deepEqual(await outcomes({ maxAge: 100, nowMs: 100 }, numbered(3, 'a')), Array(3).fill(undefined))
   })
@@ -47,13 +47,13 @@ describe('Q20 limits of what a client that comes back gets', () => {
     assert.deepEqual(found, ['offline_count', undefined, 'offline_count', undefined, undefined, undefined])
   })
 
-  it('what is not owed takes no place among the newest', async () => {
+  it('messages not destined for the session do not count towards the limit', async () => {
     const owner: BacklogOwner = { ...OWNER, isDeliverable: (topic) => topic === 'mine' }
     const found = await outcomes({ maxMessages: 2 }, ['mine', 'mine', 'other', 'other', 'other'], owner)
     assert.deepEqual(found.slice(0, 2), [undefined, undefined])
   })
 
-  it('an expired message takes no place among the newest', async () => {
+  it('an expired message does not count towards the limit', async () => {
     const store = new FakeShardStore()
     store.store(DURABLE, batchOf('a', ['kept']))
     const builder = new RecordBatchBuilder()

@@ -16,7 +16,7 @@ describe('RFC 3339 times', () => {
     '9999-12-31T23:59:59.999Z',
   ]
   for (const text of VALID) {
-    it(`${text} is the time that it is for the platform`, () => {
+    it(`${text} parses to the same time as with Date`, () => {
       assert.equal(parseRfc3339(text), Date.parse(text.replace(' ', 'T').toUpperCase()))
     })
   }
@@ -34,7 +34,7 @@ describe('RFC 3339 times', () => {
 
   const INVALID = ['', '2026-01-01', '2026-01-01T00:00:00', '2026-13-01T00:00:00Z', '2026-02-29T00:00:00Z', '1900-02-29T00:00:00Z']
   for (const text of [...INVALID, '2026-01-00T00:00:00Z', '2026-01-01T24:00:00Z', '2026-01-01T00:60:00Z', '2026-01-01T00:00:00+24:00']) {
-    it(`'${text}' is none`, () => {
+    it(`'${text}' is rejected`, () => {
       assert.equal(parseRfc3339(text), undefined)
     })
   }
@@ -54,21 +54,21 @@ describe('D8: where a replay begins', () => {
   const starts = async (start: ReplayStart) =>
     (await replayStarts(store, DURABLE, start, BEGAN)).map(({ log, position }) => [log, position])
 
-  it('earliest: at the first record that is kept, in the logs that are kept', async () => {
+  it('earliest: at the first retained record of each durable log', async () => {
     assert.deepEqual(await starts({ kind: 'earliest' }), [
       [0, 10],
       [1, 0],
     ])
   })
 
-  it('latest: where the interest took effect, so that nothing after it is missed', async () => {
+  it('latest: where the subscription took effect, so that no later record is missed', async () => {
     assert.deepEqual(await starts({ kind: 'latest' }), [
       [0, 100],
       [1, 7],
     ])
   })
 
-  it('an offset: there in every log, but not before what is kept nor after the interest', async () => {
+  it('an offset: at that offset in every log, clamped between the log start and the subscription start', async () => {
     assert.deepEqual(await starts({ kind: 'offset', offset: 5 }), [
       [0, 10],
       [1, 5],
@@ -79,7 +79,7 @@ describe('D8: where a replay begins', () => {
     ])
   })
 
-  it('a time: where the log says', async () => {
+  it('a timestamp: at the position that the log looks up', async () => {
     assert.deepEqual(await starts({ kind: 'time', timeMs: 1 }), [
       [0, 10],
       [1, 6],

@@ -13,7 +13,7 @@ function failing(code: ErrorCode, clock: ManualClock): RetryingReads {
   return new RetryingReads({ read: fail, fetch: fail, extent: () => ({ first: 0, end: 9 }), describe: () => undefined }, clock)
 }
 
-test('a read that may work later comes back where it began, and only after a pause', async () => {
+test('a retriable read failure returns the start position after a backoff', async () => {
   const clock = new ManualClock()
   const reads = failing(ERROR_CODES.notReady, clock)
   let results: unknown
@@ -26,6 +26,6 @@ test('a read that may work later comes back where it began, and only after a pau
   assert.deepEqual(results, [{ batches: [], next: 7, atEnd: false, from: 7 }, undefined])
 })
 
-test('damage is passed on', async () => {
+test('a corruption error is propagated', async () => {
   await assert.rejects(failing(ERROR_CODES.dataDamaged, new ManualClock()).read(REQUEST), { code: ERROR_CODES.dataDamaged })
 })

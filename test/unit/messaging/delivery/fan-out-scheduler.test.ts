@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// While messages go to many subscribers, the loop has its turns, and nobody sees more of it than a delay.
+// A large fan-out yields to the event loop, and subscribers notice nothing but a delay.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LogId } from '#contract/client/engine-client'
@@ -13,10 +13,10 @@ import { HandClock } from '../../hand-clock.ts'
 import { batchOf, DURABLE, FakeShardStore, PASSING, payloadOf, settled } from '../shard-store-fake.ts'
 
 const WIDTH = 3
-/** Of the batches of `batchOf`. */
+/** The publisher id in batches from `batchOf`. */
 const PUBLISHER = 7
 
-function setUp(crowd = 10, waitingBytesMax = Number.POSITIVE_INFINITY) {
+function setUp(manySubscribers = 10, waitingBytesMax = Number.POSITIVE_INFINITY) {
   const clock = new HandClock()
   const store = new FakeShardStore()
   const table = new SubscriptionTable()
@@ -33,10 +33,10 @@ function setUp(crowd = 10, waitingBytesMax = Number.POSITIVE_INFINITY) {
     table.add(listener, { filter, qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
     return listener
   }
-  const listeners = Array.from({ length: crowd }, (_, at) => join(at + 1, 'crowd'))
+  const listeners = Array.from({ length: manySubscribers }, (_, at) => join(at + 1, 'crowd'))
   const endTurns = (): void => {
     while (clock.endTurn()) {
-      // Until nothing waits.
+      // Drain the queue.
     }
   }
   return { clock, store, table, late, join, listeners, endTurns, writes: () => writes }
@@ -44,24 +44,24 @@ function setUp(crowd = 10, waitingBytesMax = Number.POSITIVE_INFINITY) {
 
 class Listener implements Subscriber {
   readonly uid: number
-  readonly heard: string[] = []
+  readonly received: string[] = []
 
   constructor(uid: number) {
     this.uid = uid
   }
 
   deliver(_target: Target, _log: LogId, batch: RecordBatch, cursor: RecordCursor): void {
-    this.heard.push(payloadOf(batch, cursor))
+    this.received.push(payloadOf(batch, cursor))
   }
 }
 
-/** As a session does it: what it has no room for is read from the log. */
+/** A subscriber that, like a session, reads from the log the messages it had no capacity for. */
 class Reader extends Listener implements ConsumerSink {
   readonly storesQos0 = false
   readonly credit = 100
   readonly consumer: Consumer
   readonly #late: FanOutScheduler
-  room = Number.POSITIVE_INFINITY
+  capacity = Number.POSITIVE_INFINITY
 
   constructor(uid: number, store: FakeShardStore, late: FanOutScheduler) {
     super(uid)
@@ -81,28 +81,32 @@ class Reader extends Listener implements ConsumerSink {
   failed = (error: unknown): void => assert.fail(String(error))
 
   offer(_target: Target, _log: LogId, batch: RecordBatch, cursor: RecordCursor): boolean {
-    if (this.room-- <= 0) return false
-    this.heard.push(payloadOf(batch, cursor))
+    if (this.capacity-- <= 0) return false
+    this.received.push(payloadOf(batch, cursor))
     return true
   }
 }
 
-const heardBy = (listeners: readonly Listener[], count: number): number => listeners.filter(({ heard }) => heard.length === count).length
+const receivedBy = (listeners: readonly Listener[], count: number): number =>
+  listeners.filter(({ received }) => received.length === count).length
 
-test('a burst to many subscribers leaves the loop after a few of them, and each gets all of it in one go', () => {
+test('a burst to many subscribers yields after a few of them, and each receives the whole burst at once', () => {
   const { clock, store, listeners, endTurns, writes } = setUp()
   store.store(PASSING, batchOf('crowd', ['a', 'b'], 0))
   store.store(PASSING, batchOf('crowd', ['c'], 0))
-  assert.equal(heardBy(listeners, 0), 10)
+  assert.equal(receivedBy(listeners, 0), 10)
   clock.endTurn()
-  assert.equal(heardBy(listeners, 3), WIDTH)
-  assert.equal(heardBy(listeners, 0), 10 - WIDTH)
+  assert.equal(receivedBy(listeners, 3), WIDTH)
+  assert.equal(receivedBy(listeners, 0), 10 - WIDTH)
   assert.ok(writes() > 0, 'what was delivered is written in the same turn')
   endTurns()
-  for (const { heard } of listeners) assert.deepEqual(heard, ['a', 'b', 'c'])
+  for (const { received } of listeners) assert.deepEqual(received, ['a', 'b', 'c'])
 })
 
-/** A crowd in which each delivery takes `eachMs`. `turn` lets others take `othersMs`, and tells how many subscribers the next turn serves. */
+/**
+ * Sets up subscribers whose deliveries take `eachMs`. `turn` spends `othersMs` on other work, and returns how many subscribers the next
+ * turn serves.
+ */
 function setUpTimed(eachMs: number) {
   const clock = new HandClock()
   const store = new FakeShardStore()
@@ -125,12 +129,12 @@ function setUpTimed(eachMs: number) {
   }
 }
 
-test('subscribers that take long are not served together: a turn ends after one of them', () => {
+test('a turn ends after a single slow subscriber', () => {
   const turn = setUpTimed(2)
   assert.deepEqual([turn(0), turn(0), turn(0)], [1, 1, 1])
 })
 
-test('one long pause of the loop does not lengthen the next turn, but steady work of others does', () => {
+test('one long event-loop stall does not lengthen the next turn, but sustained other work does', () => {
   const turn = setUpTimed(0.25)
   turn(0)
   assert.deepEqual([turn(0), turn(40)], [2, 2])
@@ -138,25 +142,25 @@ test('one long pause of the loop does not lengthen the next turn, but steady wor
   assert.equal(served.at(-1), 16)
 })
 
-test('a burst that is too long for one go reaches every subscriber once and in order, however they were served together', () => {
+test('a burst too long for one pass reaches every subscriber once and in order, however they are grouped', () => {
   const { store, listeners, endTurns } = setUp()
   const burst = Array.from({ length: 3900 }, (_, at) => String(at))
   for (let at = 0; at < burst.length; at += 1300) store.store(PASSING, batchOf('crowd', burst.slice(at, at + 1300), 0))
   endTurns()
-  for (const { heard } of listeners) assert.deepEqual(heard, burst)
+  for (const { received } of listeners) assert.deepEqual(received, burst)
 })
 
-test('however many messages one subscriber gets in a turn, it gets them at once: that costs less than reading them did', () => {
+test('a single subscriber receives any number of messages immediately, since that costs less than parsing them', () => {
   const { store, join, late } = setUp()
   const only = join(99, 'single')
   const payloads = Array.from({ length: 10_000 }, () => '')
   for (let sent = 0; sent < 100_000; sent += payloads.length) store.store(PASSING, batchOf('single', payloads, 0))
-  assert.deepEqual([only.heard.length, late.size], [100_000, 0])
+  assert.deepEqual([only.received.length, late.size], [100_000, 0])
 })
 
-test('a large message is delivered in turns to so few subscribers that they get a small one at once', () => {
+test('a large message is spread over turns even at a fan-out where a small one is delivered immediately', () => {
   const { store, listeners, endTurns } = setUp(WIDTH)
-  const counts = (): readonly number[] => listeners.map(({ heard }) => heard.length)
+  const counts = (): readonly number[] => listeners.map(({ received }) => received.length)
   store.store(PASSING, batchOf('crowd', ['small'], 0))
   assert.deepEqual(counts(), [1, 1, 1])
   store.store(PASSING, batchOf('crowd', ['x'.repeat(10_000_000)], 0))
@@ -165,7 +169,7 @@ test('a large message is delivered in turns to so few subscribers that they get 
   assert.deepEqual(counts(), [2, 2, 2])
 })
 
-test('a publisher that is faster than the fan-out rests while too much waits, others go on, and everything arrives', () => {
+test('only a publisher that outpaces the fan-out gets backpressure, and every message arrives', () => {
   const bytesMax = 2000
   const { clock, store, late, listeners, endTurns } = setUp(100, bytesMax)
   const backpressure = new Backpressure(clock, () => 0, late)
@@ -174,7 +178,7 @@ test('a publisher that is faster than the fan-out rests while too much waits, ot
   const resumeReading = (): void => {
     isHeld = false
   }
-  let rests = 0
+  let pauses = 0
   while (sent.length < 500) {
     for (let chunk = 0; chunk < 10 && !isHeld; chunk++) {
       const payload = String(sent.length)
@@ -185,15 +189,15 @@ test('a publisher that is faster than the fan-out rests while too much waits, ot
       assert.equal(backpressure.holds(PUBLISHER + 1), false)
       if (!backpressure.holds(PUBLISHER)) continue
       isHeld = true
-      rests++
+      pauses++
       backpressure.wait({ publisher: PUBLISHER, relieved: true, resumeReading })
     }
     clock.endTurn()
     clock.pass(5)
   }
-  assert.ok(rests > 1)
+  assert.ok(pauses > 1)
   endTurns()
-  for (const { heard } of listeners) assert.deepEqual(heard, sent)
+  for (const { received } of listeners) assert.deepEqual(received, sent)
   assert.equal(backpressure.holds(PUBLISHER), false)
 })
 
@@ -202,13 +206,13 @@ test('subscribers of other topics are served at once while a burst is under way'
   const bystander = join(99, 'other')
   store.store(PASSING, batchOf('crowd', ['a'], 0))
   store.store(PASSING, batchOf('other', ['b'], 0))
-  assert.deepEqual(bystander.heard, ['b'])
+  assert.deepEqual(bystander.received, ['b'])
   endTurns()
-  assert.equal(heardBy(listeners, 1), 10)
-  assert.deepEqual(bystander.heard, ['b'])
+  assert.equal(receivedBy(listeners, 1), 10)
+  assert.deepEqual(bystander.received, ['b'])
 })
 
-test('a subscriber that is late gets what follows on other topics and in other logs in the order in which it was committed', () => {
+test('a deferred subscriber receives later messages of other topics and logs in commit order', () => {
   const { store, table, listeners, endTurns } = setUp()
   const [first] = listeners as [Listener]
   table.add(first, { filter: 'other', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
@@ -216,23 +220,23 @@ test('a subscriber that is late gets what follows on other topics and in other l
   store.store(PASSING, batchOf('other', ['b'], 0))
   store.store(DURABLE, batchOf('crowd', ['c']))
   endTurns()
-  assert.deepEqual(first.heard, ['a', 'b', 'c'])
+  assert.deepEqual(first.received, ['a', 'b', 'c'])
 })
 
-test('who subscribes while a burst is under way gets what is published from then on, who settles first has all that came before', () => {
+test('a subscriber that joins mid-burst gets only later messages, and one that settles first gets all earlier ones', () => {
   const { store, join, late, listeners, endTurns } = setUp()
   store.store(PASSING, batchOf('crowd', ['a'], 0))
   const newcomer = join(99, 'crowd')
   const last = listeners.at(-1) as Listener
   late.drain(last)
-  assert.deepEqual(last.heard, ['a'])
+  assert.deepEqual(last.received, ['a'])
   store.store(PASSING, batchOf('crowd', ['b'], 0))
   endTurns()
-  assert.deepEqual(newcomer.heard, ['b'])
-  assert.deepEqual(last.heard, ['a', 'b'])
+  assert.deepEqual(newcomer.received, ['b'])
+  assert.deepEqual(last.received, ['a', 'b'])
 })
 
-test('who leaves while a burst is under way is delivered nothing more, and knows from where the rest is owed', () => {
+test('a subscriber that leaves mid-burst receives nothing more, and knows where its backlog starts', () => {
   const { clock, store, table, late, endTurns } = setUp(WIDTH)
   const readers = [1, 2].map((uid) => new Reader(uid, store, late)) as [Reader, Reader]
   for (const reader of readers)
@@ -249,26 +253,26 @@ test('who leaves while a burst is under way is delivered nothing more, and knows
   }
   store.store(DURABLE, batchOf('crowd', ['f']))
   endTurns()
-  for (const { heard, consumer } of readers) {
-    assert.deepEqual(heard, ['a', 'b'])
+  for (const { received, consumer } of readers) {
+    assert.deepEqual(received, ['a', 'b'])
     assert.deepEqual(consumer.positions(), [{ log: DURABLE, next: 2 }])
   }
 })
 
-test('what a subscriber has read from the log meanwhile does not come live again', async () => {
+test('records that a subscriber has already read from the log are not delivered live again', async () => {
   const { store, table, late, endTurns } = setUp(WIDTH)
   const reader = new Reader(1, store, late)
   table.add(reader, { filter: 'crowd', qos: 1, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
-  reader.room = 0
+  reader.capacity = 0
   store.store(DURABLE, batchOf('crowd', ['a']))
   endTurns()
   store.store(DURABLE, batchOf('crowd', ['b', 'c']))
-  reader.room = 10
+  reader.capacity = 10
   reader.consumer.resume()
   await settled()
-  assert.deepEqual(reader.heard, ['a', 'b', 'c'])
+  assert.deepEqual(reader.received, ['a', 'b', 'c'])
   endTurns()
   store.store(DURABLE, batchOf('crowd', ['d']))
   endTurns()
-  assert.deepEqual(reader.heard, ['a', 'b', 'c', 'd'])
+  assert.deepEqual(reader.received, ['a', 'b', 'c', 'd'])
 })

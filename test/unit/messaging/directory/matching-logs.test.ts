@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which logs a subscription concerns while logs come and go, and where it begins in each.
+// Which logs a subscription matches as logs are created and removed, and where it starts in each.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MatchingLogs, startPositionIn } from '../../../../src/messaging/directory/matching-logs.ts'
 import { DURABLE, FakeShardStore, PASSING } from '../shard-store-fake.ts'
 
-test('logs that come after the registration are among those it concerns, when their topic matches', async () => {
+test('logs created after registration are included if their topic matches', async () => {
   const store = new FakeShardStore()
   const known = store.create('a/1')
   store.create('b/1')
@@ -21,7 +21,7 @@ test('logs that come after the registration are among those it concerns, when th
   assert.deepEqual(concerned.of('a/+'), [DURABLE, PASSING, known, later, last])
 })
 
-test('a log that is created during the registration is there once', async () => {
+test('a log created during registration is listed once', async () => {
   const store = new FakeShardStore()
   const concerned = new MatchingLogs(store)
   const created = store.create('a')
@@ -29,14 +29,14 @@ test('a log that is created during the registration is there once', async () => 
   assert.deepEqual(concerned.of('a'), [DURABLE, PASSING, created])
 })
 
-test('a subscription begins where its log stood, and at the first record of a log that there was not', () => {
+test('a subscription starts at the end of existing logs, and at the first record of later ones', () => {
   const since = [1, 4, 9, 10, 200].map((log) => ({ log, position: log * 10 }))
   for (const { log, position } of since) assert.equal(startPositionIn(since, log), position)
   for (const log of [0, 2, 8, 11, 199, 201]) assert.equal(startPositionIn(since, log), 0)
   assert.equal(startPositionIn([], 3), 0)
 })
 
-test('filters that find the same logs at the same places share one list, and others do not', async () => {
+test('filters share one list only if they match the same logs at the same positions', async () => {
   const store = new FakeShardStore()
   const concerned = new MatchingLogs(store)
   const first = await concerned.register('a/+')

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The least that a shard store can be: lists in memory, looked through from end to end. It shows that the suite asks for nothing that only an engine has.
+// A minimal shard store: in-memory lists with linear scans. It proves that the contract suite does not depend on the engine.
 import { matches } from '#base/topic-filter'
 import type {
   AppendOutcome,
@@ -31,7 +31,7 @@ export class ModelShardStore implements ShardStore {
   readonly #nowMs: () => number
   readonly #records: Kept[] = []
   readonly #interests: string[] = []
-  /** 'publisher/sequence' */
+  /** Entries have the form 'publisher/sequence'. */
   readonly #unreleased = new Set<string>()
   #sink: TailSink | undefined
 

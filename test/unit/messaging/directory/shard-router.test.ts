@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which log a topic goes to (D3): the first policy that matches before the cluster, at once when the policies change.
+// Topic-to-log routing (D3): the first matching policy overrides the cluster default, and changes apply immediately.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { LogId, StorageModel, StorageType } from '#contract/client/engine-client'
@@ -30,7 +30,7 @@ describe('shard router', () => {
     assert.deepEqual(byQos(shards.shard('other')), [MEMORY, MEMORY, MEMORY])
   })
 
-  it("the first policy that matches decides alone: what it leaves out is the cluster's, not the next one's", () => {
+  it('only the first matching policy applies, and its unset fields use the cluster defaults', () => {
     const shards = router([
       { filter: 'a/+', storeQos0: true },
       { filter: 'a/#', offline: false, storage: 'memory' },
@@ -40,7 +40,7 @@ describe('shard router', () => {
     assert.equal(shards.shard('a/b/c').retained, MEMORY)
   })
 
-  it('other policies hold at once, for the shards that publishers keep too, which stay the same', () => {
+  it('new policies apply immediately, also to the shard objects that publishers have cached', () => {
     const shards = router([])
     const kept = shards.shard('a')
     assert.deepEqual(byQos(kept), [MEMORY, DURABLE, DURABLE])
@@ -51,7 +51,7 @@ describe('shard router', () => {
     assert.equal(kept.retained, MEMORY)
   })
 
-  it('topics that are to be stored whole are stored at every QoS, whatever is set for them', () => {
+  it('topics marked for full storage are stored at every QoS, regardless of their settings', () => {
     const shards = router([{ filter: 'a', offline: false, storage: 'memory' }], { ...CLUSTER, offline: false })
     const kept = shards.shard('a')
     assert.deepEqual(byQos(kept), [MEMORY, MEMORY, MEMORY])
@@ -63,7 +63,7 @@ describe('shard router', () => {
     assert.deepEqual(byQos(shards.shard('c')), [MEMORY, MEMORY, MEMORY])
   })
 
-  it('a log of its own is asked for only when a message is to be stored there: who may not publish, and QoS 0 that passes by, create none', () => {
+  it('a dedicated log is created only to store a message, not for a denied publish or unstored QoS 0', () => {
     const asked: string[] = []
     const store = {
       logOf: (storage: StorageType, topic: string, model: StorageModel = 'shared') => asked.push(`${storage} ${model} ${topic}`) - 1,

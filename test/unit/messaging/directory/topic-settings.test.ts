@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which settings of topics are in force: those of the cluster before those of the file, at the start and after each change of either.
+// Topic settings stored in the cluster override the configuration file, at startup and after either changes.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { loadConfig } from '#base/config/load'
@@ -39,7 +39,7 @@ function setUp(file: Config, kept: readonly TopicEntry[] = []) {
 const entry = (name: string, table: TopicEntry['table']): TopicEntry => ({ name, order: 0, table })
 
 describe('topic settings', () => {
-  it('a start hands over what the cluster keeps, then what the file says, to everybody', async () => {
+  it("startup passes the cluster's settings, followed by the file's, to every component", async () => {
     const { settings, inForce } = setUp(configOf({ filter: 'a', storage: 'memory' }), [entry('x', { filter: 'a', storage: 'segment' })])
     await settings.start()
     assert.deepEqual(inForce, [
@@ -59,7 +59,7 @@ describe('topic settings', () => {
     assert.deepEqual(inForce[0], ['other default'])
   })
 
-  it('an entry that this version does not understand has no effect, and is told', async () => {
+  it('an entry that this version cannot parse is ignored and logged', async () => {
     const kept = [entry('new', { filter: 'a', copies: 7 }), entry('x', { filter: 'b' })]
     const { settings, inForce, logged, change } = setUp(configOf(), kept)
     await settings.start()

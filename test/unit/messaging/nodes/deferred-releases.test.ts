@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// When the sequences of a broker are released, also of one that stops.
+// When a broker's deduplication sequences are released, including at shutdown.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError, PlatformError } from '#base/error'
@@ -53,7 +53,7 @@ test('the sequences of a broker that stops are released by another one, a minute
   assert.deepEqual(released, ['node 1: 70000 of 7 in 4', 'node 1: 70001 of 8 in any log', 'node 1: all of 9'])
 })
 
-test('many sequences pass a node that is out of reach, and each is released once', async () => {
+test('a large handover skips an unreachable node, and each sequence is released once', async () => {
   const { mesh, released, pass, third } = setUp()
   mesh.cut.add(1)
   for (let publisher = 0; publisher < 4_500; publisher++) await third.release(publisher, 70_000, 0)
@@ -62,7 +62,7 @@ test('many sequences pass a node that is out of reach, and each is released once
   assert.deepEqual([released.length, new Set(released).size], [4_500, 4_500])
 })
 
-test('brokers stop one after the other: the last one releases for all', async () => {
+test('when brokers stop in turn, the last one releases all their sequences', async () => {
   const { released, first, second, third } = setUp()
   await first.forget([1])
   await second.forget([2])
@@ -97,7 +97,7 @@ test('a broker that stops waits for three answers at most, and asks nobody when 
   assert.deepEqual(asked, [1, 2, 3])
 })
 
-test('a request in another form is refused', async () => {
+test('a malformed request is rejected', async () => {
   const { client } = setUp().mesh.endpoint(2)
   for (const request of ['', '{}', '[1]', '[[]]', '[["1"]]', '[[1,2,3,4]]'])
     await assert.rejects(client.unary(1, `${SEQUENCE_SERVICE}/takeOver`, Buffer.from(request), 1_000), (error) =>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a broker gets a session from the one that had it, over calls that can fail.
+// Session takeover from the previous owner, over RPCs that can fail.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isPlatformError } from '#base/error'
@@ -30,7 +30,7 @@ function setUp() {
   const fenced: BrokerIdentity[] = []
   const service = takeoverService(async ({ clientId }, epoch) => void given.push(`${clientId} ${epoch}`))
   mesh.endpoint(1).server.register(SESSION_SERVICE, service)
-  const yields = new SessionTakeovers(mesh.endpoint(2).client, clock, { isFenced: (life) => fenced.includes(life) })
+  const yields = new SessionTakeovers(mesh.endpoint(2).client, clock, { isFenced: (incarnation) => fenced.includes(incarnation) })
   const displace = (clientId: string, epoch: number) => yields.displace(sessionOf(clientId, epoch - 1), sessionOf(clientId, epoch))
   const pass = async (seconds: number): Promise<void> => {
     for (let left = seconds; left > 0; left--) {
@@ -41,7 +41,7 @@ function setUp() {
   return { mesh, given, fenced, yields, displace, pass, service }
 }
 
-test('the broker that had the session is asked once, and waited for', async () => {
+test('a takeover calls the previous owner once and waits for its reply', async () => {
   const { mesh, given, displace, pass } = setUp()
   await displace('c', 7)
   assert.deepEqual(given, ['c 7'])
@@ -49,7 +49,7 @@ test('the broker that had the session is asked once, and waited for', async () =
   assert.equal(mesh.calls.length, 1)
 })
 
-test('a broker out of reach holds nobody up, and is asked for all that it owes when it answers again', async () => {
+test('an unreachable broker blocks no takeover, and receives the missed ones when it recovers', async () => {
   const { mesh, given, displace, pass } = setUp()
   mesh.cut.add(1)
   for (let at = 0; at < 250; at++) await displace(`c${at}`, 5)
@@ -63,7 +63,7 @@ test('a broker out of reach holds nobody up, and is asked for all that it owes w
   assert.ok(given.includes('late 6'))
 })
 
-test('a broker that is fenced is asked no more', async () => {
+test('calls to a fenced broker are not retried', async () => {
   const { mesh, fenced, displace, pass } = setUp()
   mesh.cut.add(1)
   await displace('c', 5)
@@ -75,7 +75,7 @@ test('a broker that is fenced is asked no more', async () => {
   assert.equal(mesh.calls.length, calls)
 })
 
-test('a request that is none is refused', async () => {
+test('a malformed request is rejected', async () => {
   const { service } = setUp()
   for (const text of ['', 'null', '[]', '{"version":2}', '{"version":1,"tenant":"default","clientId":"c","epoch":"1"}']) {
     const answer = service.unary.get('yield')?.(Buffer.from(text), { nodeId: 2, bootEpoch: 1 })

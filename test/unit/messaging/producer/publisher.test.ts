@@ -79,7 +79,7 @@ test("a message that follows its predecessor into another log gets its index in 
   assert.equal(store.appends.flatMap(({ batch }) => payloads(batch))[index], 'b')
 })
 
-test('D7 while appends are under way the next batch grows, and leaves when one is done', () => {
+test('D7 the next batch grows while appends are in flight, and is sent when one completes', () => {
   const { store, publish, endTurn, settled } = setUp()
   for (const text of ['a', 'b', 'c', 'd', 'e']) {
     publish(text)
@@ -99,7 +99,7 @@ test('D7 while appends are under way the next batch grows, and leaves when one i
   )
 })
 
-test('Q1 nobody is told before the append is done, and everybody is told what became of it', () => {
+test('Q1 every publisher learns the outcome, and only after the append completes', () => {
   const { store, publish, endTurn, settled, publisher } = setUp()
   publish('a')
   publish('b')
@@ -111,7 +111,7 @@ test('Q1 nobody is told before the append is done, and everybody is told what be
   assert.equal(publisher.pendingBytes, 0)
 })
 
-test('what gathered behind a batch that is not stored is refused: its publishers send both again, in order', async () => {
+test('messages queued behind a failed batch are rejected, so that publishers resend both in order', async () => {
   for (const outcome of [{ kind: 'rejected', reason: 'busy' }, { kind: 'unknown' }] as const) {
     const { store, publish, endTurn, settled } = setUp()
     for (const text of ['a', 'b', 'c']) {
@@ -128,7 +128,7 @@ test('what gathered behind a batch that is not stored is refused: its publishers
   }
 })
 
-test('what is stored does not overtake what came before it to the log in memory', () => {
+test('a stored message does not overtake earlier messages in the in-memory log', () => {
   for (const options of [{ qos: 0, retain: true }, { qos: 1 }, { qos: 2, sequence: 1 }]) {
     const { store, publish, endTurn } = setUp()
     publish('a', { qos: 0 })
@@ -163,7 +163,7 @@ test('a message at QoS 0 does not overtake one of its topic that is on its way i
   assert.equal(logOf('off again'), PASSING)
 })
 
-test('while a client is behind in a log, messages at QoS 0 go there too, if their topic has any in it', () => {
+test('while a client lags in a log, QoS 0 messages of topics stored there are appended to it too', () => {
   const { store, publish, endTurn, laggards } = setUp()
   const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
   publish('stored', { qos: 1 })
@@ -185,7 +185,7 @@ test('while a client is behind in a log, messages at QoS 0 go there too, if thei
   assert.equal(logOf('passes again'), PASSING)
 })
 
-test('with clients on other nodes, a topic that has had stored messages keeps its log for those at QoS 0', () => {
+test('with clients on other nodes, a topic that has stored messages uses the same log for QoS 0', () => {
   const { store, publish, endTurn } = setUp(new LagTracker(true))
   const logOf = (text: string): number | undefined => store.appends.find(({ batch }) => payloads(batch).includes(text))?.log
   publish('before', { qos: 0 })
@@ -201,7 +201,7 @@ test('with clients on other nodes, a topic that has had stored messages keeps it
   assert.equal(logOf('elsewhere'), PASSING)
 })
 
-test('in a cluster the batch with the first stored message of a topic says that it follows passed ones, until one is stored', () => {
+test("in a cluster a topic's batches are marked as following unstored messages until one is stored", () => {
   const { store, publish, endTurn } = setUp(new LagTracker(true))
   const send = (text: string, options: Partial<OutgoingMessage>, outcome: AppendOutcome = { kind: 'appended', basePosition: 0 }) => {
     publish(text, options)
@@ -217,7 +217,7 @@ test('in a cluster the batch with the first stored message of a topic says that 
   assert.deepEqual(send('later', {}), [DURABLE, false])
 })
 
-test('Q18 what follows a retained message goes to the same log until that is stored: nothing overtakes it', () => {
+test('Q18 messages after a retained message use the same log until it is stored, so none overtakes it', () => {
   const { store, publish, endTurn } = setUp()
   publish('retained', { qos: 0, retain: true })
   publish('after', { qos: 0 })
@@ -232,7 +232,7 @@ test('Q18 what follows a retained message goes to the same log until that is sto
   assert.equal(logOf('later'), PASSING)
 })
 
-test('a large batch leaves before the end of the turn', () => {
+test('a large batch is sent before the end of the turn', () => {
   const { store, publish } = setUp()
   publish('x'.repeat(300_000))
   assert.equal(store.appends.length, 1)
@@ -257,7 +257,7 @@ test('D2 a topic with a log of its own is appended there, from its first message
   )
 })
 
-test('what was on its way to a log that is removed is rejected, and what follows goes to a new one', () => {
+test('appends in flight to a removed log are rejected, and later ones go to a new log', () => {
   const { store, publish, endTurn, settled } = setUp()
   publish('lost', { topic: 'own/1' })
   endTurn()

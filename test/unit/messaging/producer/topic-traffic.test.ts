@@ -5,7 +5,7 @@ import { TopicTraffic } from '../../../../src/messaging/producer/topic-traffic.t
 import { batchOf } from '../../engine/engine-node.ts'
 import { HandClock } from '../../hand-clock.ts'
 
-test('messages are counted by topic from the question to the answer, those of other topics are not', async () => {
+test('only messages of the requested topics are counted, and only during the measurement', async () => {
   const clock = new HandClock()
   const traffic = new TopicTraffic(clock)
   const batch = batchOf(['a/b', 'c', 'a/b', '$sys'].map((topic) => ({ topic, payload: 'four' })))

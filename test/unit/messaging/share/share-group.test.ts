@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A shared group between a consumer and members that do what the test says.
+// A shared subscription with a fake consumer and scripted members.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -16,7 +16,7 @@ import { ManualClock } from '../../engine/engine-node.ts'
 
 const LOG = 0
 
-class NotingConsumer implements ShareConsumer {
+class RecordingConsumer implements ShareConsumer {
   readonly finished: Position[] = []
   readonly returned: Position[] = []
   resumed = 0
@@ -70,11 +70,11 @@ class Member implements ShareMember, Subscriber {
 }
 
 function createGroup() {
-  const consumer = new NotingConsumer()
+  const consumer = new RecordingConsumer()
   const clock = new ManualClock()
   const marked: CursorSource[] = []
   const counts = { queueFull: 0, retention: 0, expired: 0 }
-  const told: string[] = []
+  const notified: string[] = []
   const counting = (name: keyof typeof counts) => ({
     add: (by: number): void => {
       counts[name] += by
@@ -93,7 +93,7 @@ function createGroup() {
         droppedRetention: counting('retention'),
         droppedExpired: counting('expired'),
       },
-      events: { isOn: () => true, tell: (_kind, _client, { share, reason, count }) => void told.push(`${share} ${reason} ${count}`) },
+      events: { isOn: () => true, tell: (_kind, _client, { share, reason, count }) => void notified.push(`${share} ${reason} ${count}`) },
       connectedMembers: { count: 0 },
       saver: { mark: (source: CursorSource) => marked.push(source), forget: () => {} } as unknown as CursorSaver,
       durableLogs: new Set([LOG]),
@@ -138,8 +138,8 @@ const RECORD: Session = {
   will: undefined,
 }
 
-suite('offering', () => {
-  test('a member without room is passed over, in its turn', () => {
+suite('dispatch', () => {
+  test('a member without capacity is skipped', () => {
     const { group, offer } = createGroup()
     const [a, b, c] = [new Member(1), new Member(2), new Member(3)]
     for (const member of [a, b, c]) group.addMember(member, member.target(1))
@@ -148,7 +148,7 @@ suite('offering', () => {
     assert.deepEqual([a.got, b.got, c.got], [[0, 2], [], [1, 3]])
   })
 
-  test('when nobody has room the record waits; a member that comes makes the group go on', () => {
+  test('a record waits while no member has capacity, and a new member resumes dispatch', () => {
     const { group, consumer, offer } = createGroup()
     const a = new Member(1)
     group.addMember(a, a.target(1))
@@ -160,7 +160,7 @@ suite('offering', () => {
     assert.equal(consumer.resumed, before + 1)
   })
 
-  test('a group whose members are all away waits; one that was only granted QoS 0 drops, and counts', () => {
+  test('a group whose members are all offline waits, but a QoS 0 group drops and counts messages', () => {
     const { group, counts, offer } = createGroup()
     const a = new Member(1, true)
     group.addMember(a, a.target(1))
@@ -172,7 +172,7 @@ suite('offering', () => {
     assert.equal(counts.queueFull, 2)
   })
 
-  test('what is sent at QoS 0 is done with at once', () => {
+  test('a message sent at QoS 0 is settled immediately', () => {
     const { group, consumer, offer } = createGroup()
     const [low, high] = [new Member(1), new Member(2)]
     group.addMember(low, low.target(0))
@@ -182,7 +182,7 @@ suite('offering', () => {
     assert.deepEqual(consumer.finished, [0])
   })
 
-  test('MQTT-4.8.2-5 QoS 2 to a session that ends with its connection is never given back', () => {
+  test('MQTT-4.8.2-5 a QoS 2 message sent to a non-persistent session is never requeued', () => {
     const { group, consumer, offer } = createGroup()
     const [passing, lasting] = [new Member(1, false), new Member(2, true)]
     group.addMember(passing, passing.target(2))
@@ -204,7 +204,7 @@ suite('offering', () => {
     )
   })
 
-  test('MQTT-3.3.2-5 a message whose time ran out is nobody’s', () => {
+  test('MQTT-3.3.2-5 an expired message is not dispatched', () => {
     const { group, consumer, clock, offer } = createGroup()
     const a = new Member(1)
     group.addMember(a, a.target(1))
@@ -224,7 +224,7 @@ suite('offering', () => {
   })
 })
 
-suite('clients that are away', () => {
+suite('offline clients', () => {
   test('Q17 release gives QoS 1 to others and keeps QoS 2 for the client', () => {
     const { group, consumer } = createGroup()
     group.hold(1, [
@@ -237,7 +237,7 @@ suite('clients that are away', () => {
     assert.deepEqual(group.held(1), [])
   })
 
-  test('a client that is away counts as a member, and as one whose session lasts', () => {
+  test('an offline client counts as a persistent member', () => {
     const { group } = createGroup()
     const a = new Member(1, true)
     group.addMember(a, a.target(1))
@@ -248,8 +248,8 @@ suite('clients that are away', () => {
   })
 })
 
-suite('what is saved', () => {
-  test('the cursors of durable logs, with what is handed out', () => {
+suite('saved state', () => {
+  test('includes the cursors of durable logs and their in-flight messages', () => {
     const { group } = createGroup()
     group.record = RECORD
     assert.deepEqual(group.unsaved().cursors, [
@@ -265,7 +265,7 @@ suite('what is saved', () => {
     ])
   })
 
-  test('all logs with a new record, then those in which something has moved', () => {
+  test('covers all logs on the first save, and only changed logs afterwards', () => {
     const { group, offer } = createGroup()
     group.record = RECORD
     const first = group.unsaved()

@@ -4,15 +4,15 @@ import { suite, test } from 'node:test'
 import type { Random } from '#base/port/random'
 import { createSharePolicy, type SharePolicy, type SharePolicyName } from '../../../../src/messaging/share/share-policy.ts'
 
-/** Draws that a test has chosen. */
-const drawing = (...draws: readonly number[]): Random => {
+/** A random source that returns the given values. */
+const fixedRandom = (...draws: readonly number[]): Random => {
   const left = [...draws]
   return { range: () => left.shift() ?? 0 } as unknown as Random
 }
 
-const NONE = drawing()
+const NONE = fixedRandom()
 
-/** Whom a group of `count` members asks first for messages of these topics and publishers, each of which it takes. */
+/** Returns the first choice among `count` members for each topic and publisher. The chosen member always accepts. */
 const chosen = (
   policy: SharePolicy,
   count: number,
@@ -27,11 +27,11 @@ const chosen = (
 const same = (count: number): readonly (readonly [string, number])[] => Array.from({ length: count }, () => ['t', 1] as const)
 
 suite('round_robin', () => {
-  test('goes round', () => {
+  test('cycles through the members', () => {
     assert.deepEqual(chosen(createSharePolicy('round_robin', NONE), 3, same(7)), [0, 1, 2, 0, 1, 2, 0])
   })
 
-  test('goes on behind the one that took the message, when the first had no room', () => {
+  test('continues after the accepting member when the first choice had no capacity', () => {
     const policy = createSharePolicy('round_robin', NONE)
     policy.taken(1)
     assert.equal(policy.first(3, 't', 1), 2)
@@ -51,8 +51,8 @@ test('local_first takes turns where all members are local', () => {
   assert.deepEqual(chosen(createSharePolicy('local_first', NONE), 2, same(3)), [0, 1, 0])
 })
 
-test('random draws', () => {
-  assert.deepEqual(chosen(createSharePolicy('random', drawing(2, 0, 2)), 3, same(3)), [2, 0, 2])
+test('random picks the member from the random source', () => {
+  assert.deepEqual(chosen(createSharePolicy('random', fixedRandom(2, 0, 2)), 3, same(3)), [2, 0, 2])
 })
 
 suite('sticky', () => {
@@ -60,13 +60,13 @@ suite('sticky', () => {
     assert.deepEqual(chosen(createSharePolicy('sticky', NONE), 3, same(4)), [0, 0, 0, 0])
   })
 
-  test('changes to the one that has room, and stays there', () => {
+  test('switches to a member with capacity, and stays with it', () => {
     const policy = createSharePolicy('sticky', NONE)
     policy.taken(2)
     assert.deepEqual(chosen(policy, 3, same(2)), [2, 2])
   })
 
-  test('follows its member when another leaves, and begins anew when it leaves itself', () => {
+  test('keeps its member when another leaves, and picks again when that member leaves', () => {
     const policy = createSharePolicy('sticky', NONE)
     policy.taken(2)
     policy.left(0)
@@ -94,7 +94,7 @@ suite('hashes', () => {
     ['hash_client_id', (at: number) => ['t', 2 ** 40 + at * 4]],
   ]
   for (const [name, vary] of cases) {
-    test(`${name} spreads what differs over all members, each a fair part (${vary(0).join(', ')}…)`, () => {
+    test(`${name} spreads distinct keys evenly over all members (${vary(0).join(', ')}…)`, () => {
       const counts = [...spread(name, vary).values()]
       assert.equal(counts.length, 4)
       for (const count of counts) assert.ok(count > 700 && count < 1300, `${counts}`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a node makes of the shared groups that an earlier life of it left.
+// Recovery of stored shared subscriptions after a restart.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StoredSession } from '#contract/client/meta-client'
@@ -27,13 +27,13 @@ const session = (tenant: string, clientId: string, uid: number): Session => ({
 })
 const subscription = (filter: string, qos: number) => ({ filter, qos, noLocal: false, retainAsPublished: false, identifier: 0, since: [] })
 
-test('groups are those with a record and those with a member, read page by page', async () => {
+test('groups are loaded page by page from both group records and member sessions', async () => {
   const records = [session(SHARE_TENANT, '$share/a/t', 10), session(SHARE_TENANT, '$share/b/t', 11), session('default', 'client', 1)]
   const members: readonly StoredSession[] = [
     { session: session('default', 'm1', 1), subscriptions: [subscription('$share/a/t', 1)], cursors: [] },
     { session: session('default', 'm2', 2), subscriptions: [subscription('$share/a/t', 2), subscription('$share/c/t', 0)], cursors: [] },
   ]
-  /** One at a time. */
+  /** Returns one entry per page. */
   const pageAfter = <T>(all: readonly T[], keyOf: (item: T) => SessionKey, after: SessionKey | undefined): readonly T[] => {
     const text = ({ tenant, clientId }: SessionKey): string => `${tenant}\0${clientId}`
     return all.filter((item) => after === undefined || text(keyOf(item)) > text(after)).slice(0, 1)
@@ -59,7 +59,7 @@ test('groups are those with a record and those with a member, read page by page'
   )
 })
 
-test('a member holds what it has in flight of that group, in every log', () => {
+test('a member recovers its in-flight messages of the group in every log', () => {
   const member = {
     uid: 1,
     epoch: 1,
@@ -74,7 +74,7 @@ test('a member holds what it has in flight of that group, in every log', () => {
   ])
 })
 
-test('Q17 what was handed out and no member has in flight is with nobody', () => {
+test('Q17 a dispatched message that no member has in flight is unassigned', () => {
   const held = [
     { log: 0, position: 2, qos: 1 as const },
     { log: 0, position: 7, qos: 2 as const },
@@ -85,7 +85,7 @@ test('Q17 what was handed out and no member has in flight is with nobody', () =>
   assert.deepEqual(unheld(progress, held), [{ log: 0, position: 4, qos: 1 }])
 })
 
-test('a log that the record of a group does not know came after it: it is read from its beginning', () => {
+test("a log missing from a group's record is newer than the group, and is read from the start", () => {
   const logs = [
     { id: 0, storage: 'rocksdb', model: 'shared' },
     { id: 4, storage: 'rocksdb', model: 'independent', topic: 'a/known' },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One shared group with members on several nodes.
+// One shared subscription with members on several nodes.
 import assert from 'node:assert/strict'
 import { mock, suite, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
@@ -22,9 +22,9 @@ async function startWith(nodes: readonly number[], about: ConstructorParameters<
   return { cluster, members, owner }
 }
 
-suite('a shared group over nodes', { timeout: 120_000 }, () => {
+suite('a shared subscription across nodes', { timeout: 120_000 }, () => {
   for (const qos of [0, 1, 2]) {
-    test(`members that come at the same moment on three nodes get each message of QoS ${qos} once`, async () => {
+    test(`members that join concurrently on three nodes receive each QoS ${qos} message once`, async () => {
       const { cluster, members } = await startWith([1, 2, 3], { qos, persistent: true })
       assert.equal([...cluster.nodes.values()].filter(({ own }) => own.named(NAME) !== undefined).length, 1)
       for (let turn = 0; turn < 10; turn++) {
@@ -57,7 +57,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('a group whose first save failed has its place saved before a member is in: the next node goes on from there', async (t) => {
+  test('after a failed first save, a group saves its cursor before admitting a member, and the next owner resumes there', async (t) => {
     const cluster = await ShareCluster.start(3)
     t.after(() => cluster.stop())
     cluster.publish(5)
@@ -83,12 +83,12 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     assert.equal(node.own.size, 0)
   })
 
-  test('what is with a client that is back stays its own when the stream breaks before it has its seat', async (t) => {
+  test('a reconnected client keeps its in-flight messages if the stream breaks before it has joined', async (t) => {
     const cluster = await ShareCluster.start(3)
     t.after(() => cluster.stop())
     const [other, returning] = [new TestMember(1, { qos: 2 }), new TestMember(2, { qos: 2, persistent: true })]
     other.hasRoom = false
-    returning.isQuick = false
+    returning.autoAck = false
     const others = await cluster.node(1).join(NAME, other)
     const left = (await cluster.node(2).join(NAME, returning)) as ClusterGroup
     cluster.publish(2, 2)
@@ -114,10 +114,10 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     assert.deepEqual(other.got, [2])
   })
 
-  test('a member without room has no more than its window, and gets what is left when it goes on', async () => {
+  test('a blocked member holds at most its window, and receives the rest when it resumes', async () => {
     const { cluster, members } = await startWith([1, 2, 3], { windowMax: 10 })
     const [stuck, ...others] = members as [TestMember, ...TestMember[]]
-    stuck.isQuick = false
+    stuck.autoAck = false
     for (let turn = 0; turn < 20; turn++) {
       cluster.publish(10)
       await new Promise(setImmediate)
@@ -125,7 +125,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     await until(() => sorted(others).length >= 190)
     assert.equal(stuck.got.length, 10)
     assert.deepEqual(sorted(members), range(200))
-    stuck.isQuick = true
+    stuck.autoAck = true
     stuck.finish()
     cluster.publish(30)
     await until(() => sorted(members).length >= 230)
@@ -133,24 +133,24 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('when the node that hands out is killed another one goes on: nothing is lost, and nothing comes twice to those who live', async () => {
+  test('killing the owner fails over without loss, and without duplicates for surviving members', async () => {
     const { cluster, members, owner } = await startWith([1, 2, 3], { qos: 2, persistent: true })
     const living = members.filter(({ node }) => node !== owner)
-    for (const member of living) member.isQuick = false
+    for (const member of living) member.autoAck = false
     cluster.publish(60, 2)
     await until(() => sorted(members).length >= 60)
     living[0]?.finish()
-    // It is known to the owner that they have them, as before any PUBLISH of QoS 2 leaves.
+    // The owner knows that the members hold the messages, as it must before any QoS 2 PUBLISH is sent.
     await Promise.all(living.map(({ node }) => node?.shares.groupOf(owner.own.named(NAME)?.recordUid ?? 0)?.save?.()))
     const before = sorted(members)
     const epoch = owner.own.named(NAME)?.epoch ?? 0
     cluster.kill(owner.id)
     cluster.publish(60, 2)
-    for (const member of living) member.isQuick = true
+    for (const member of living) member.autoAck = true
     await until(() => sorted(members).length >= 120)
-    const heirs = [...cluster.nodes.values()].flatMap(({ own, isAlive }) => (isAlive ? (own.named(NAME) ?? []) : []))
+    const successors = [...cluster.nodes.values()].flatMap(({ own, isAlive }) => (isAlive ? (own.named(NAME) ?? []) : []))
     assert.deepEqual(
-      heirs.map(({ epoch }) => epoch),
+      successors.map(({ epoch }) => epoch),
       [epoch + 1],
       'one broker takes the group over, once',
     )
@@ -165,7 +165,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('a group keeps its place for a member whose node has told of it at a takeover, and is fenced before it takes the seat', async (t) => {
+  test('a group keeps its cursor for a member whose node reported it at failover and was fenced before it joined', async (t) => {
     const cluster = await ShareCluster.start(3)
     t.after(() => cluster.stop())
     const owner = cluster.node(1)
@@ -176,29 +176,29 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     owner.shares.leave(first, 999)
     cluster.publish(3)
     await owner.saver.saveNow(owner.own.named(NAME) as ShareGroup)
-    // It answers the node that takes over, and does nothing more.
+    // The node answers the new owner and then hangs.
     t.mock.method(stale, 'dispatcherLost', () => undefined)
     cluster.kill(owner.id)
     cluster.fence(owner.id)
     cluster.fence(2)
-    const heir = cluster.node(3)
+    const successor = cluster.node(3)
     const passing = new TestMember(1_000)
     passing.hasRoom = false
-    heir.shares.leave((await heir.join(NAME, passing)) as ClusterGroup, passing.uid)
+    successor.shares.leave((await successor.join(NAME, passing)) as ClusterGroup, passing.uid)
 
     const back = new TestMember(member.uid, { epoch: 1_000, persistent: true })
-    await heir.join(NAME, back)
+    await successor.join(NAME, back)
     cluster.publish(1)
     await until(() => back.got.includes(3))
     assert.deepEqual(back.got, range(4))
   })
 
-  test('a broker that stops hands its groups over while its streams still stand', async () => {
+  test('a stopping broker hands over its groups before its streams close', async () => {
     const { cluster, members, owner } = await startWith([1, 2, 3], { qos: 2, persistent: true })
     cluster.publish(30, 2)
     await until(() => sorted(members).length >= 30)
     await owner.shares.stop()
-    // Nothing comes from its logs any more.
+    // The broker's logs deliver no more records.
     owner.isAlive = false
     cluster.publish(30, 2)
     await until(() => sorted(members).length >= 60)
@@ -206,10 +206,10 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('what a client had when it left is its own when it is back on another node', async () => {
+  test('a client keeps its in-flight messages when it reconnects to another node', async () => {
     const { cluster, members, owner } = await startWith([1, 2, 3], { persistent: true })
     const mover = members.find(({ node }) => node !== owner) as TestMember
-    mover.isQuick = false
+    mover.autoAck = false
     cluster.publish(30)
     await until(() => sorted(members).length >= 30)
     const from = mover.node ?? owner
@@ -231,7 +231,7 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('a session that is saved when it is over does not take the group from those that are open', async () => {
+  test('saving a closed session does not take the group away from open sessions', async () => {
     const { cluster, members, owner } = await startWith([1, 2])
     const leaving = members.find(({ node }) => node !== owner) as TestMember
     const { shares } = leaving.node as ShareNode
@@ -247,24 +247,24 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('a session that is saved when it is over and one that comes take the group over once', async () => {
+  test('saving a closed session while another joins causes only one ownership change', async () => {
     const { cluster, members, owner } = await startWith([1, 2])
     const leaving = members.find(({ node }) => node !== owner) as TestMember
-    const heir = leaving.node as ShareNode
+    const successor = leaving.node as ShareNode
     const { recordUid = 0, epoch = 0 } = owner.own.named(NAME) ?? {}
-    const before = heir.shares.groupOf(recordUid) as ClusterGroup
+    const before = successor.shares.groupOf(recordUid) as ClusterGroup
     before.leave(leaving.uid)
-    heir.shares.releaseIfUnused(before)
+    successor.shares.releaseIfUnused(before)
     await owner.shares.stop()
     const next = new TestMember(11)
-    await Promise.all([before.save(), heir.join(NAME, next)])
-    assert.equal(heir.own.named(NAME)?.epoch, epoch + 1)
+    await Promise.all([before.save(), successor.join(NAME, next)])
+    assert.equal(successor.own.named(NAME)?.epoch, epoch + 1)
     cluster.publish(10)
     await until(() => next.got.length === 10)
     cluster.stop()
   })
 
-  test('after a stream was broken members go on, and nothing is lost', async () => {
+  test('members resume without loss after a stream breaks', async () => {
     const { cluster, members, owner } = await startWith([1, 2, 3])
     for (let turn = 0; turn < 40; turn++) {
       cluster.publish(10)
@@ -277,10 +277,10 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('what is on its way to a member is not lost when its node could not save, and looks for the group again', async () => {
+  test('messages in transit to a member survive when its node fails to save and looks up the owner again', async () => {
     const { cluster, members, owner } = await startWith([1, 2], { windowMax: 10 })
-    const guest = members.find(({ node }) => node !== owner) as TestMember
-    const group = guest.node?.shares.groupOf(owner.own.named(NAME)?.recordUid ?? 0) as ClusterGroup
+    const remote = members.find(({ node }) => node !== owner) as TestMember
+    const group = remote.node?.shares.groupOf(owner.own.named(NAME)?.recordUid ?? 0) as ClusterGroup
     for (let turn = 0; turn < 10; turn++) {
       cluster.publish(10)
       await new Promise(setImmediate)
@@ -292,13 +292,13 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('a QoS 2 message that went to a node which was gone already reaches the member where it is now', async () => {
+  test('a QoS 2 message dispatched to a dead node reaches the member on its new node', async () => {
     const { cluster, members, owner } = await startWith([1, 2, 3], { qos: 2, persistent: true })
     const [mover, ...others] = members.filter(({ node }) => node !== owner) as [TestMember, TestMember]
     const from = mover.node as ShareNode
     cluster.hang(from.id)
     cluster.publish(30, 2)
-    // Its session has none of what the owner gave it there.
+    // The session has saved none of the messages dispatched to that node.
     const again = new TestMember(mover.uid, { qos: 2, persistent: true })
     await owner.join(NAME, again)
     cluster.kill(from.id)
@@ -310,13 +310,13 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
   })
 
   for (const isAtOwner of [true, false])
-    test(`a member that has moved keeps its seat and gets what it was not sent when ${isAtOwner ? 'the node that hands out' : 'a guest node'} closes its connection late`, async (t) => {
+    test(`a member that moved stays in the group and gets its unsent messages when ${isAtOwner ? 'the owner' : 'a remote node'} closes its connection late`, async (t) => {
       const { cluster, members, owner } = await startWith([1], { qos: 2, persistent: true })
       t.after(() => cluster.stop())
       for (const member of members) member.hasRoom = false
       const from = cluster.node(isAtOwner ? 1 : 2)
       const [earlier, later] = [2, 3].map((epoch) => new TestMember(7, { epoch, qos: 2, persistent: true })) as [TestMember, TestMember]
-      earlier.isQuick = false
+      earlier.autoAck = false
       const group = (await from.join(NAME, earlier)) as ClusterGroup
       await until(() => owner.own.named(NAME)?.epochOf(7) === 2)
       cluster.publish(2, 2)
@@ -334,47 +334,47 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
       assert.deepEqual(later.got, range(3))
     })
 
-  test('the last save of a closed session is refused once the broker that knew what stays with it has been replaced', async (t) => {
+  test('the last save of a closed session is refused once the owner that tracked its messages has been replaced', async (t) => {
     const { cluster, members, owner } = await startWith([1, 2, 3], { qos: 2, persistent: true })
     t.after(() => cluster.stop())
     const recordUid = owner.own.named(NAME)?.recordUid ?? 0
-    const guests = members.flatMap(({ node }) => (node === undefined || node === owner ? [] : [node]))
-    const closed = guests.map(({ id, shares }) => {
+    const remotes = members.flatMap(({ node }) => (node === undefined || node === owner ? [] : [node]))
+    const closed = remotes.map(({ id, shares }) => {
       const session = { uid: 100 + id, epoch: 1 }
       shares.groupOf(recordUid)?.watchDispatcher?.(session)
       return { ...session, cursors: [] }
     })
     cluster.kill(owner.id)
-    await until(() => guests.some(({ own }) => own.named(NAME)?.stored === true))
+    await until(() => remotes.some(({ own }) => own.named(NAME)?.stored === true))
     assert.deepEqual(
       await cluster.meta.service.saveCursors(closed),
       closed.map(({ uid }) => uid),
     )
   })
 
-  test('a node that has done with a group does not take it over when the broker that handed it out is gone', async () => {
+  test('a node that has left a group does not claim it when the owner dies', async () => {
     const { cluster, owner } = await startWith([1])
-    const guest = cluster.node(owner.id === 2 ? 3 : 2)
+    const remote = cluster.node(owner.id === 2 ? 3 : 2)
     const member = new TestMember(11)
-    const group = (await guest.join(NAME, member)) as ClusterGroup
-    guest.shares.leave(group, member.uid)
-    assert.equal(guest.shares.group(group.number), undefined)
-    const told = mock.method(group, 'dispatcherLost')
-    cluster.breakStreams(owner.id, guest.id)
-    assert.equal(told.mock.callCount(), 0)
+    const group = (await remote.join(NAME, member)) as ClusterGroup
+    remote.shares.leave(group, member.uid)
+    assert.equal(remote.shares.group(group.number), undefined)
+    const notified = mock.method(group, 'dispatcherLost')
+    cluster.breakStreams(owner.id, remote.id)
+    assert.equal(notified.mock.callCount(), 0)
     cluster.stop()
   })
 
-  test('what members have of a log that was created while their group is taken over does not come to others', async () => {
+  test('in-flight messages of a log created during failover are not redelivered to other members', async () => {
     const { cluster, members, owner } = await startWith([1])
     cluster.publish(3, 2)
     await until(() => sorted(members).length >= 3)
     const session = owner.own.named(NAME)?.record
-    const heir = [...cluster.nodes.values()].find((node) => node !== owner)
-    assert.ok(heir && session)
-    heir.hasLateLog = true
+    const successor = [...cluster.nodes.values()].find((node) => node !== owner)
+    assert.ok(successor && session)
+    successor.hasLateLog = true
     const cursors = [{ log: LOG, next: 3, seen: 3, inFlight: [] }]
-    const group = await heir.own.restore(SHARED, { session, cursors }, [], {
+    const group = await successor.own.restore(SHARED, { session, cursors }, [], {
       uids: new Set([1]),
       epochs: new Map(),
       held: [{ log: LATE_LOG, position: 0, qos: 2 }],
@@ -387,35 +387,35 @@ suite('a shared group over nodes', { timeout: 120_000 }, () => {
     cluster.stop()
   })
 
-  test('a node with members of several groups tells each what is finished, wherever it is handed out', async () => {
+  test("a node with members in several groups reports acks to each group's owner", async () => {
     const { cluster, owner } = await startWith([1])
-    const guest = cluster.node(2)
+    const remote = cluster.node(2)
     const members = [new TestMember(11), new TestMember(12)] as const
-    await guest.join(NAME, members[0])
-    await guest.join('$share/h/u', members[1])
+    await remote.join(NAME, members[0])
+    await remote.join('$share/h/u', members[1])
     cluster.publish(20)
     cluster.publish(20, 1, 'u')
     await until(() => sorted([members[1]]).length >= 20)
-    const isAllFinished = (group = guest.own.named('$share/h/u')): boolean =>
+    const isAllFinished = (group = remote.own.named('$share/h/u')): boolean =>
       group?.progress().every(({ open, next }) => open.length === 0 && next === 40) === true
     await until(isAllFinished)
     await until(() => owner.own.named(NAME)?.progress()[0]?.open.length === 0)
     cluster.stop()
   })
 
-  test('any node can tell what a group is still owed', async () => {
+  test("any node can report a group's backlog", async () => {
     const { cluster, members, owner } = await startWith([1], { windowMax: 10 })
-    for (const member of members) member.isQuick = false
+    for (const member of members) member.autoAck = false
     cluster.publish(30)
     await owner.saver.saveNow(owner.own.named(NAME) as never)
-    const told: unknown[] = []
+    const notified: unknown[] = []
     const sink = {
-      behind: (...claim: unknown[]) => void told.push(claim),
-      inFlight: (_log: number, position: number) => void told.push(position),
+      behind: (...claim: unknown[]) => void notified.push(claim),
+      inFlight: (_log: number, position: number) => void notified.push(position),
       offline: () => undefined,
     }
     await cluster.node(3).shares.reportRetentionHolds(sink)
-    assert.deepEqual(told, [['t', LOG, 10], ...range(10)])
+    assert.deepEqual(notified, [['t', LOG, 10], ...range(10)])
     cluster.stop()
   })
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Two connections of one session, on two nodes, that come back to a shared group at about the same time. Node 1 hands it out.
+// Two connections of one session race to rejoin a shared subscription from two nodes. Node 1 is the owner.
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
@@ -13,13 +13,13 @@ const UID = 7
 const SAVED: HeldRecord = { log: LOG, position: 0, qos: 2 }
 const UNSAVED: HeldRecord = { log: LOG, position: 1, qos: 2 }
 
-/** Does what a session does, step by step. Each step has reached the node that hands out when it resolves. */
+/** Performs a session's steps one at a time. Each step resolves once it has reached the owner. */
 class Connection {
   readonly member: TestMember
   readonly group: ClusterGroup
   readonly #node: ShareNode
 
-  /** By default it has room for the saved message alone: what is given up does not come back to it. */
+  /** By default the member has capacity only for the saved message, so requeued messages go to others. */
   static async open(node: ShareNode, epoch: number, windowMax = 1): Promise<Connection> {
     const group = await node.shares.pin(SHARED)
     assert.ok(group)
@@ -30,7 +30,7 @@ class Connection {
     this.#node = node
     this.group = group
     this.member = member
-    this.member.isQuick = false
+    this.member.autoAck = false
     this.member.hasRoom = false
   }
 
@@ -38,8 +38,8 @@ class Connection {
     return this.#node.shares.recall(this.group, this.member)
   }
 
-  /** `saved`: what it has found in its session. */
-  async sit(saved: readonly HeldRecord[]): Promise<void> {
+  /** `saved`: the in-flight messages found in the stored session. */
+  async join(saved: readonly HeldRecord[]): Promise<void> {
     this.member.restore(this.group.number, saved)
     this.group.addMember(this.member, this.member.target)
     for (const group of this.#node.shares.returned(UID)) group.takeHeld(UID)
@@ -61,23 +61,23 @@ async function start(t: TestContext, node: number) {
   await cluster.node(1).shares.pin(SHARED)
   const first = await Connection.open(cluster.node(node), 2, 2)
   first.member.hasRoom = true
-  await first.sit([])
+  await first.join([])
   cluster.publish(2, 2)
   await until(() => first.member.got.length === 2)
   const own = cluster.node(1).own.named(NAME)
   assert.ok(own)
-  const givenUp = t.mock.method(own, 'abandon')
-  /** Only what the session has not saved has gone to others, and once. */
+  const requeued = t.mock.method(own, 'abandon')
+  /** Checks that only the unsaved message was redelivered, and only once. */
   const check = (): void => {
     assert.deepEqual(
-      givenUp.mock.calls.flatMap(({ arguments: [records] }) => records.map(({ position }) => position)),
+      requeued.mock.calls.flatMap(({ arguments: [records] }) => records.map(({ position }) => position)),
       [UNSAVED.position],
     )
   }
   return { cluster, first, check }
 }
 
-suite('a session that is back twice', { timeout: 120_000 }, () => {
+suite('a session that reconnects twice concurrently', { timeout: 120_000 }, () => {
   for (const [earlierAt, laterAt] of [
     [1, 2],
     [2, 1],
@@ -90,7 +90,7 @@ suite('a session that is back twice', { timeout: 120_000 }, () => {
       await first.close()
       const earlier = await Connection.open(cluster.node(earlierAt), 1)
       await earlier.recall()
-      await earlier.sit([SAVED])
+      await earlier.join([SAVED])
       await earlier.close()
       const later = await Connection.open(cluster.node(laterAt), 3)
       await later.recall()
@@ -98,35 +98,35 @@ suite('a session that is back twice', { timeout: 120_000 }, () => {
         later.group.held(UID).map(({ position }) => position),
         [SAVED.position, UNSAVED.position],
       )
-      await later.sit([SAVED])
+      await later.join([SAVED])
       check()
     })
 
     for (const epoch of [1, 3])
-      test(`a connection of epoch ${epoch} comes and goes between the recall and the seat of a later one: ${where}`, async (t) => {
+      test(`a connection of epoch ${epoch} opens and closes between a later connection's recall and join: ${where}`, async (t) => {
         const { cluster, first, check } = await start(t, laterAt)
         await first.close()
         const later = await Connection.open(cluster.node(laterAt), 4)
         await later.recall()
         const earlier = await Connection.open(cluster.node(earlierAt), epoch)
         await earlier.recall()
-        await earlier.sit([SAVED])
+        await earlier.join([SAVED])
         await earlier.close()
-        await later.sit([SAVED])
+        await later.join([SAVED])
         check()
       })
 
-    test(`a connection that has its seat ends between the recall and the seat of a later one: ${where}`, async (t) => {
+    test(`a joined connection closes between a later connection's recall and join: ${where}`, async (t) => {
       const { cluster, first, check } = await start(t, earlierAt)
       const later = await Connection.open(cluster.node(laterAt), 3)
       await later.recall()
       await first.close()
-      await later.sit([SAVED])
+      await later.join([SAVED])
       check()
     })
   }
 
-  test('a node that was out of reach tells of its seat between the recall and the seat of a later connection', async (t) => {
+  test("a previously unreachable node reports its member between a later connection's recall and join", async (t) => {
     const { cluster, first, check } = await start(t, 2)
     const lookAgain = t.mock.method(cluster.node(2).shares, 'dispatcherLost', () => undefined)
     cluster.breakStreams(1, 2)
@@ -135,7 +135,7 @@ suite('a session that is back twice', { timeout: 120_000 }, () => {
     await later.recall()
     assert.equal(later.group.held(UID).length, 2)
     await first.group.save()
-    await later.sit([SAVED])
+    await later.join([SAVED])
     await first.close()
     check()
   })

@@ -22,7 +22,7 @@ async function start(t: TestContext, at = 1) {
   const uid = await cluster.storeMember(KEY.clientId, NAME)
   const epoch = await cluster.epochOf(KEY.clientId)
   const member = new TestMember(uid, { epoch, qos: 2, persistent: true })
-  member.isQuick = false
+  member.autoAck = false
   const group = (await cluster.node(at).join(NAME, member)) as ClusterGroup
   await group.save()
   const closeSession = () => service.closeSession({ ...KEY, epoch, nowMs: NOW_MS, expirySeconds: EXPIRY_NEVER, keepWill: false })

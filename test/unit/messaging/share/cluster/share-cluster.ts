@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Brokers of a cluster in one process, as far as shared groups go: one log that all of them have, real metadata, and streams that break when a node is killed.
+// An in-process cluster for shared subscriptions: one common log, real metadata, and streams that break when a node is killed.
 import { must } from '#base/assert'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -21,12 +21,12 @@ import { HandClock } from '../../../hand-clock.ts'
 import { createMetaNode, type MetaNode, opening, subscription } from '../../../meta/meta-node.ts'
 
 export const LOG: LogId = 0
-/** Has the same records. */
+/** A log created later, with the same records as the first. */
 export const LATE_LOG: LogId = 1
-/** What passes with each tick of a millisecond. */
+/** The simulated time per real millisecond tick. */
 const TICK_MS = 10
 
-/** Runs ten times as fast as the wall clock, and stands still while the process does: a busy machine makes no call run out of time. */
+/** A clock at ten times real speed that stops while the process is stalled, so a busy machine causes no timeouts. */
 class FastClock extends HandClock {
   #ticker: NodeJS.Timeout | undefined
 
@@ -51,7 +51,7 @@ class FastClock extends HandClock {
   }
 }
 
-/** What was published, the same for all nodes. */
+/** The published records, shared by all nodes. */
 class CommonLog {
   readonly batches: RecordBatch[] = []
   end: Position = 0
@@ -152,14 +152,14 @@ export class ShareCluster {
     return node
   }
 
-  /** Meta has a lasting session with the subscription. Resolves with its uid. */
+  /** Stores a persistent session with the subscription in the metadata. Resolves with its uid. */
   async storeMember(clientId: string, name: string): Promise<number> {
     const { session } = await this.meta.service.openSession(opening(clientId))
     await this.meta.service.subscribe(session, session.epoch, [subscription(name)])
     return session.uid
   }
 
-  /** Of the session that meta has for the client. */
+  /** The epoch of the client's stored session. */
   async epochOf(clientId: string): Promise<number> {
     return must(await this.meta.service.findSession(opening(clientId)), 'the session is stored').session.epoch
   }
@@ -176,7 +176,7 @@ export class ShareCluster {
     for (const { table, isAlive } of this.nodes.values()) if (isAlive) table.onCommitted(LOG, batch)
   }
 
-  /** The process is gone, and its connections with it. The others are told by `fence`. */
+  /** Kills the node and its connections. Other nodes learn of it through `fence`. */
   kill(id: number): void {
     this.node(id).isAlive = false
     this.services.delete(id)
@@ -191,10 +191,10 @@ export class ShareCluster {
 
   fence(id: number): void {
     this.fenced.add(id)
-    for (const told of this.fencedListeners) told()
+    for (const notified of this.fencedListeners) notified()
   }
 
-  /** Nothing that is sent to the node arrives any more, and nobody knows yet. */
+  /** Silently drops everything sent to the node. */
   hang(id: number): void {
     for (const wire of this.#wires) if (wire.from === id) wire.listener = undefined
   }
@@ -259,12 +259,12 @@ export class ShareNode {
   readonly table = new ShareTable()
   readonly shares: ClusterShares
   readonly saver: CursorSaver
-  /** Those that it hands out. */
+  /** The groups that this node owns. */
   readonly own: ShareGroups
   isAlive = true
-  /** Groups that are opened find one more log, of which their records do not know. */
+  /** If set, newly opened groups find an extra log that their stored records do not list. */
   hasLateLog = false
-  /** So many of the next saves of cursors fail. */
+  /** The number of upcoming cursor saves that fail. */
   failingSaves = 0
 
   constructor(cluster: ShareCluster, id: number, changes: Partial<ShareSettings>) {
@@ -346,12 +346,12 @@ export class ShareNode {
   }
 }
 
-/** Takes what it has room for, and finishes it at once or when it is told to. */
+/** A member that accepts messages up to its capacity, and acknowledges them immediately or on demand. */
 export class TestMember implements SessionMember {
   readonly creditBytes = 10_000
   readonly got: Position[] = []
   node: ShareNode | undefined
-  isQuick = true
+  autoAck = true
   hasRoom = true
   #held: (HeldRecord & { readonly group: number })[] = []
 
@@ -382,7 +382,7 @@ export class TestMember implements SessionMember {
     return this.#held.filter((record) => record.group === group)
   }
 
-  /** Its session has saved these. */
+  /** The messages that the member's session has saved. */
   restore(group: number, records: readonly HeldRecord[]): void {
     this.#held = records.map((record) => ({ ...record, group }))
   }
@@ -395,11 +395,11 @@ export class TestMember implements SessionMember {
     this.got.push(position)
     if (qos === 0) return true
     this.#held.push({ log, position, qos: qos as 1 | 2, group })
-    if (this.isQuick) setImmediate(() => this.finish())
+    if (this.autoAck) setImmediate(() => this.finish())
     return true
   }
 
-  /** All that it has. */
+  /** Acknowledges all of the member's in-flight messages. */
   finish(): void {
     if (this.node?.isAlive !== true) return
     const held = this.#held

@@ -5,14 +5,14 @@ import { it } from 'node:test'
 import { ERROR_CODES } from '#base/error-code'
 import { decodeCall, decodeHoldings, decodeReply } from '../../../../../src/messaging/share/cluster/share-wire.ts'
 
-const DAMAGED = { code: ERROR_CODES.dataDamaged }
+const MALFORMED = { code: ERROR_CODES.dataDamaged }
 const frameOf = (json: string): Buffer => Buffer.from(`\x01${json}`)
 
 it('unknown calls and messages of the wrong shape are refused', () => {
   for (const json of ['{', 'null', '{"call":"later","group":1}', '{"call":"giveUp","group":1}', '{"call":"leave","group":1,"uid":-1}'])
-    assert.throws(() => decodeCall(frameOf(json)), DAMAGED)
-  for (const json of ['null', '{"id":1,"records":[7]}']) assert.throws(() => decodeReply(frameOf(json)), DAMAGED)
-  for (const json of ['', '{"boot":1}', '{"boot":1,"groups":{"g":{}}}']) assert.throws(() => decodeHoldings(Buffer.from(json)), DAMAGED)
+    assert.throws(() => decodeCall(frameOf(json)), MALFORMED)
+  for (const json of ['null', '{"id":1,"records":[7]}']) assert.throws(() => decodeReply(frameOf(json)), MALFORMED)
+  for (const json of ['', '{"boot":1}', '{"boot":1,"groups":{"g":{}}}']) assert.throws(() => decodeHoldings(Buffer.from(json)), MALFORMED)
 })
 
 it('other versions may omit optional fields and add new ones', () => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node that stood still tells of a connection whose session has gone on elsewhere since. What that connection had not saved is with another member by now.
+// A stalled node reports a connection whose session has since moved. That connection's unsaved messages now belong to another member.
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import type { ClusterGroup } from '../../../../../src/messaging/share/cluster/cluster-group.ts'
@@ -9,23 +9,25 @@ import { ShareCluster, type ShareNode, TestMember } from './share-cluster.ts'
 
 const NAME = '$share/g/t'
 const SHARED = { name: NAME, group: 'g', filter: 't' }
-const KEEPER = 'keeper'
+const PERSISTENT_MEMBER = 'keeper'
 
 function close({ shares }: ShareNode, group: ClusterGroup, member: TestMember): void {
   group.hold(member.uid, member.holds(group.number))
   group.markOffline(member.uid, member.qos)
-  shares.left(member.uid, KEEPER, new Set([group]))
+  shares.left(member.uid, PERSISTENT_MEMBER, new Set([group]))
 }
 
-/** Node 1 hands out. Node 2 stands still with a message that its member has not saved; the client connects to node 3, where another member gets that message. */
+/**
+ * Node 1 is the owner. Node 2 stalls with an unsaved message; the client reconnects to node 3, where another member receives that message.
+ */
 async function stall(t: TestContext) {
   const cluster = await ShareCluster.start(3)
   t.after(() => cluster.stop())
   const [owner, stalled, next] = [cluster.node(1), cluster.node(2), cluster.node(3)]
   await owner.shares.pin(SHARED)
-  const uid = await cluster.storeMember(KEEPER, NAME)
-  const first = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), windowMax: 1, qos: 2, persistent: true })
-  first.isQuick = false
+  const uid = await cluster.storeMember(PERSISTENT_MEMBER, NAME)
+  const first = new TestMember(uid, { epoch: await cluster.epochOf(PERSISTENT_MEMBER), windowMax: 1, qos: 2, persistent: true })
+  first.autoAck = false
   const stale = (await stalled.join(NAME, first)) as ClusterGroup
   await stale.save()
   cluster.publish(1, 2)
@@ -36,7 +38,7 @@ async function stall(t: TestContext) {
 
   /** The client connects to node 3. Its session has nothing saved, and takes nothing new. */
   const connect = async (): Promise<TestMember> => {
-    const { session } = await cluster.meta.service.openSession(opening(KEEPER))
+    const { session } = await cluster.meta.service.openSession(opening(PERSISTENT_MEMBER))
     const member = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
     member.hasRoom = false
     await next.shares.recall(group, member)
@@ -45,7 +47,7 @@ async function stall(t: TestContext) {
     return member
   }
   const other = new TestMember(1_000, { qos: 2, persistent: true })
-  other.isQuick = false
+  other.autoAck = false
   const group = (await next.join(NAME, other)) as ClusterGroup
   const second = await connect()
   await until(() => other.got.length === 1)
@@ -55,7 +57,7 @@ async function stall(t: TestContext) {
     cluster.kill(owner.id)
     cluster.fence(owner.id)
   }
-  /** What has come back to the group is handed out before a new message. */
+  /** Requeued messages are dispatched before a new message. */
   const checkGotOnce = async (): Promise<void> => {
     await group.save()
     cluster.publish(1, 2)
@@ -67,7 +69,7 @@ async function stall(t: TestContext) {
   return { cluster, stalled, next, stale, group, connect, closeFirst, closeSecond, killOwner, checkGotOnce }
 }
 
-suite('a node that stood still has no QoS 2 message handed out again', { timeout: 120_000 }, () => {
+suite('a stalled node causes no QoS 2 redelivery', { timeout: 120_000 }, () => {
   for (const isClosed of [false, true]) {
     const when = isClosed ? 'after it has closed the connection' : 'before it has closed the connection'
 
@@ -98,7 +100,7 @@ suite('a node that stood still has no QoS 2 message handed out again', { timeout
     })
   }
 
-  test('when it joins again while the client is away', async (t) => {
+  test('when it rejoins while the client is offline', async (t) => {
     const { stale, group, connect, closeFirst, closeSecond, checkGotOnce } = await stall(t)
     closeSecond()
     await group.save()
@@ -112,21 +114,21 @@ suite('a node that stood still has no QoS 2 message handed out again', { timeout
 for (const isClosed of [false, true]) {
   const when = isClosed ? 'after' : 'before'
 
-  test(`nor when it was silent at a takeover, and joins ${when} it has closed the connection`, { timeout: 120_000 }, async (t) => {
+  test(`when it was unresponsive during failover, and joins ${when} it has closed the connection`, { timeout: 120_000 }, async (t) => {
     const cluster = await ShareCluster.start(3)
     t.after(() => cluster.stop())
     const [owner, stalled, next] = [cluster.node(1), cluster.node(2), cluster.node(3)]
     await owner.shares.pin(SHARED)
-    const uid = await cluster.storeMember(KEEPER, NAME)
-    const first = new TestMember(uid, { epoch: await cluster.epochOf(KEEPER), windowMax: 1, qos: 2, persistent: true })
-    first.isQuick = false
+    const uid = await cluster.storeMember(PERSISTENT_MEMBER, NAME)
+    const first = new TestMember(uid, { epoch: await cluster.epochOf(PERSISTENT_MEMBER), windowMax: 1, qos: 2, persistent: true })
+    first.autoAck = false
     const stale = (await stalled.join(NAME, first)) as ClusterGroup
     await stale.save()
     cluster.publish(1, 2)
     await until(() => first.got.length === 1)
     first.hasRoom = false
     const other = new TestMember(1_000, { qos: 2, persistent: true })
-    other.isQuick = false
+    other.autoAck = false
     const group = (await next.join(NAME, other)) as ClusterGroup
 
     t.mock.method(stalled.shares, 'dispatcherLost', () => undefined)
@@ -138,7 +140,7 @@ for (const isClosed of [false, true]) {
     close(stalled, stale, first)
     await stale.save()
 
-    const { session } = await cluster.meta.service.openSession(opening(KEEPER))
+    const { session } = await cluster.meta.service.openSession(opening(PERSISTENT_MEMBER))
     const second = new TestMember(uid, { epoch: session.epoch, windowMax: 0, qos: 2, persistent: true })
     second.hasRoom = false
     await next.shares.recall(group, second)

@@ -91,7 +91,7 @@ test('ten times more unroutable letters than may be in transit block no other, t
   assert.equal(cluster.records.length, 0)
 })
 
-test('a letter whose route appears passes those before it that still have none', async () => {
+test('a dead letter that becomes routable overtakes earlier unroutable ones', async () => {
   const { declare, publish, settle, take, waiting } = await setUp()
   await publish(...to('never', 'abcd'), ['late', 'x'], ['never', 'e'])
   const late = await declare('late', {}, 'late')
@@ -187,7 +187,7 @@ test('during an upgrade no lane is stored, and nothing is lost', async () => {
   assert.deepEqual([await take(healthy), (await cluster.stats(source.id)).deadLetters], [['c'], 1])
 })
 
-test('a letter whose hold is not committed is not taken for a repeat by a target that later letters have reached', async () => {
+test('a dead letter with an uncommitted hold is not mistaken for a duplicate by a target that has later ones', async () => {
   const { cluster, declare, publish, settle, take } = await setUp()
   await declare('target', {}, 'early')
   cluster.supportsFormat9 = false

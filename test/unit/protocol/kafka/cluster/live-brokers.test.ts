@@ -21,7 +21,7 @@ function configOf(...settings: readonly string[]): Config {
   return outcome.config
 }
 
-/** Nodes in one process. Those in `silent` neither hear nor are heard, and do not reach the metadata. */
+/** In-process nodes. Those in `silent` are partitioned from each other node and from the metadata. */
 class Nodes {
   readonly clock = new HandClock()
   readonly silent = new Set<number>()
@@ -38,7 +38,7 @@ class Nodes {
     return nodes
   }
 
-  /** What each node takes for live. */
+  /** The brokers that each node considers live. */
   get views(): readonly string[] {
     return [...this.brokers.values()].map(({ live }) => live.join(''))
   }
@@ -87,9 +87,9 @@ class Nodes {
   }
 
   async #greetAll(from: number, greeting: unknown) {
-    const heard = [...this.#greeters].filter(([node]) => node === from || !(this.silent.has(node) || this.silent.has(from)))
-    const answers = await Promise.all(heard.map(async ([node, greet]) => ({ node, value: await greet(greeting) })))
-    if (heard.length < this.#greeters.size) await new Promise<void>((resolve) => this.clock.after(1000, resolve))
+    const received = [...this.#greeters].filter(([node]) => node === from || !(this.silent.has(node) || this.silent.has(from)))
+    const answers = await Promise.all(received.map(async ([node, greet]) => ({ node, value: await greet(greeting) })))
+    if (received.length < this.#greeters.size) await new Promise<void>((resolve) => this.clock.after(1000, resolve))
     return { answers, missing: [...this.#greeters.keys()].filter((node) => !answers.some((answer) => answer.node === node)) }
   }
 }
@@ -102,7 +102,7 @@ describe('live brokers', () => {
     assert.match([...ids].join(), /^[\w-]{22}$/)
   })
 
-  test('a node that is silent for a second stays', async () => {
+  test('a node that is unresponsive for one second stays live', async () => {
     const nodes = await Nodes.start()
     nodes.silent.add(3)
     await nodes.pass(1000)
@@ -111,7 +111,7 @@ describe('live brokers', () => {
     assert.equal(nodes.changes, 0)
   })
 
-  test('a check ends at once when all answer, and else when the silent node is dropped', async () => {
+  test('a liveness check ends as soon as all nodes answer or the unresponsive one is dropped', async () => {
     const nodes = await Nodes.start()
     const first = nodes.brokers.get(1)
     await first?.check([1, 2, 3])
@@ -167,13 +167,13 @@ describe('live brokers', () => {
     await leaving
   })
 
-  test('a node without the role of a broker knows the brokers, and is none', async () => {
+  test('a node without the broker role knows the brokers, but is not listed', async () => {
     const nodes = await Nodes.start()
     await nodes.add(4, 'roles=meta,engine', 'meta_addrs=1=127.0.0.1:1228')
     assert.deepEqual(nodes.views, ['123', '123', '123', '123'])
   })
 
-  test('keys are spread evenly, and only those of a node that goes move', () => {
+  test("keys are spread evenly, and only a departing node's keys move", () => {
     const keys = Array.from({ length: 3000 }, (_, at) => `group-${at}`)
     const nodes = [1, 2, 65_537]
     for (const node of nodes) assert.ok(Math.abs(keys.filter((key) => rendezvousOwner(nodes, key) === node).length - 1000) < 100)
@@ -181,7 +181,7 @@ describe('live brokers', () => {
   })
 })
 
-describe('where clients are sent', () => {
+describe('advertised addresses', () => {
   const TLS = ['tls.cert=a', 'tls.key=b', 'kafka.tls_port=9093']
   for (const [settings, isTls, bySelf, byOthers] of [
     [[], false, '127.0.0.1:9092', '127.0.0.1:9092'],
@@ -193,11 +193,11 @@ describe('where clients are sent', () => {
     [[...TLS, 'kafka.advertised_tls_address=b.example:443'], true, 'b.example:443', 'b.example:443'],
   ] as const) {
     test(`with [${settings.join(', ')}]`, () => {
-      const told = (['self', 'others'] as const).map((teller) =>
-        addressFor({ isTls, localHost: 'reached' }, 1, endpointsOf(configOf(...settings), teller)),
+      const notified = (['self', 'others'] as const).map((notifier) =>
+        addressFor({ isTls, localHost: 'reached' }, 1, endpointsOf(configOf(...settings), notifier)),
       )
       assert.deepEqual(
-        told.map(({ host, port }) => `${host}:${port}`),
+        notified.map(({ host, port }) => `${host}:${port}`),
         [bySelf, byOthers],
       )
     })

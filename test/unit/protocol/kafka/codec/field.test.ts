@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Messages are read and written as their description says, in every version.
+// Messages are encoded and decoded according to their schema, in every version.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { array, type Field, int32, int64, list, nullableBytes, string, struct } from '../../../../../src/protocol/kafka/codec/field.ts'
@@ -17,14 +17,14 @@ const read = <Read, Written>(field: Field<Read, Written>, bytes: Buffer, version
 
 const TOPIC = struct({ name: string, epoch: int32.since(2, -1), partitions: array(int32) })
 
-test('a version has its own fields, and a flexible one short lengths and tags', () => {
+test('each version has its own fields, and flexible versions use compact lengths and tagged fields', () => {
   const topic = { name: 'ab', epoch: 7, partitions: [1] }
   assert.equal(written(TOPIC, topic, 1).toString('hex'), '000261620000000100000001')
   assert.equal(written(TOPIC, topic, 2, true).toString('hex'), '03616200000007020000000100')
   assert.deepEqual(read(TOPIC, written(TOPIC, topic, 1), 1), { ...topic, epoch: -1 })
 })
 
-test('tagged fields that a newer client adds are passed over', () => {
+test('tagged fields that a newer client adds are skipped', () => {
   const tagged = Buffer.from('036162000000070101050200ff0000002a', 'hex')
   const reader = Object.assign(new WireReader(tagged), { version: 2, isFlexible: true })
   assert.deepEqual(TOPIC.read(reader), { name: 'ab', epoch: 7, partitions: [] })
@@ -37,7 +37,7 @@ test('64 bits hold negative offsets, large ones, and the highest that clients se
   assert.deepEqual(written(int64, read(int64, highest)), highest)
 })
 
-test('large records leave as they are, between what is written around them', () => {
+test('large record sets are emitted uncopied between the surrounding fields', () => {
   const records = Buffer.alloc(100_000, 7)
   const writer = new WireWriter()
   const shape = struct({ records: nullableBytes, after: string })
@@ -49,7 +49,7 @@ test('large records leave as they are, between what is written around them', () 
   })
 })
 
-test('counts and lengths that the bytes do not bear out are refused before memory is taken', () => {
+test('counts and lengths that exceed the input are rejected before allocation', () => {
   assert.throws(() => read(array(int32), Buffer.from('7fffffff', 'hex')), /more elements than the request has bytes/)
   assert.throws(() => read(nullableBytes, Buffer.from('7fffffff00', 'hex')), /ends in the middle/)
   assert.throws(() => read(string, Buffer.from('ffffffffff7f', 'hex'), 0, true), /more than five bytes/)

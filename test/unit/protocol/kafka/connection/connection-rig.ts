@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Kafka connections without sockets: real users and rules, a clock that is moved by hand, and services that answer when the test says so.
+// Kafka connections without sockets: real users and ACL rules, a manual clock, and services that the test completes.
 
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
@@ -25,11 +25,11 @@ import { readResponse, requestFrame } from '../../../../cluster/kafka/wire-clien
 import { NO_FILES } from '../../../../sim/port/no-files.ts'
 import { HandClock } from '../../../hand-clock.ts'
 
-/** Like Produce: overlaps, and is answered when the test takes it from `stores`. */
+/** A Produce-like request: pipelined, and answered when the test takes it from `stores`. */
 export const STORE = api({ name: 'Store', key: 0, versions: [0, 0] }, { payload: bytes }, {})
-/** Like Fetch: is answered with so many bytes, or for 0 not before its connection ends. */
+/** A Fetch-like request: returns the given number of bytes, or for 0 waits until its connection closes. */
 export const READ = api({ name: 'Read', key: 1, versions: [0, 0] }, { count: int32 }, { payload: bytes })
-/** Takes a millisecond. */
+/** A request that uses one millisecond of CPU time. */
 export const WORK = api({ name: 'Work', key: 2, versions: [0, 0] }, {}, {})
 
 export const MIB = 1024 * 1024
@@ -53,7 +53,7 @@ export class ConnectionRig {
   readonly clock = new HandClock()
   readonly lines: string[] = []
   readonly stores: (() => void)[] = []
-  readonly ground: KafkaConnectionDeps
+  readonly deps: KafkaConnectionDeps
   workCount = 0
 
   /** `table`: the configuration file. */
@@ -78,7 +78,7 @@ export class ConnectionRig {
       describeAcls({ clock, rules: () => security.rules, bindings: fixedTable([]), clusterAdmins: () => [] }),
     ]
     const serialTable = <Entry>() => fixedTable(quotas.map((quota) => [keyOf(quota.entity), quota as Entry]))
-    this.ground = {
+    this.deps = {
       clock,
       security,
       refusals,
@@ -120,7 +120,7 @@ export class RigClient implements Channel {
   readonly certificate = undefined
   readonly remote: string
   readonly connection: KafkaConnection
-  /** Frames, without their sizes. */
+  /** The response frames, without size prefixes. */
   readonly responses: Buffer[] = []
   writeCount = 0
   reads = true
@@ -136,7 +136,7 @@ export class RigClient implements Channel {
   constructor(rig: ConnectionRig, address: string) {
     this.#rig = rig
     this.remote = `${address}:50000`
-    this.connection = new KafkaConnection(rig.ground, this, () => {
+    this.connection = new KafkaConnection(rig.deps, this, () => {
       assert.ok(!this.isReleased, 'a connection is released once')
       this.isReleased = true
     })
@@ -158,7 +158,7 @@ export class RigClient implements Channel {
     return requestFrame(kind, request, { version, correlationId: ++this.#correlationId })
   }
 
-  /** In chunks of 64 KiB, for as long as the connection reads. */
+  /** Sends in 64 KiB chunks for as long as the connection keeps reading. */
   send(...frames: readonly Buffer[]): void {
     this.#unsent = Buffer.concat([this.#unsent, ...frames])
     while (this.#unsent.length > 0 && !this.isPaused && !this.isClosed) {
@@ -186,7 +186,7 @@ export class RigClient implements Channel {
     return frame && readResponse(kind, version, frame)
   }
 
-  /** Takes so many of the bytes that wait for it. */
+  /** Reads the given number of pending response bytes. */
   read(count: number): void {
     this.#unreadBytes = Math.max(0, this.#unreadBytes - count)
     if (this.#unreadBytes === 0) this.connection.onDrain()

@@ -9,7 +9,7 @@ const store = (client: RigClient, bytes = 1): Buffer => client.frame(STORE, { pa
 const USERS = { security: { users: [{ user_name: 'ann', password: 'secret' }] } }
 
 describe('the order of requests', () => {
-  test('stores overlap, other requests wait for them, and responses leave in order and together', async () => {
+  test('writes are pipelined, other requests wait for them, and responses are sent batched and in order', async () => {
     const rig = new ConnectionRig()
     const client = rig.connect()
     client.send(store(client), store(client), client.frame(WORK, {}))
@@ -45,16 +45,16 @@ describe('the order of requests', () => {
     assert.deepEqual(client.correlationIds, [1])
   })
 
-  test('an unknown version of ApiVersions is answered in version 0; of another request it ends the connection', async () => {
+  test('an unknown ApiVersions version is answered in version 0, and any other unknown version closes the connection', async () => {
     const client = new ConnectionRig().connect()
     assert.equal((await client.exchange(client.frame(API_VERSIONS, {}, 99)))?.readInt16BE(4), 35)
     assert.equal(await client.call(WORK, {}, 1), undefined)
   })
 })
 
-describe('the end of a connection', () => {
+describe('closing a connection', () => {
   for (const how of ['onEnd', 'destroy'] as const) {
-    test(`a request that waits is told, and those behind it are still done (${how})`, async () => {
+    test(`a waiting request is notified, and queued requests are still processed (${how})`, async () => {
       const rig = new ConnectionRig()
       const client = rig.connect()
       client.send(client.frame(READ, { count: 0 }), ...Array.from({ length: 100 }, () => store(client)))
@@ -68,11 +68,11 @@ describe('the end of a connection', () => {
       }
       await rig.settle()
       assert.ok(client.isReleased)
-      assert.equal(rig.ground.requestPool.bytes, 0)
+      assert.equal(rig.deps.requestPool.bytes, 0)
     })
   }
 
-  test('a node that stops answers what is under way, and begins nothing more', async () => {
+  test('a stopping node answers in-flight requests and starts no new ones', async () => {
     const rig = new ConnectionRig()
     const [producer, consumer, idle] = [rig.connect(), rig.connect(), rig.connect()]
     producer.send(store(producer), producer.frame(WORK, {}))
@@ -115,7 +115,7 @@ describe('the end of a connection', () => {
     ['a large request before the login', '00010001', /before it has logged in/],
     ['an empty request', '00000000', /malformed/],
   ] as const) {
-    test(`${what} ends it, and the log names the cause`, async () => {
+    test(`${what} closes the connection, and the cause is logged`, async () => {
       const rig = new ConnectionRig(USERS)
       assert.equal(await rig.connect().exchange(Buffer.from(hex, 'hex')), undefined)
       assert.match(rig.lines.at(-1) ?? '', cause)
@@ -124,7 +124,7 @@ describe('the end of a connection', () => {
 })
 
 describe('memory', () => {
-  test('a client that reads nothing is not read either', async () => {
+  test('the broker stops reading from a client that does not read its responses', async () => {
     const rig = new ConnectionRig()
     const client = rig.connect()
     client.reads = false
@@ -137,12 +137,12 @@ describe('memory', () => {
     assert.equal(client.responses.length, 6)
   })
 
-  test('when unread responses fill the room, reads wait, small requests go on, and only the client that takes nothing is closed', async () => {
+  test('when unread responses exhaust the budget, fetches wait, small requests proceed, and only the stalled client is closed', async () => {
     const rig = new ConnectionRig()
-    const [slow, deaf, reader, other] = [rig.connect(), rig.connect(), rig.connect(), rig.connect()]
-    slow.reads = deaf.reads = false
+    const [slow, stalled, reader, other] = [rig.connect(), rig.connect(), rig.connect(), rig.connect()]
+    slow.reads = stalled.reads = false
     await slow.call(READ, { count: 2 * MIB })
-    await deaf.call(READ, { count: 2 * MIB })
+    await stalled.call(READ, { count: 2 * MIB })
     reader.send(reader.frame(READ, { count: 1 }))
     assert.ok(await other.call(WORK, {}))
     assert.equal(reader.responses.length, 0)
@@ -150,13 +150,13 @@ describe('memory', () => {
       slow.read(1000)
       await rig.pass(1)
     }
-    assert.deepEqual([slow.isClosed, deaf.isClosed, reader.responses.length], [false, true, 1])
+    assert.deepEqual([slow.isClosed, stalled.isClosed, reader.responses.length], [false, true, 1])
     slow.destroy()
     await rig.settle()
-    assert.equal(rig.ground.responsePool.bytes, 0)
+    assert.equal(rig.deps.responsePool.bytes, 0)
   })
 
-  test('large requests that do not fit together are taken one after the other', async () => {
+  test('large requests that together exceed the budget are read sequentially', async () => {
     const rig = new ConnectionRig()
     const clients = [rig.connect(), rig.connect(), rig.connect()]
     for (const client of clients) client.send(store(client, 2 * MIB))
@@ -166,10 +166,10 @@ describe('memory', () => {
       rig.stores[at]?.()
     }
     await rig.settle()
-    assert.deepEqual([clients.map(({ responses }) => responses.length), rig.ground.requestPool.bytes], [[1, 1, 1], 0])
+    assert.deepEqual([clients.map(({ responses }) => responses.length), rig.deps.requestPool.bytes], [[1, 1, 1], 0])
   })
 
-  test('a client that stops in a large request keeps its room only until somebody else needs it', async () => {
+  test('a client that stalls in a large request keeps its memory only until another client needs it', async () => {
     const rig = new ConnectionRig()
     const [slow, next] = [rig.connect(), rig.connect()]
     slow.send(store(slow, 2 * MIB).subarray(0, 100_000))

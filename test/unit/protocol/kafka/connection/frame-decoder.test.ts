@@ -22,7 +22,7 @@ class WatchedMemory extends FramePool {
   }
 }
 
-test('frames come out as they were sent, wherever the chunks end, while chunks and frames are written over after their use', () => {
+test('frames are decoded intact at any chunk boundary, even though buffers are overwritten after use', () => {
   const sizes = [0, 1, 14, 4091, 4092, 4093, 20, 8188, 8192, 66_000, 66_100, 0, 0, 30, 140_000, 9000, 2]
   const bodies = sizes.map(bodyOf)
   const stream = Buffer.concat(bodies.flatMap((body) => [sizeOf(body.length), body]))
@@ -54,7 +54,7 @@ test('frames come out as they were sent, wherever the chunks end, while chunks a
   }
 })
 
-test('a size that is only announced takes little memory, and a negative one never makes a frame', () => {
+test('a declared size alone allocates little memory, and a negative size never yields a frame', () => {
   for (const size of [0x7fff_ffff, -1, -4]) {
     const memory = new WatchedMemory()
     const frames = new FrameDecoder(memory)
@@ -64,7 +64,7 @@ test('a size that is only announced takes little memory, and a negative one neve
   }
 })
 
-test('the memory of a frame is used again only after it was given back, and once', () => {
+test("a frame's buffer is reused only after release, and only once", () => {
   const memory = new FramePool()
   const first = memory.take(66_000)
   const giveBack = memory.lend(first.subarray(4))
@@ -76,7 +76,7 @@ test('the memory of a frame is used again only after it was given back, and once
   assert.notEqual(memory.take(67_000).buffer, first.buffer)
 })
 
-test('no more than 8 MiB wait for their next use', () => {
+test('the buffer pool holds at most 8 MiB', () => {
   const memory = new FramePool()
   const takeMany = (): Buffer[] => Array.from({ length: 12 }, () => memory.take(1024 * 1024))
   const used = takeMany()

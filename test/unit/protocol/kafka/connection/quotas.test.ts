@@ -11,7 +11,7 @@ test('a throttled producer is paused without holding memory, and loses nothing',
   await rig.settle()
   rig.stores.shift()?.()
   await rig.pass(9)
-  assert.deepEqual([client.correlationIds, rig.stores.length, client.isPaused, rig.ground.requestPool.bytes], [[1], 0, true, 0])
+  assert.deepEqual([client.correlationIds, rig.stores.length, client.isPaused, rig.deps.requestPool.bytes], [[1], 0, true, 0])
   await rig.pass(1)
   rig.stores.shift()?.()
   await rig.settle()

@@ -109,7 +109,7 @@ test('a consumer gets whole batches with their offsets, and the bytes in the log
   assert.deepEqual([partitions?.[0]?.highWatermark, partitions?.[0]?.lastStableOffset, stored()], [10, 10, before])
 })
 
-test('a fetch in the version of kafkajs is told once that leaders have moved, after a broker was lost', async () => {
+test('after a broker is lost, a fetch in the kafkajs version gets one leader-change error', async () => {
   const { clock, brokers, begin, produce } = rig()
   produce(0, 'a')
   const errorAt = async (version: number) => errorsOf(await begin([0], { version })())?.[0]
@@ -123,7 +123,7 @@ test('a fetch in the version of kafkajs is told once that leaders have moved, af
   assert.equal(await errorAt(11), 0)
 })
 
-test('a waiting fetch of kafkajs is told of a lost broker at once, and no fetch is once that broker is back', async () => {
+test('a waiting kafkajs fetch learns of a lost broker immediately, and no fetch does after that broker returns', async () => {
   const { brokers, begin, produce } = rig()
   const change = (...live: number[]): void => Object.assign(brokers, { live }).changed()
   produce(0, 'a')
@@ -168,7 +168,7 @@ test('a fetch waits until it has min_bytes, also from partitions that have no lo
   assert.deepEqual([waiting(), clock.timerCount, caller.onClosed.size], [0, 0, 0])
 })
 
-test('a fetch is answered with what there is when its time is up or its client leaves, also one without partitions', async () => {
+test('a fetch returns the available data on timeout or disconnect, even without partitions', async () => {
   const { clock, caller, begin, produce, waiting } = rig()
   produce(0, 'a')
   const [some, none] = [begin([0], { bytesMin: KIB }), begin([])]
@@ -183,7 +183,7 @@ test('a fetch is answered with what there is when its time is up or its client l
   assert.deepEqual([offsetsOf(await left()), waiting(), clock.timerCount], [[[]], 0, 0])
 })
 
-test('only the first batch of a response exceeds a limit, and each partition is first in its turn', async () => {
+test('only the first batch of a response may exceed a limit, and partitions take turns being first', async () => {
   const { begin, produce } = rig()
   for (const log of [0, 0, 0, 1, 1, 2]) produce(log, 'x'.repeat(KIB))
   assert.deepEqual(offsetsOf(await begin([0, 0, 0], { partitionBytesMax: 2.5 * KIB })()), [[0, 1], [0, 1], [0]])
@@ -193,7 +193,7 @@ test('only the first batch of a response exceeds a limit, and each partition is 
   assert.deepEqual(offsetsOf(await begin([0, 0, 0], { bytesMax: 1 })()), [[], [0], []])
 })
 
-test('responses that are gathered at the same time get smaller, so that their memory is bounded', async () => {
+test('concurrent responses shrink to keep their total memory bounded', async () => {
   const { begin, produce } = rig()
   for (let count = 0; count < 400; count++) produce(0, 'x'.repeat(60 * KIB))
   const mebibytesOf = (partitions: Partitions): number =>
@@ -219,7 +219,7 @@ test('an offset beyond the end is out of range only when the node has caught up'
   assert.deepEqual(errorsOf(await begin([5])()), [KAFKA_ERROR.notLeaderOrFollower])
 })
 
-test('a consumer that retention overtakes during a fetch is told, and skips nothing', async () => {
+test('a consumer that retention overtakes during a fetch gets an error, and skips nothing', async () => {
   const { logs, begin, produce } = rig()
   for (const value of 'abcd') produce(0, value)
   logs.onRead = () => Object.assign(logs.logs.get(0) ?? {}, { first: logs.reads.length === 1 ? 0 : 3 })
@@ -227,7 +227,7 @@ test('a consumer that retention overtakes during a fetch is told, and skips noth
   assert.deepEqual(errorsOf(await begin([1])()), [KAFKA_ERROR.offsetOutOfRange])
 })
 
-test('after a wait the right, the topic and the standing of the node are looked at again', async () => {
+test('permissions, topic and node status are rechecked after a wait', async () => {
   const changes: readonly (readonly [(given: ReturnType<typeof rig>) => void, number])[] = [
     [({ caller }) => Object.assign(caller, { isAllowed: false }), KAFKA_ERROR.topicAuthorizationFailed],
     [({ logs }) => Object.assign(logs, { topic: undefined }), KAFKA_ERROR.unknownTopicOrPartition],
@@ -250,7 +250,7 @@ test('after a wait the right, the topic and the standing of the node are looked 
   }
 })
 
-test('damage is told as an error of the storage', async () => {
+test('corruption is reported as a storage error', async () => {
   const { logs, begin, produce } = rig()
   produce(0, 'a')
   logs.onRead = () => {
@@ -279,7 +279,7 @@ test('a view keeps to the limit of a partition although the stored batch is larg
   assert.deepEqual([[...batchesIn(partition?.records ?? null)].length, partition?.highWatermark], [2, 200])
 })
 
-test('a view leaves out what has expired, also since it was last read, and ends at the last message that is left', async () => {
+test('a view omits expired messages, including those expired since the last read, and ends at the last live one', async () => {
   const { clock, begin, publish } = rig('sensors/#')
   for (const expiryMs of [999, 0, 2000]) publish('a', { expiryMs })
   assert.deepEqual(offsetsOf(await begin([0])()), [[1, 2]])
@@ -290,7 +290,7 @@ test('a view leaves out what has expired, also since it was last read, and ends 
   assert.deepEqual([atEnd?.records, atEnd?.highWatermark], [[], 2])
 })
 
-test('a run of expired messages that one fetch cannot pass in its time is passed by the next ones', async () => {
+test('a run of expired messages too long for one fetch is skipped over several', async () => {
   const { clock, logs, begin, publish } = rig('sensors/#')
   for (let count = 0; count < 9; count++) publish('old', { expiryMs: 1 })
   publish('new')
@@ -300,7 +300,7 @@ test('a run of expired messages that one fetch cannot pass in its time is passed
   assert.deepEqual([answers[0]?.[0]?.highWatermark, logs.reads.length], [10, 11], 'one read for each message, and one for the end')
 })
 
-test('the consumer of a view goes on when retention has passed its offset', async () => {
+test('the consumer of a view continues when retention has passed its offset', async () => {
   const { logs, begin, publish } = rig('sensors/#')
   for (const payload of 'abc') publish(payload)
   Object.assign(logs.logs.get(0) ?? {}, { first: 2 })

@@ -68,8 +68,8 @@ const listed = async (node: GroupNode): Promise<string> =>
 const coordinatorAt = async (node: GroupNode): Promise<number | undefined> =>
   (await node.call(FIND_COORDINATOR, { keys: ['g'] })).coordinators[0]?.nodeId
 
-describe('a coordinator that follows another', () => {
-  it('goes on with the members and offsets without a rebalance, and the former one can neither commit nor tell offsets', async () => {
+describe('a new coordinator after failover', () => {
+  it('keeps members and offsets without a rebalance, and the old coordinator can neither commit nor fetch offsets', async () => {
     const world = await GroupWorld.create()
     const [one, two] = [await world.node(1), await world.node(2)]
     const sender = await member(one)
@@ -82,7 +82,7 @@ describe('a coordinator that follows another', () => {
     assert.equal(await committed(two), 7)
   })
 
-  it('finds a group that is larger than a transaction, and the chunks go when it shrinks', async () => {
+  it('loads a group larger than one transaction, and deletes its chunks when it shrinks', async () => {
     const world = await GroupWorld.create()
     const [one, two] = [await world.node(1), await world.node(2)]
     const assignment = Buffer.alloc(2_000_000, 'large assignment')
@@ -92,7 +92,7 @@ describe('a coordinator that follows another', () => {
     assert.deepEqual(await world.storedKeys(), [1, 2])
   })
 
-  it('finds the state before a large write that was cut short', async () => {
+  it('loads the state from before an interrupted large write', async () => {
     const world = await GroupWorld.create()
     let left = Number.POSITIVE_INFINITY
     const dying: Tap = (run) => (left-- > 0 ? run() : Promise.reject(new PlatformError(ERROR_CODES.stopping, 'dies')))
@@ -104,7 +104,7 @@ describe('a coordinator that follows another', () => {
     assert.equal(await listed(await world.node(2)), 'g CompletingRebalance')
   })
 
-  it('waits for the former self of a client that starts over for 4 s from the loss of its node, and 1.5 s at least', async () => {
+  it("waits for a restarted client's old member until 4 s after its node was lost, and at least 1.5 s", async () => {
     for (const [lostForMs, waitMs] of [
       [1000, 3000],
       [9000, 1500],
@@ -119,7 +119,7 @@ describe('a coordinator that follows another', () => {
     }
   })
 
-  it('is looked for by those who waited at the former one', async () => {
+  it('is rediscovered by clients that were waiting on the old coordinator', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     await member(one)
@@ -133,7 +133,7 @@ describe('a coordinator that follows another', () => {
     assert.equal(await listed(one), '')
   })
 
-  it('keeps a group when the former one is back, and hands it back once it has had no members for a minute', async () => {
+  it('keeps a group when the old coordinator returns, and moves it back after a minute without members', async () => {
     const world = await GroupWorld.create()
     const [one, two] = [await world.node(1), await world.node(2)]
     const sender = await member(two)
@@ -151,7 +151,7 @@ describe('a coordinator that follows another', () => {
     assert.deepEqual([await committed(two), await committed(one)], ['error 16', 5])
   })
 
-  it('ends the sessions of members that never come', async () => {
+  it('expires the sessions of members that never reconnect', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     await member(one)
@@ -164,7 +164,7 @@ describe('a coordinator that follows another', () => {
 })
 
 describe('committed offsets', () => {
-  it('are gathered: a thousand commits of fifty groups take a few transactions, and keep their order', async () => {
+  it('are batched: a thousand commits of fifty groups take a few transactions, and keep their order', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     const commits = Array.from({ length: 50 }, (_, group) => ({ ...OUTSIDER, groupId: `g${group}` }))
@@ -249,7 +249,7 @@ describe('committed offsets', () => {
     )
   })
 
-  it('are taken in version 1, which has a time for each partition and no retention', async () => {
+  it('are accepted in version 1, which has per-partition timestamps and no retention', async () => {
     const node = await (await GroupWorld.create()).node(1)
     // Group 'g', no generation, no member; topic 't', partition 0, offset 5, no time, no metadata.
     const bytes = Buffer.from(
@@ -260,7 +260,7 @@ describe('committed offsets', () => {
     assert.equal(await committed(node), 5)
   })
 
-  it('go with their topic', async () => {
+  it('are deleted with their topic', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     await commit(one, 5)
@@ -397,7 +397,7 @@ describe('requests about groups', () => {
     assert.equal(one.side.coordinator.freeBytes, 1 << 20)
   })
 
-  it('obey the rights to groups and topics', async () => {
+  it('enforce group and topic permissions', async () => {
     const world = await GroupWorld.create()
     world.topics.create('t2', 1)
     const one = await world.node(1)
@@ -462,7 +462,7 @@ describe('an operator', () => {
     catchUp: async () => {},
   }
 
-  it('sees who reads what and how far behind, and resets the offsets once the members have left', async () => {
+  it('sees assignments and lag, and resets the offsets once the members have left', async () => {
     const world = await GroupWorld.create()
     const one = await world.node(1)
     const groups = new LocalGroups(one.side, { ends, shares: NO_SHARES, search: { firstSince: async () => undefined } })

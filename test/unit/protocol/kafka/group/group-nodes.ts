@@ -88,7 +88,7 @@ export class GroupWorld {
     return await promise
   }
 
-  /** Time leaps, and what that has set going gets turns to end. */
+  /** Jumps the clock forward, and lets the triggered work finish. */
   async pass(ms: number): Promise<void> {
     this.clock.pass(ms)
     for (let turn = 0; turn < 100; turn++) await this.#turn()
@@ -173,7 +173,7 @@ export class GroupNode {
     for (const follower of this.#followers) follower()
   }
 
-  /** Time stands still: see `GroupWorld.settle`. */
+  /** Sends a request without advancing time; see `settle`. */
   async send<Request extends Shape, Response extends Shape>(
     api: Api<Request, Response>,
     request: NoInfer<WrittenShape<Request>>,

@@ -33,7 +33,7 @@ function errorOf(...given: Parameters<typeof admit>): number {
   return result instanceof BatchRefusal ? result.error : KAFKA_ERROR.none
 }
 
-test('the log is told how many messages a batch has, its newest time, and who has numbered it', () => {
+test("validation yields a batch's message count, maximum timestamp and producer", () => {
   assert.deepEqual(admit(Buffer.from(GOOD)), { count: 2, newestMs: SENT_MS + 9, producer: 1, producerEpoch: 2, firstSequence: 7 })
   assert.deepEqual(admit(sentBatch([{ value: '', timeMs: -1 }])), {
     count: 1,
@@ -44,7 +44,7 @@ test('the log is told how many messages a batch has, its newest time, and who ha
   })
 })
 
-test('a batch that may not be stored is refused with the code that Kafka has for the reason', () => {
+test('an invalid batch is rejected with the matching Kafka error code', () => {
   const { corruptMessage, invalidRecord, messageTooLarge, unsupportedCompressionType, invalidTimestamp } = KAFKA_ERROR
   const cases: readonly (readonly [string, number, ...Parameters<typeof admit>])[] = [
     ['nothing', invalidRecord, Buffer.alloc(0)],
@@ -87,7 +87,7 @@ test('the records without a key are named when a compacted topic refuses their b
   assert.equal(culpritsOf(sentBatch(Array.from({ length: 150 }, String))).length, 100)
 })
 
-test('whatever byte of a batch is wrong, it is refused or can be read', () => {
+test('a batch with any one corrupt byte is either rejected or readable', () => {
   for (let at = BATCH_AT.attributes + 2; at < GOOD.length; at++) {
     for (const byte of [0, 1, 0x7f, 0x80, 0xff]) {
       const batch = changed(GOOD, (copy) => copy.fill(byte, at, at + 1))
@@ -101,7 +101,7 @@ test('whatever byte of a batch is wrong, it is refused or can be read', () => {
   }
 })
 
-test('a newest time that the producer has left out is found, also in compressed records', () => {
+test('a missing maximum timestamp is computed, also from compressed records', () => {
   const batch = changed(compressed(GOOD, CODEC.gzip, gzipSync), (copy) => writeInt64(copy, -1, BATCH_AT.newestTime))
   assert.equal(errorOf(batch), KAFKA_ERROR.none)
   assert.equal(readInt64(batch, BATCH_AT.newestTime), SENT_MS + 9)

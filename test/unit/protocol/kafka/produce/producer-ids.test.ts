@@ -6,7 +6,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { KvClient, KvItem } from '#contract/client/kv-client'
 import { ProducerIds } from '../../../../../src/protocol/kafka/produce/producer-ids.ts'
 
-/** `loseAnswer`: the next write is done, and its caller is not told. */
+/** `loseAnswer`: the next write succeeds, but its reply is lost. */
 function oneKey(): Pick<KvClient, 'get' | 'compareAndSet'> & { loseAnswer: boolean } {
   let item: KvItem | undefined
   return {
@@ -22,7 +22,7 @@ function oneKey(): Pick<KvClient, 'get' | 'compareAndSet'> & { loseAnswer: boole
   }
 }
 
-test('nodes that are asked at the same moment never give the same producer id', async () => {
+test('nodes never allocate the same producer id concurrently', async () => {
   const kv = oneKey()
   const nodes = [new ProducerIds(kv), new ProducerIds(kv)]
   const answers = await Promise.all(nodes.flatMap((ids) => Array.from({ length: 2500 }, () => ids.take())))

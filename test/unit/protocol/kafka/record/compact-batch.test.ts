@@ -37,7 +37,7 @@ function recordsOf(batch: Buffer): { delta: number; timeMs: number; bytes: Buffe
 }
 
 for (const name of ['none', 'gzip'] as const)
-  test(`records that stay keep their bytes, offsets and times, and the batch its end and its producer: codec ${name}`, () => {
+  test(`compaction preserves surviving records' bytes, offsets and timestamps, and the batch's last offset and producer: codec ${name}`, () => {
     const batch = batchOf(CODEC[name])
     const left = thin(batch, (delta) => delta === 1 || delta === 3)
     assert.ok(typeof left === 'object')
@@ -66,7 +66,7 @@ test('an empty key is a key, and only a null value makes a tombstone', () => {
   ])
 })
 
-test('a batch of which everything stays, or that cannot be read, is left as it is', () => {
+test('a batch that is unreadable or has nothing to remove is unchanged', () => {
   assert.equal(
     thin(batchOf(CODEC.gzip), () => true),
     'all',

@@ -54,7 +54,7 @@ for (const [name, codec, base64] of SAMPLES) {
     assert.throws(() => open(codec, sample, CONTENT.length - 1), { code: ERROR_CODES.tooLarge })
   })
 
-  test(`${name}, cut or damaged anywhere, is refused or gives bytes within the limit`, () => {
+  test(`${name}, truncated or corrupted anywhere, is rejected or stays within the output limit`, () => {
     const random = new Seeded(codec)
     for (let at = 0; at < sample.length; at++) {
       const damaged = [1, 2, 3].map(() => Buffer.from(sample).fill(random.below(256), at, at + 1))
@@ -96,18 +96,18 @@ for (const [name, codec, base64] of SAMPLES) {
   })
 
   if (name !== 'one snappy block')
-    test(`${name} may follow itself`, () =>
+    test(`${name} supports concatenated streams`, () =>
       assert.deepEqual(open(codec, Buffer.concat([sample, sample])), Buffer.concat([CONTENT, CONTENT])))
 }
 
-test('a size that is only announced takes no memory', () => {
+test('a declared size alone allocates no memory', () => {
   const fourGibibytesOfSnappy = Buffer.from('ffffffff0f0041', 'hex')
   assert.throws(() => open(CODEC.snappy, fourGibibytesOfSnappy), /does not have its declared length/)
   const zstdWithTheLargestWindow = Buffer.from('28b52ffd00ff09000041', 'hex')
   assert.equal(open(CODEC.zstd, zstdWithTheLargestWindow).toString(), 'A')
 })
 
-test('a few bytes of Zstandard that stand for gigabytes end at the limit', () => {
+test('a Zstandard decompression bomb stops at the limit', () => {
   const repeatedBlocks = '02001041'.repeat(20_000)
   assert.throws(() => open(CODEC.zstd, Buffer.from(`28b52ffd0000${repeatedBlocks}`, 'hex')), { code: ERROR_CODES.tooLarge })
 })

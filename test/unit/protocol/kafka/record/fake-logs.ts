@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Topics, logs and a client for the services that produce and fetch. What takes time in a node waits here until the test lets it go on.
+// Fake topics, logs and client for the produce and fetch services. The test decides when asynchronous operations complete.
 import { setImmediate } from 'node:timers/promises'
 import type { LogDescription, LogId, ReadRequest, ReadResult } from '#contract/client/engine-client'
 import { RecordBatchBuilder } from '#contract/record/batch-builder'
@@ -20,7 +20,7 @@ export function storedBatch(topic: string, batch: Buffer, position: number): Rec
   return stored
 }
 
-/** Resolves when nothing is left to do but for timers. */
+/** Resolves when only timers are pending. */
 export async function settled(clock: HandClock): Promise<void> {
   do await setImmediate()
   while (clock.endTurn())
@@ -94,7 +94,7 @@ export class FakeLogs {
 
   readonly expectGrowth = (log: LogId): void => void this.expected.push(log)
 
-  /** One batch at a time, as an engine may. */
+  /** Returns one batch per read, as an engine may. */
   readonly read = async (request: ReadRequest): Promise<ReadResult> => {
     this.reads.push(request)
     this.onRead()

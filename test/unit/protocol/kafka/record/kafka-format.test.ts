@@ -40,7 +40,7 @@ const placeOf = (offset: number): string[][] => [
 ]
 const one = (message: SentMessage) => unpacked(sentBatch([message])).messages[0]
 
-test('each Kafka record is a message at its offset, with key, place and headers as user properties', () => {
+test('each Kafka record is a message at its offset, with key, position and headers as user properties', () => {
   const batch = sentBatch([
     {
       key: 'k',
@@ -79,7 +79,7 @@ test('headers named mqtt.* become the properties of MQTT', () => {
   assert.deepEqual(message, { position: 100, qos: 1, retain: false, payload: 'text', ...expected })
 })
 
-test('what an MQTT client might take for a malformed packet is left out', () => {
+test('values that an MQTT client could treat as malformed are omitted', () => {
   const unfit = ['a\0b', 'line\n', '\u0085', '\uffff', 'x'.repeat(65_536), Buffer.of(0xff), Buffer.of(0xed, 0xa0, 0x80)]
   const message = one({
     key: Buffer.of(0, 0, 0, 1),
@@ -99,7 +99,7 @@ test('what an MQTT client might take for a malformed packet is left out', () => 
   assert.equal(one({ value: '', headers: new Array(5000).fill(['a', 'b']) })?.userProperties?.length, 1002)
 })
 
-test('a batch that cannot be decoded is left out from where that shows, counted and logged', () => {
+test('an undecodable batch is skipped from the point of failure, counted and logged', () => {
   const garbage = unpacked(compressed(sentBatch(['a']), CODEC.lz4, (records) => records))
   assert.deepEqual([garbage.messages, garbage.unreadable, garbage.warnings.length], [[], 1, 1])
   const cut = unpacked(changed(sentBatch(['a', 'b']).subarray(0, -1), () => {}))

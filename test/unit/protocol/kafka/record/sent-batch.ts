@@ -24,7 +24,7 @@ export const SENT_MS = 1_700_000_000_000
 const bytesOf = (value: Buffer | string | null | undefined): Buffer | null =>
   typeof value === 'string' ? Buffer.from(value) : (value ?? null)
 
-/** A text stands for a message with this value. */
+/** A string is shorthand for a message with that value. */
 export function sentBatch(messages: readonly (SentMessage | string)[], sender?: Sender): Buffer {
   const writer = new KafkaBatchWriter()
   messages.forEach((given, offset) => {
@@ -39,7 +39,7 @@ export function sentBatch(messages: readonly (SentMessage | string)[], sender?: 
   })
 }
 
-/** A copy with the change, and with the length and the CRC that it has then. */
+/** Returns a modified copy with its length and CRC recomputed. */
 export function changed(batch: Buffer, change: (copy: Buffer) => unknown): Buffer {
   const copy = Buffer.from(batch)
   copy.writeInt32BE(copy.length - BATCH_AT.leaderEpoch, BATCH_AT.length)
@@ -53,7 +53,7 @@ export const compressed = (batch: Buffer, codec: number, compress: (records: Buf
     copy.writeUInt16BE(codec, BATCH_AT.attributes),
   )
 
-/** The batches that follow each other in the records of a response. */
+/** Splits the records field of a response into batches. */
 export function* batchesIn(records: Buffer | readonly Buffer[] | null): Generator<Buffer> {
   const bytes = Buffer.isBuffer(records) ? records : Buffer.concat(records ?? [])
   for (let at = 0; at < bytes.length; ) {
@@ -68,7 +68,7 @@ export interface ReadMessage {
   readonly timeMs: number
   readonly key: string | null
   readonly value: string | null
-  /** 'name=value' */
+  /** Each header as 'name=value'. */
   readonly headers: readonly string[]
 }
 

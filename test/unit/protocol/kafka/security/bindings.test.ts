@@ -21,7 +21,7 @@ const CLOSED = { acl_default: 'deny' }
 const rule = (permission: string, topic: string) => ({ acl: [{ permission, action: 'subscribe', topics: [topic] }] })
 
 async function annWith(bindings: readonly Partial<AclBinding>[], settings: object = {}, superuser = false) {
-  const { security } = new ConnectionRig().ground
+  const { security } = new ConnectionRig().deps
   await security.reload({ ...settingsOf({ security: settings }), bindings: bindings.map((binding) => ({ ...BASE, ...binding })) })
   const account = { userName: 'ann', source: 'users', superuser, revision: '', stored: undefined } as const
   const mqtt = security.accessOf({ clientId: 'c', userName: 'ann', address: '10.0.0.1' }, account)

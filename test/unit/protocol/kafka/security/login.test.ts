@@ -29,13 +29,13 @@ function bearer(sub: string, exp: number): string {
 }
 
 describe('logging in', () => {
-  test('without users anybody is served, and a name that is given counts for nothing', async () => {
+  test('without users every client is served, and a supplied user name is ignored', async () => {
     const rig = new ConnectionRig()
     assert.ok(await rig.connect().call(WORK, {}))
     assert.equal((await loggedIn(rig)).connection.userName, undefined)
   })
 
-  test('with users nothing is served before the login, in the middle of it, or behind one that fails', async () => {
+  test('with users no request is served before or during authentication, or after it fails', async () => {
     const rig = new ConnectionRig({ security: { users: USERS } })
     const [without, midway, hasty] = [rig.connect(), rig.connect(), rig.connect()]
     assert.equal(await without.call(WORK, {}), undefined)
@@ -53,19 +53,19 @@ describe('logging in', () => {
     })
   }
 
-  test('a message without a handshake is out of place', async () => {
+  test('a SASL message without a handshake is rejected', async () => {
     const client = new ConnectionRig(TOKENS).connect()
     assert.equal((await client.call(SASL_AUTHENTICATE, { message: Buffer.from('\0ann\0secret') }))?.error, 34)
   })
 
-  test('a client of another machine without TLS is offered SCRAM alone', async () => {
+  test('a remote client without TLS is offered only SCRAM', async () => {
     const rig = new ConnectionRig(TOKENS)
     const answer = await rig.connect('192.0.2.1').call(SASL_HANDSHAKE, { mechanism: 'PLAIN' })
     assert.deepEqual(answer, { error: 33, mechanisms: ['SCRAM-SHA-256', 'SCRAM-SHA-512'] })
     assert.match(rig.lines.at(-1) ?? '', /kafka.plain_without_tls/)
   })
 
-  test('after five wrong passwords the right one has to wait', async () => {
+  test('after five failed logins the correct password is throttled', async () => {
     const rig = new ConnectionRig(TOKENS)
     for (let attempt = 0; attempt < 5; attempt++) await logIn(rig.connect(), 'PLAIN', '\0ann\0wrong')
     assert.match((await logIn(rig.connect(), 'PLAIN', '\0ann\0secret'))?.errorMessage ?? '', /has to wait/)
@@ -73,7 +73,7 @@ describe('logging in', () => {
     await loggedIn(rig)
   })
 
-  test('a connection ends with its token, unless its client shows a new one of the same user', async () => {
+  test('a connection closes when its token expires, unless the same user reauthenticates', async () => {
     const rig = new ConnectionRig(TOKENS)
     const [lazy, renewing, changing] = [rig.connect(), rig.connect(), rig.connect()]
     for (const client of [lazy, renewing, changing])
@@ -92,7 +92,7 @@ describe('logging in', () => {
       const rig = new ConnectionRig({ security: { users: USERS } })
       const client = await loggedIn(rig)
       client.send(client.frame(READ, { count: 0 }))
-      await rig.ground.security.reload(settingsOf({ security: { users } }))
+      await rig.deps.security.reload(settingsOf({ security: { users } }))
       client.connection.reauthorize()
       await rig.settle()
       assert.deepEqual([client.isReleased, client.correlationIds], [true, [1, 2]])
@@ -103,73 +103,73 @@ describe('logging in', () => {
     const rig = new ConnectionRig()
     const client = rig.connect()
     await client.call(WORK, {})
-    rig.ground.security.setBans(new BanList([{ kind: 'client-id', value: 'wire-client', reason: '', by: '', createdMs: 0, untilMs: 0 }]))
+    rig.deps.security.setBans(new BanList([{ kind: 'client-id', value: 'wire-client', reason: '', by: '', createdMs: 0, untilMs: 0 }]))
     client.connection.reauthorize()
     assert.deepEqual([client.isClosed, await rig.connect().call(WORK, {})], [true, undefined])
   })
 })
 
-describe('rights', () => {
+describe('permissions', () => {
   const rule = (permission: string, action: string, topics: readonly string[], more = {}) => ({ permission, action, topics, ...more })
   const rigOf = (...acl: readonly object[]) => new ConnectionRig({ security: { users: USERS, acl } })
-  const rightsOf = async (...acl: readonly object[]) => (await loggedIn(rigOf(...acl))).connection.permissions
+  const permissionsOf = async (...acl: readonly object[]) => (await loggedIn(rigOf(...acl))).connection.permissions
   const DENY_REST = rule('deny', 'all', ['#'])
 
-  test('to read is to subscribe, to write is to publish, and to manage needs both', async () => {
-    const rights = await rightsOf(rule('allow', 'subscribe', ['in', 'own']), rule('allow', 'publish', ['out', 'own']), DENY_REST)
+  test('read maps to subscribe, write maps to publish, and managing needs both', async () => {
+    const permissions = await permissionsOf(rule('allow', 'subscribe', ['in', 'own']), rule('allow', 'publish', ['out', 'own']), DENY_REST)
     const of = (topic: string) =>
       [
-        rights.can('describe', 'topic', topic),
-        rights.may('read', 'topic', topic),
-        rights.may('write', 'topic', topic),
-        rights.may('alter', 'topic', topic),
+        permissions.can('describe', 'topic', topic),
+        permissions.may('read', 'topic', topic),
+        permissions.may('write', 'topic', topic),
+        permissions.may('alter', 'topic', topic),
       ]
         .map(Number)
         .join('')
     assert.deepEqual(['in', 'out', 'own', 'other'].map(of), ['1100', '1010', '1111', '0000'])
   })
 
-  test('a view needs the right to its whole filter, whatever its name', async () => {
-    const rights = await rightsOf(rule('deny', 'subscribe', ['sensors/7/#']))
+  test('a view needs permission for its whole filter, whatever its name', async () => {
+    const permissions = await permissionsOf(rule('deny', 'subscribe', ['sensors/7/#']))
     assert.deepEqual(
-      [rights.can('describe', 'topic', 'view', 'sensors/+/temp'), rights.may('read', 'topic', 'view', 'sensors/+/temp')],
+      [permissions.can('describe', 'topic', 'view', 'sensors/+/temp'), permissions.may('read', 'topic', 'view', 'sensors/+/temp')],
       [false, false],
     )
-    assert.ok(rights.may('read', 'topic', 'view', 'sensors/8/temp'))
+    assert.ok(permissions.may('read', 'topic', 'view', 'sensors/8/temp'))
   })
 
-  test('a client id gains nothing, and loses what rules deny it', async () => {
+  test('client id rules can deny access but never grant it', async () => {
     const ofId = { client_ids: ['wire-client'] }
-    const rights = await rightsOf(
+    const permissions = await permissionsOf(
       rule('deny', 'all', ['hidden'], ofId),
       rule('allow', 'all', ['by-id'], ofId),
       rule('allow', 'all', ['%c', 'of-%u', 'hidden']),
       DENY_REST,
     )
     assert.deepEqual(
-      ['hidden', 'by-id', 'wire-client', 'of-ann'].filter((topic) => rights.can('describe', 'topic', topic)),
+      ['hidden', 'by-id', 'wire-client', 'of-ann'].filter((topic) => permissions.can('describe', 'topic', topic)),
       ['of-ann'],
     )
   })
 
-  test('only rules that name groups are about groups', async () => {
-    assert.ok((await rightsOf(DENY_REST)).may('read', 'group', 'billing'))
-    const rights = await rightsOf(rule('allow', 'all', ['$kafka/group/%u']), rule('deny', 'all', ['#', '$kafka/group/+']))
+  test('only rules that name groups apply to groups', async () => {
+    assert.ok((await permissionsOf(DENY_REST)).may('read', 'group', 'billing'))
+    const permissions = await permissionsOf(rule('allow', 'all', ['$kafka/group/%u']), rule('deny', 'all', ['#', '$kafka/group/+']))
     assert.deepEqual(
-      ['ann', 'billing', 'ann/x', '#', ''].filter((group) => rights.may('read', 'group', group)),
+      ['ann', 'billing', 'ann/x', '#', ''].filter((group) => permissions.may('read', 'group', group)),
       ['ann'],
     )
   })
 
-  test('what was decided under other rules counts no more', async () => {
+  test('a rule change invalidates cached decisions', async () => {
     const rig = rigOf()
     const { permissions } = (await loggedIn(rig)).connection
     assert.ok(permissions.may('alter', 'topic', 'orders'))
-    await rig.ground.security.reload(settingsOf({ security: { users: USERS, acl: [DENY_REST] } }))
+    await rig.deps.security.reload(settingsOf({ security: { users: USERS, acl: [DENY_REST] } }))
     assert.equal(permissions.can('describe', 'topic', 'orders'), false)
   })
 
-  test('superusers are shown the rules that Kafka has words for', async () => {
+  test('superusers can list the rules that are expressible as Kafka ACLs', async () => {
     const all = { resourceType: 1, name: null, patternType: 1, principal: null, host: null, operation: 1, permission: 1 }
     assert.equal((await (await loggedIn(rigOf())).call(DESCRIBE_ACLS, all))?.error, 54)
     const rig = rigOf(rule('allow', 'subscribe', ['orders', 'a/+', '$kafka/group/billing'], { users: ['ann'] }), DENY_REST)

@@ -22,7 +22,7 @@ async function sweep(table: Pick<TopicTable, 'entries' | 'isComplete' | 'upToDat
   return removed
 }
 
-describe('the logs of topics that are gone', () => {
+describe('the logs of deleted topics', () => {
   it('are removed, but not those of a topic that this node had not heard of yet', async () => {
     const entries = new Map([['t', entryOf('old')]])
     const table = { entries, isComplete: true, upToDate: async () => void entries.set('t', entryOf('new')) }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where clients are sent for a partition.
+// The leader and replicas that are advertised for a partition.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { ClusterRoster } from '#contract/client/cluster/cluster-roster'
@@ -26,8 +26,8 @@ const placeOf = (live: readonly number[], log: LogReplicaSet | undefined, roster
     { live, pick: () => live.at(-1) ?? 0 },
   ).of(TOPIC, 0)
 
-describe('the place of a partition', () => {
-  it('is with the leader of its log', () => {
+describe('partition metadata', () => {
+  it("names the leader of the partition's log", () => {
     assert.deepEqual(placeOf([1, 2, 3], { leader: 2, replicas: [1, 2, 3] }), {
       leader: 2,
       replicas: [2, 1, 3],
@@ -37,7 +37,7 @@ describe('the place of a partition', () => {
     assert.deepEqual(placeOf([2, 3], { leader: 2, replicas: [1, 2, 3] }), { leader: 2, replicas: [2, 1, 3], inSync: [2, 3], offline: [1] })
   })
 
-  it('is with a live broker while its log has no leader, or one that is gone', () => {
+  it("names a live broker while the log's leader is missing or down", () => {
     for (const leader of [undefined, 1]) {
       assert.deepEqual(placeOf([2, 3], { leader, replicas: [1, 2, 3] }), { leader: 3, replicas: [3, 1, 2], inSync: [3, 2], offline: [1] })
     }
@@ -58,7 +58,7 @@ describe('the place of a partition', () => {
     })
   })
 
-  it('names the storage nodes as replicas where brokers are nodes of their own', () => {
+  it('names the storage nodes as replicas when roles are split', () => {
     assert.deepEqual(placeOf([7, 8], { leader: 1, replicas: [1, 2, 3] }), {
       leader: 8,
       replicas: [1, 2, 3],
@@ -67,7 +67,7 @@ describe('the place of a partition', () => {
     })
   })
 
-  it('has as many replicas as there are brokers for them before anything is produced', () => {
+  it('lists as many replicas as the brokers allow before the first produce', () => {
     assert.deepEqual(placeOf([1, 2], undefined), { leader: 2, replicas: [2, 1], inSync: [2, 1], offline: [] })
   })
 })

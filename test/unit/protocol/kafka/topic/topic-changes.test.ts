@@ -32,7 +32,7 @@ describe('changes of topics', () => {
     assert.deepEqual([partitionCount, settings], [5, { 'retention.ms': '1000', 'cleanup.policy': 'compact', 'retention.bytes': '7' }])
   })
 
-  it('keep to the limit of partitions exactly, however many nodes create', async () => {
+  it('enforce the partition limit exactly when several nodes create topics', async () => {
     const { one, other } = await topicNodes(configOf('kafka.partitions_max=300'))
     const creations = Array.from({ length: 200 }, (_, at) => (at % 2 ? one : other).changes.create({ name: `t${at}`, partitionCount: 2 }))
     const errors = (await Promise.all(creations)).map(errorOf)
@@ -43,7 +43,7 @@ describe('changes of topics', () => {
     assert.equal(errorOf(await one.changes.grow('t0', 4)), KAFKA_ERROR.none)
   })
 
-  it('give a topic that is made anew another id, and remove by id only the topic that has it', async () => {
+  it('give a recreated topic a new id, and delete by id only the matching topic', async () => {
     const { one, other } = await topicNodes()
     await one.changes.create({ name: 'orders' })
     const first = one.table.entries.get('orders')?.id

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which logs a view shows, and what it says of those that it does not.
+// Which logs a view exposes, and its warnings about the others.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { must } from '#base/assert'
@@ -42,7 +42,7 @@ describe('a view', () => {
     )
   })
 
-  it('finds stripes that came later at their places', () => {
+  it('maps stripes created later to their partitions', () => {
     const logs: readonly LogDescription[] = [
       { id: 0, storage: 'rocksdb', model: 'shared' },
       { id: 8, storage: 'segment', model: 'shared' },

@@ -134,7 +134,7 @@ test('the last epoch ends under the old producer id, and the producer gets a new
   }
 })
 
-test('an unused id expires and frees its place, but not while markers are missing', async () => {
+test('an unused id expires and frees its slot, but not while markers are missing', async () => {
   const world = await GroupWorld.create()
   const { coordinator, logs, stateOf, begin } = await start(world, 1, ['kafka.transactional_ids_max=1'])
   const sender = await begin()

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Output buffers are used again, within a bound.
+// Bounded reuse of output buffers.
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { BufferPool } from '#base/binary/buffer-pool'
 import { PacketWriter } from '../../../../../src/protocol/mqtt/codec/index.ts'
 
 suite('spare buffers', () => {
-  test('one that was given back serves the next who needs about as much, and only one', () => {
+  test('a released buffer is reused for exactly one request of similar size', () => {
     const spares = new BufferPool()
     const first = spares.take(5_000)
     assert.equal(first.length, 8_192)
@@ -16,7 +16,7 @@ suite('spare buffers', () => {
     assert.notEqual(spares.take(8_192), first)
   })
 
-  test('a burst to many leaves four megabytes behind at most', () => {
+  test('a large fan-out leaves at most four megabytes pooled', () => {
     const spares = new BufferPool()
     const burst = new Set(Array.from({ length: 200 }, () => spares.take(65_536)))
     for (const buffer of burst) spares.release(buffer)
@@ -31,7 +31,7 @@ suite('spare buffers', () => {
     assert.equal(Array.from({ length: 200 }, () => spares.take(128)).filter((buffer) => burst.has(buffer)).length, 128)
   })
 
-  test('writers that grow in turns do not write into the output of each other', () => {
+  test("writers that grow alternately do not overwrite each other's output", () => {
     const spares = new BufferPool()
     const writers = [1, 2, 3].map((mark) => ({ mark, writer: new PacketWriter(spares) }))
     for (let round = 0; round < 300; round++) for (const { mark, writer } of writers) writer.append(Buffer.alloc(mark * 333, mark))

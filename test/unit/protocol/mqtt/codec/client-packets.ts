@@ -22,7 +22,7 @@ const userProperties = optional(
   }),
 )
 
-/** Without members that are undefined: the generator trips over some of them. */
+/** Removes undefined properties, some of which break the generator. */
 export function record(members: Readonly<Record<string, fc.Arbitrary<unknown>>>): fc.Arbitrary<Record<string, unknown>> {
   return fc.record(members).map((values) => Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)))
 }

@@ -6,7 +6,7 @@ import { LARGE_PAYLOAD_BYTES_MIN, LargePayloads, QueuedPayloads } from '../../..
 const SIZE = LARGE_PAYLOAD_BYTES_MIN
 const image = (): Buffer => Buffer.alloc(SIZE, 'image')
 
-test('equal payloads wait in the memory of the first, until it has left the last queue', () => {
+test('equal payloads share one buffer until it has left the last queue', () => {
   const all = new LargePayloads()
   const [one, other] = [new QueuedPayloads(all), new QueuedPayloads(all)]
   const first = Buffer.concat([Buffer.from('head'), image()]).subarray(4)

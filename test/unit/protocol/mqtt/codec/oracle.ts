@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the reader and mqtt-packet make of a packet, in one form.
+// Normalizes the output of our reader and of mqtt-packet for comparison.
 import assert from 'node:assert/strict'
 import { type IConnectPacket, type IPublishPacket, type Packet, parser, type UserProperties } from 'mqtt-packet'
 import { encodePublish, OutgoingPublish, type ProtocolVersion, type UserProperty } from '../../../../../src/protocol/mqtt/codec/index.ts'
 import type { Recorded } from './recorder.ts'
 
-/** As mqtt-packet gathers them: by name, where an empty first value is forgotten when another one follows. */
+/** Groups user properties by name like mqtt-packet, which drops an empty first value if another follows. */
 function gathered(list: readonly UserProperty[]): Map<string, string[]> {
   const byName = new Map<string, string[]>()
   for (const [name, value] of list) {
@@ -26,7 +26,7 @@ export function forwardedByOracle(properties: IPublishPacket['properties']): obj
   return { payloadFormatIndicator, contentType, responseTopic, correlationData, userProperties: gatheredByOracle(properties) }
 }
 
-/** The same from headers, which are put into a PUBLISH of their own to be read. */
+/** Decodes the forwarded properties in stored headers by wrapping them in a PUBLISH. */
 function forwardedHeaders(headers: Buffer): object {
   const carrier = Object.assign(new OutgoingPublish(), { topic: Buffer.from('t'), headers, headersEnd: headers.length })
   const found = oracleReads(5, encodePublish(5, carrier)?.bytes as Buffer)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A packet handler that writes down what it is told, and the ways in which tests feed a reader.
+// A packet handler that records its calls, and helpers for feeding a reader.
 import {
   type AckType,
   type AuthPacket,
@@ -42,7 +42,7 @@ export type Recorded =
 export class Recorder implements PacketHandler {
   readonly calls: Recorded[] = []
   readonly reader: PacketReader
-  /** Runs after a call was written down. */
+  /** Runs after each recorded call. */
   after: (call: Recorded) => void = () => {}
 
   constructor(limits: Partial<ReaderLimits> = {}) {
@@ -118,7 +118,7 @@ export function connected(version: 3 | 4 | 5, limits: Partial<ReaderLimits> = {}
   return recorder
 }
 
-/** What a connected client's packet, given in hex, comes to. */
+/** Parses a connected client's packet, given in hex. */
 export function received(version: 3 | 4 | 5, hex: string, limits: Partial<ReaderLimits> = {}): Recorded | undefined {
   const recorder = connected(version, limits)
   recorder.reader.push(bytesOf(hex))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The packets that a server sends now and then, in each dialect, and within what a client takes.
+// Infrequent server packets, in each protocol version and within the client's Maximum Packet Size.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Packet, parser } from 'mqtt-packet'
@@ -106,7 +106,7 @@ test('CONNACK of 5 with all properties', () => {
   assert.equal(encodeConnack(5, true, REASON.success, {}, UNLIMITED).toString('hex'), '2003010000')
 })
 
-test('[MQTT-3.2.2-19] [MQTT-3.2.2-20] user properties go first, then the reason string, and a packet that still does not fit is not sent', () => {
+test('[MQTT-3.2.2-19] [MQTT-3.2.2-20] user properties are dropped first, then the reason string, and a packet that still does not fit is not sent', () => {
   const notes = { reasonString: 'because', userProperties: [['k', 'v'.repeat(50)]] as const }
   const encoders: readonly ((sizeMax: number, some: object) => Buffer)[] = [
     (sizeMax, some) => encodeConnack(5, false, REASON.notAuthorized, some, sizeMax),
@@ -128,7 +128,7 @@ test('[MQTT-3.2.2-19] [MQTT-3.2.2-20] user properties go first, then the reason 
   }
 })
 
-test('[MQTT-3.9.3-1] SUBACK has a code for each filter, in order; 3.x knows one failure', () => {
+test('[MQTT-3.9.3-1] SUBACK has a code for each filter, in order; 3.x has one failure code', () => {
   assert.equal(encodeSuback(4, 0x0102, [0, 1, 2, 0x87, 0x8f], {}, UNLIMITED).toString('hex'), '900701020001028080')
   assert.equal(encodeSuback(5, 0x0102, [0, 1, 2, 0x87, 0x8f], {}, UNLIMITED).toString('hex'), '9008010200000102878f')
 })

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// UTF-8 on the bytes, against the decoder of the platform; variable byte integers.
+// Byte-level UTF-8 validation against the platform's decoder, and variable byte integers.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { hasWildcardByte, isText, levelCount } from '../../../../../src/protocol/mqtt/codec/text.ts'
@@ -20,7 +20,7 @@ const EDGES = [
   0xf3, 0xf4, 0xf5, 0xff,
 ]
 
-test('[MQTT-1.5.4-1] well-formed is what the platform decodes, for every sequence of edge bytes', () => {
+test("[MQTT-1.5.4-1] validation agrees with the platform's decoder on every sequence of boundary bytes", () => {
   const compare = (sequence: readonly number[]) => {
     const bytes = Buffer.from(sequence)
     if (isText(bytes, 0, bytes.length) !== isTextByPlatform(bytes)) assert.fail(`platform and reader differ on ${bytes.toString('hex')}`)
@@ -30,7 +30,7 @@ test('[MQTT-1.5.4-1] well-formed is what the platform decodes, for every sequenc
   for (const first of EDGES) compare([first])
 })
 
-test('Every code point is text but U+0000 and the surrogates', () => {
+test('Every code point is valid except U+0000 and the surrogates', () => {
   for (let point = 0; point <= 0x10ffff; point += point < 0x3000 ? 1 : 61) {
     const isSurrogate = point >= 0xd800 && point <= 0xdfff
     if (isSurrogate) continue
@@ -53,7 +53,7 @@ test('[MQTT-1.5.5-1] variable byte integers are read in their shortest form only
     assert.equal(end - 1, variableIntegerSize(value))
     assert.equal(readVariableInteger(into, 1, end), value)
     assert.equal(readVariableInteger(into, 1, end - 1), -1, 'cut off')
-    // The same with a byte more than it needs.
+    // The same value, encoded with one redundant byte.
     into[end - 1] = (into[end - 1] as number) | 0x80
     into[end] = 0
     assert.equal(readVariableInteger(into, 1, end + 1), -1, 'padded')

@@ -33,7 +33,7 @@ function payload(content: Buffer): Partial<OutgoingPublish> {
 
 const headers = bytesOf(`01 01 03${text('t')} 26${text('b')}${text('1')} 26${text('a')}${text('2')}`)
 
-test('Packets of one turn stand in one buffer, in order', () => {
+test('Packets of one turn share one buffer, in order', () => {
   const writer = new PacketWriter()
   assert.equal(writer.take().length, 0)
   assert.ok(writer.publish(4, outgoing({ qos: 1, packetId: 0x1234, dup: true, retain: true, ...payload(Buffer.from('one')) }), UNLIMITED))
@@ -51,7 +51,7 @@ test('Packets of one turn stand in one buffer, in order', () => {
   assert.equal((large as IPublishPacket).payload.length, 70_000)
 })
 
-test('What was taken is not written over by later turns', () => {
+test('Output that was taken is not overwritten by later turns', () => {
   const writer = new PacketWriter()
   const turns: Buffer[] = []
   for (let turn = 1; turn <= 50; turn++) {
@@ -135,7 +135,7 @@ test('Every size of length: packets and property sections of 1 to 4 length bytes
   }
 })
 
-test('[MQTT-3.1.2-24] what is larger than the client takes is not written', () => {
+test("[MQTT-3.1.2-24] a packet over the client's Maximum Packet Size is not written", () => {
   const writer = new PacketWriter()
   const publish = outgoing({ qos: 1, packetId: 1, ...payload(Buffer.alloc(100)) })
   const size = encodePublish(4, publish)?.bytes.length as number
@@ -193,7 +193,7 @@ test('Acknowledgements: two bytes for success, a reason in 5 only', () => {
   }
 })
 
-test('The head of a PUBLISH and its payload are the packet, unless that is larger than the client takes', () => {
+test('A PUBLISH header plus its payload equals the full packet, unless it exceeds the Maximum Packet Size', () => {
   const content = Buffer.alloc(20_000, 'x')
   const publish = outgoing({ qos: 1, packetId: 9, identifiers: [3], headers, headersEnd: headers.length, ...payload(content) })
   for (const version of [4, 5] as const) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A PUBLISH waits for the subscriptions before it, but neither for long nor with much behind it.
+// A PUBLISH waits for earlier subscription changes, within a time limit and a buffer limit.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -33,7 +33,7 @@ function alternating() {
   return { hold, state, packetCount: () => recorder.calls.length }
 }
 
-test('D-576 each PUBLISH follows when the change before it is made, and the hold ends with the last change', async () => {
+test('D-576 each PUBLISH is released once the preceding subscription change completes, and the last change ends the hold', async () => {
   const { state, packetCount } = alternating()
   const counts = [packetCount()]
   while (!state.isOver) {
@@ -44,13 +44,13 @@ test('D-576 each PUBLISH follows when the change before it is made, and the hold
   assert.deepEqual([counts, state.isTimerSet], [[1, 3, 5, 6], false])
 })
 
-test('D-576 when its time is over, nothing waits for later changes either', () => {
+test('D-576 after the hold times out, no PUBLISH waits for later changes either', () => {
   const { state, packetCount } = alternating()
   state.expire()
   assert.deepEqual([packetCount(), state.isOver], [6, false])
 })
 
-test('D-576 nothing waits any more when much more comes', () => {
+test('D-576 the hold ends when too much input is buffered', () => {
   const { hold, packetCount } = alternating()
   hold.expect(1000)
   assert.equal(packetCount(), 1)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Wills and the end of sessions whose client is away, over a meta and a log that tell what they were asked, in order.
+// Will messages and expiry of offline sessions, with a metadata client and a log that record their calls in order.
 
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
@@ -39,25 +39,25 @@ interface Options {
   readonly inCluster?: boolean
 }
 
-/** What happens to wills and sessions is written down in the order in which it begins. */
+/** Records operations on will messages and sessions in the order in which they start. */
 async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = {}) {
   const node = earlier ?? (await createMetaNode())
-  const story: string[] = []
+  const scenario: string[] = []
   const clock = new ManualClock()
   clock.set(wallMs)
   class Store extends FakeShardStore {
     override append(...[log, batch, done]: Parameters<FakeShardStore['append']>): void {
-      story.push(log === DURABLE ? 'append' : 'append in memory')
+      scenario.push(log === DURABLE ? 'append' : 'append in memory')
       super.append(log, batch, done)
     }
 
     override async release(): Promise<boolean> {
-      story.push('release')
+      scenario.push('release')
       return true
     }
 
     override async forget(): Promise<void> {
-      story.push('forget')
+      scenario.push('forget')
     }
   }
   const store = new Store()
@@ -69,7 +69,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
   ] as const) {
     const call = meta[method].bind(meta)
     mock.method(meta, method, (...request: Parameters<typeof meta.takeWill>) => {
-      story.push(step)
+      scenario.push(step)
       return call(...request)
     })
   }
@@ -89,7 +89,7 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
   await away.start(A)
   const open = async (will: Will | undefined, expirySeconds = EXPIRY_NEVER): Promise<Session> =>
     (await meta.openSession(opening('c', { will, expirySeconds }))).session
-  /** The client connects and disconnects; what is due immediately is under way. */
+  /** Connects and disconnects the client, which starts any work that is due immediately. */
   const leave = async (will: Will | undefined, expirySeconds?: number): Promise<Session> => {
     const session = await open(will, expirySeconds)
     void away.leave(session, true)
@@ -105,131 +105,131 @@ async function setUp({ earlier, wallMs = NOW_MS, inCluster = false }: Options = 
     store.commit()
     await node.idle()
   }
-  return { story, node, meta, store, clock, away, wills, open, leave, prepareOpen, pass, commit }
+  return { scenario, node, meta, store, clock, away, wills, open, leave, prepareOpen, pass, commit }
 }
 
-test('Q13 a will in a durable log is stored before it leaves its session, and its sequence is released last', async () => {
-  const { story, leave, commit } = await setUp()
+test('Q13 a durable will message is stored before it is removed from its session, and its sequence is released last', async () => {
+  const { scenario, leave, commit } = await setUp()
   await leave(willOf())
-  assert.deepEqual(story, ['append'])
+  assert.deepEqual(scenario, ['append'])
   await commit()
-  assert.deepEqual(story, ['append', 'take', 'release'])
+  assert.deepEqual(scenario, ['append', 'take', 'release'])
 })
 
-test('Q13 a will in a log in memory leaves its session first: the log could not tell a second one after a crash', async () => {
-  const { story, leave, commit } = await setUp()
+test('Q13 an in-memory will message is removed from its session first, since that log cannot deduplicate after a crash', async () => {
+  const { scenario, leave, commit } = await setUp()
   await leave(willOf({ qos: 0 }))
-  assert.deepEqual(story, ['take', 'append in memory'])
+  assert.deepEqual(scenario, ['take', 'append in memory'])
   await commit()
-  assert.deepEqual(story, ['take', 'append in memory', 'release'])
+  assert.deepEqual(scenario, ['take', 'append in memory', 'release'])
 })
 
-test('Q13 a will that somebody else has taken is not published in memory, and in a durable log keeps its sequence', async () => {
-  const { story, node, leave, commit } = await setUp()
+test('Q13 a will message claimed elsewhere is not published in memory, and keeps its sequence in a durable log', async () => {
+  const { scenario, node, leave, commit } = await setUp()
   const taken = await leave(willOf())
   await node.service.takeWill(taken, taken.uid, taken.epoch)
   await commit()
-  assert.deepEqual(story, ['append', 'take'])
+  assert.deepEqual(scenario, ['append', 'take'])
   const passing = await setUp()
   const session = await passing.open(undefined)
   await passing.wills.publishHeld(session, willOf({ qos: 0 }))
-  assert.deepEqual(passing.story, ['take'])
+  assert.deepEqual(passing.scenario, ['take'])
 })
 
-test('a session that could not be closed is closed as soon as meta takes it, and its will comes then', async () => {
-  const { story, meta, away, open, pass, commit } = await setUp()
+test('a failed session close is retried until the metadata accepts it, and the will message follows', async () => {
+  const { scenario, meta, away, open, pass, commit } = await setUp()
   const { closeSession } = meta
   meta.closeSession = () => Promise.reject(new PlatformError(ERROR_CODES.notLeader, 'nobody leads'))
   await assert.rejects(away.leave(await open(willOf()), true), { code: ERROR_CODES.notLeader })
   await pass(1_000)
-  assert.deepEqual(story, [])
+  assert.deepEqual(scenario, [])
   meta.closeSession = closeSession
   await pass(1_000)
-  assert.deepEqual(story, ['append'])
+  assert.deepEqual(scenario, ['append'])
   await commit()
-  assert.deepEqual(story, ['append', 'take', 'release'])
+  assert.deepEqual(scenario, ['append', 'take', 'release'])
 })
 
 test('Q13 a clean start while the will comes due waits for the same publish', async () => {
-  const { story, prepareOpen, leave, pass, commit } = await setUp()
+  const { scenario, prepareOpen, leave, pass, commit } = await setUp()
   await leave(willOf({ delaySeconds: 5 }))
-  assert.deepEqual(story, [])
+  assert.deepEqual(scenario, [])
   await pass(5_000)
   let settledBefore = false
   void prepareOpen(true).then(() => {
     settledBefore = true
   })
   await pass(0)
-  assert.deepEqual([story, settledBefore], [['append'], false])
+  assert.deepEqual([scenario, settledBefore], [['append'], false])
   await commit()
   await pass(0)
-  assert.deepEqual([story, settledBefore], [['append', 'take', 'release'], true])
+  assert.deepEqual([scenario, settledBefore], [['append', 'take', 'release'], true])
   await prepareOpen(true)
-  assert.equal(story.length, 3)
+  assert.equal(scenario.length, 3)
 })
 
-test('Q12 Q13 a clean start publishes the will before its delay has passed; going on with the session does not', async () => {
-  const { story, prepareOpen, leave, pass, commit } = await setUp()
+test('Q12 Q13 a clean start publishes a delayed will message early, but resuming the session does not', async () => {
+  const { scenario, prepareOpen, leave, pass, commit } = await setUp()
   await leave(willOf({ delaySeconds: 5 }))
   await prepareOpen(false)
-  assert.deepEqual(story, [])
+  assert.deepEqual(scenario, [])
   const settling = prepareOpen(true)
   await pass(0)
   await commit()
   await settling
-  assert.deepEqual(story, ['append', 'take', 'release'])
+  assert.deepEqual(scenario, ['append', 'take', 'release'])
 })
 
-test('Q13 a client that is back before the delay has passed has no will, and its later one is its own', async () => {
-  const { story, leave, pass } = await setUp()
+test('Q13 reconnecting within the delay cancels the will message, and the next will message is independent', async () => {
+  const { scenario, leave, pass } = await setUp()
   await leave(willOf({ delaySeconds: 5 }))
   await leave(willOf({ delaySeconds: 9 }))
   await pass(5_000)
-  assert.deepEqual(story, [])
+  assert.deepEqual(scenario, [])
   await pass(4_000)
-  assert.deepEqual(story, ['append'])
+  assert.deepEqual(scenario, ['append'])
 })
 
 test('Q13 a session that expires is ended after its will is stored, not before: a crash in between would lose it', async () => {
-  const { story, leave, pass, commit } = await setUp()
+  const { scenario, leave, pass, commit } = await setUp()
   await leave(willOf({ delaySeconds: 60 }), 10)
   await pass(10_000)
-  assert.deepEqual(story, ['append'])
+  assert.deepEqual(scenario, ['append'])
   await commit()
   await pass(0)
-  assert.deepEqual(story, ['append', 'take', 'release', 'end', 'forget'])
+  assert.deepEqual(scenario, ['append', 'take', 'release', 'end', 'forget'])
 })
 
 test('Q13 a will that could not be stored is tried again, and until then its client gets no clean session', async () => {
-  const { story, store, prepareOpen, leave, pass } = await setUp()
+  const { scenario, store, prepareOpen, leave, pass } = await setUp()
   await leave(willOf())
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await pass(0)
-  assert.deepEqual(story, ['append'])
+  assert.deepEqual(scenario, ['append'])
   const settling = assert.rejects(prepareOpen(true), /was not stored/)
   await pass(0)
   store.appends.shift()?.done({ kind: 'rejected', reason: 'busy' })
   await settling
   await pass(1_000)
-  assert.deepEqual(story, ['append', 'append', 'append'])
+  assert.deepEqual(scenario, ['append', 'append', 'append'])
 })
 
 for (const [what, hours] of [
   ['back', -1],
   ['forward', 1],
 ] as const) {
-  test(`the time of day is set ${what} by an hour: wills and ends of sessions come after the time they were to wait`, async () => {
-    const { story, clock, prepareOpen, leave, pass, commit } = await setUp()
+  test(`setting the wall clock ${what} by an hour changes neither will delays nor session expiry`, async () => {
+    const { scenario, clock, prepareOpen, leave, pass, commit } = await setUp()
     await leave(willOf({ delaySeconds: 5 }), 10)
     clock.set(NOW_MS + hours * 3_600_000)
     await pass(4_999)
-    assert.deepEqual(story, [])
+    assert.deepEqual(scenario, [])
     assert.equal(await prepareOpen(false), NOW_MS + 4_999, 'meta would go on with the session')
     await pass(1)
-    assert.deepEqual(story, ['append'])
+    assert.deepEqual(scenario, ['append'])
     await commit()
     await pass(5_000)
-    assert.deepEqual(story.slice(-2), ['end', 'forget'])
+    assert.deepEqual(scenario.slice(-2), ['end', 'forget'])
   })
 }
 
@@ -245,22 +245,22 @@ test('after a restart a session waits for the rest of its interval by the wall c
     await before.leave(undefined, 10)
     before.clock.set(NOW_MS + stepMs)
     await before.pass(1_000)
-    const { story, pass } = await setUp({ earlier: before.node, wallMs: before.clock.realtime() + downMs })
+    const { scenario, pass } = await setUp({ earlier: before.node, wallMs: before.clock.realtime() + downMs })
     await pass(0)
     await pass(waitsMs - 1)
-    assert.deepEqual(story, [])
+    assert.deepEqual(scenario, [])
     await pass(1)
-    assert.deepEqual(story, ['end', 'forget'])
+    assert.deepEqual(scenario, ['end', 'forget'])
   }
 })
 
-test('Q13 in a cluster the will of a client that says goodbye leaves its session at once: the client may be back elsewhere before that is closed', async () => {
+test('Q13 in a cluster DISCONNECT removes the will message immediately, since the client may reconnect elsewhere before the close', async () => {
   const alone = await setUp()
   alone.away.dropWill(await alone.open(willOf()))
-  assert.deepEqual(alone.story, [])
-  const { story, away, open } = await setUp({ inCluster: true })
+  assert.deepEqual(alone.scenario, [])
+  const { scenario, away, open } = await setUp({ inCluster: true })
   away.dropWill(await open(undefined))
-  assert.deepEqual(story, [])
+  assert.deepEqual(scenario, [])
   away.dropWill(await open(willOf()))
-  assert.deepEqual(story, ['take'])
+  assert.deepEqual(scenario, ['take'])
 })

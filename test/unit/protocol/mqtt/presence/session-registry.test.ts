@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { type RegisteredSession, SessionRegistry } from '../../../../../src/protocol/mqtt/presence/session-registry.ts'
 
-/** A session that tells when its connection is to end. */
+/** A fake session that records requests to disconnect. */
 const served = (ends: (inFavourOf: 'client' | 'node') => void, epoch = 1): RegisteredSession => ({
   epoch,
   takenOver: async () => ends('client'),
@@ -33,7 +33,7 @@ function setUp() {
   return { registry, order, first, enter, opened: () => opened() }
 }
 
-test('Q9 those who want one session open it one after the other, each after the one before is out of it', async () => {
+test('Q9 competing connections open a session sequentially, each after the previous one has released it', async () => {
   const { registry, order, first, enter, opened } = setUp()
   const others = [enter('second'), enter('third')]
   await nextTurn()
@@ -44,7 +44,7 @@ test('Q9 those who want one session open it one after the other, each after the 
   assert.equal(registry.connected, 1)
 })
 
-test('Q10 connections that have gone hold no place among those who may wait, and take nothing over', async () => {
+test('Q10 closed connections occupy no slot in the wait queue, and cause no takeover', async () => {
   const { registry, order, first, enter, opened } = setUp()
   await nextTurn()
   const claimants = Array.from({ length: 15 }, () => ({}))
@@ -61,7 +61,7 @@ test('Q10 connections that have gone hold no place among those who may wait, and
   assert.deepEqual(order, ['first', 'first taken over', 'last'])
 })
 
-test('a failure to open passes the turn on', async () => {
+test('a failed open lets the next connection proceed', async () => {
   const registry = new SessionRegistry()
   const failing = registry.enter('c', {}, async () => {
     throw new Error('no meta')
@@ -72,7 +72,7 @@ test('a failure to open passes the turn on', async () => {
   assert.equal(registry.connected, 0)
 })
 
-test('a connection that leaves while it waits gives its place to another, and does not open', async () => {
+test('a connection that closes while waiting frees its slot, and does not open the session', async () => {
   const registry = new SessionRegistry()
   let proceed = (): void => undefined
   const stalled = new Promise<undefined>((resolve) => {
@@ -88,7 +88,7 @@ test('a connection that leaves while it waits gives its place to another, and do
   assert.deepEqual([await first, await third, registry.connected], ['done', 'done', 1])
 })
 
-test('Q9 another node that has opened the session gets it from this one, unless this one has opened it since', async () => {
+test('Q9 a takeover by another node closes the local session, unless it was reopened here since', async () => {
   const registry = new SessionRegistry()
   const ended: string[] = []
   await registry.enter('c', {}, async () => served((inFavourOf) => ended.push(inFavourOf), 5))
@@ -99,7 +99,7 @@ test('Q9 another node that has opened the session gets it from this one, unless 
   assert.deepEqual(ended, ['node'])
 })
 
-test('Q9 a session that another node opens while it is being opened here is given up as soon as it is open, and holds the other up for no moment', async () => {
+test('Q9 a remote takeover during a local open does not wait, and closes the session as soon as it is open', async () => {
   for (const [epoch, ends] of [
     [5, ['client']],
     [7, []],

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The feeds of one session: each comes to its end, and a client with little room costs no more reads than it has filters.
+// A session's retained-message feeds: all complete, and a client with a small window needs at most one read per filter.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { FeedQueue } from '../../../../../src/protocol/mqtt/retained/feed-queue.ts'
@@ -24,11 +24,11 @@ function sessionWith(feedCount: number) {
   const queue = new FeedQueue<Feed>()
   const feeds = Array.from({ length: feedCount }, (_, number) => new Feed(number))
   for (const feed of feeds) queue.add(feed)
-  /** Ends the reads that are under way, and those that follow from them. */
-  const take = (roomMax: number): void => {
-    let room = roomMax
+  /** Completes the pending reads and any that they trigger. */
+  const take = (capacityMax: number): void => {
+    let capacity = capacityMax
     for (let feed = reading.shift(); feed !== undefined; feed = reading.shift()) {
-      if (room-- <= 0) queue.paused(feed)
+      if (capacity-- <= 0) queue.paused(feed)
       else {
         sent.push(feed.number)
         queue.remove(feed)
@@ -39,7 +39,7 @@ function sessionWith(feedCount: number) {
   return { queue, feeds, reading, sent, take, reads: () => reads }
 }
 
-it('nothing is read before the first resume, and then by some feeds at a time, in the order of their filters', () => {
+it('reads start at the first resume, a few feeds at a time, in filter order', () => {
   const { queue, feeds, reading, sent, take } = sessionWith(1000)
   queue.remove(feeds[500] as (typeof feeds)[number])
   assert.equal(reading.length, 0)
@@ -54,7 +54,7 @@ it('nothing is read before the first resume, and then by some feeds at a time, i
   assert.ok(queue.isEmpty)
 })
 
-it('with room for twenty messages at a time, ten times the filters take ten times the reads', () => {
+it('with a window of twenty messages, reads grow linearly with the number of filters', () => {
   const readsOf = (feedCount: number): number => {
     const { queue, sent, take, reads } = sessionWith(feedCount)
     while (!queue.isEmpty) {
@@ -68,7 +68,7 @@ it('with room for twenty messages at a time, ten times the filters take ten time
   assert.ok(readsOf(20_000) < 11 * readsOf(2000))
 })
 
-it('feeds that are removed one after the other do not begin to read on their way out', () => {
+it('removing feeds one by one starts no reads for them', () => {
   const { queue, feeds, reads } = sessionWith(1000)
   queue.resume()
   for (const feed of feeds.slice(0, -1)) queue.remove(feed)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The retained messages of a new subscription: all of them, in order, and no page before there is room for it.
+// The retained messages of a new subscription: all of them, in order, and read only when the client has capacity.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { Clock } from '#base/port/clock'
@@ -27,7 +27,7 @@ const messageOf = (topic: string, log: number): RetainedValue => ({
   position: 0,
 })
 
-/** A view that answers when it is told to. */
+/** A retained-message store whose reads the test completes. */
 class View {
   readonly asked: (() => void)[] = []
   readers = 0
@@ -45,7 +45,7 @@ class View {
     }
   }
 
-  /** Answers what was asked so far, and lets everything happen that follows from it. */
+  /** Completes the pending reads, and waits for the resulting work. */
   async answer(): Promise<void> {
     for (const reply of this.asked.splice(0)) reply()
     await settled()
@@ -54,18 +54,18 @@ class View {
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** A client that takes as many messages as it has room for. */
+/** A client that accepts messages up to its capacity. */
 class Client {
   readonly credit = 1000
   storesQos0 = false
   readonly got: string[] = []
-  room = 0
+  capacity = 0
   pauses = 0
   done = false
 
   offerRetained(_subscription: Subscription, { topic }: RetainedValue): boolean {
-    if (this.room === 0) return false
-    this.room--
+    if (this.capacity === 0) return false
+    this.capacity--
     this.got.push(topic)
     return true
   }
@@ -93,7 +93,7 @@ function feedOf(view: View, client: Client, turns: FeedScheduler): RetainedFeed 
 it('D10: a client that takes everything gets every topic once, in order', async () => {
   const view = new View()
   const client = new Client()
-  client.room = Number.POSITIVE_INFINITY
+  client.capacity = Number.POSITIVE_INFINITY
   feedOf(view, client, new FeedScheduler()).resume()
   await settled()
   while (view.asked.length > 0) await view.answer()
@@ -102,12 +102,12 @@ it('D10: a client that takes everything gets every topic once, in order', async 
   assert.deepEqual([view.readers, view.pages], [1, Math.ceil(TOPICS.length / 512)], 'nothing is read behind the last page')
 })
 
-it('back-pressure: no page is asked for while the client has no room, and nothing is lost or comes twice at the seams', async () => {
+it('backpressure: no page is read while the client is blocked, and page boundaries lose or duplicate nothing', async () => {
   const view = new View()
   const client = new Client()
   const feed = feedOf(view, client, new FeedScheduler())
   while (!client.done) {
-    client.room = 700
+    client.capacity = 700
     const before = client.got.length
     feed.resume()
     await settled()
@@ -121,12 +121,12 @@ it('back-pressure: no page is asked for while the client has no room, and nothin
   assert.deepEqual(client.got, TOPICS)
 })
 
-it('fairness: of many feeds two read at a time, each one page, and all come to their end', async () => {
+it('fairness: two feeds at a time read one page each, and all feeds complete', async () => {
   const view = new View()
   const turns = new FeedScheduler()
   const clients = Array.from({ length: 10 }, () => new Client())
   for (const client of clients) {
-    client.room = Number.POSITIVE_INFINITY
+    client.capacity = Number.POSITIVE_INFINITY
     feedOf(view, client, turns).resume()
   }
   await settled()
@@ -144,7 +144,7 @@ it('fairness: a feed that is closed while it waits passes its turn on', async ()
   const turns = new FeedScheduler()
   const clients = Array.from({ length: 4 }, () => new Client())
   const feeds = clients.map((client) => {
-    client.room = Number.POSITIVE_INFINITY
+    client.capacity = Number.POSITIVE_INFINITY
     const feed = feedOf(view, client, turns)
     feed.resume()
     return feed
@@ -158,11 +158,11 @@ it('fairness: a feed that is closed while it waits passes its turn on', async ()
   )
 })
 
-it('D10: what is retained in a log that came after the subscription was live comes live, and not again as retained', async () => {
+it('D10: a retained message in a log created after the subscription is delivered live only', async () => {
   const view = new View()
   view.log = (topic) => (topic === 't/0007' ? LATER : 0)
   const client = new Client()
-  client.room = Number.POSITIVE_INFINITY
+  client.capacity = Number.POSITIVE_INFINITY
   feedOf(view, client, new FeedScheduler()).resume()
   await settled()
   while (view.asked.length > 0) await view.answer()
@@ -172,7 +172,7 @@ it('D10: what is retained in a log that came after the subscription was live com
   )
 })
 
-it('D10: a feed that goes on leaves out what the session is owed from the logs since it subscribed, and sends what it is not', async () => {
+it("D10: a resumed feed skips retained messages that are in the session's backlog, and sends the rest", async () => {
   const subscription = { filter: '#', qos: 1, since: [{ log: 0, position: 5 }], retainedAfter: '' } as unknown as Subscription
   const values = [
     { topic: 'before', log: 0, position: 4, qos: 1 },
@@ -182,7 +182,7 @@ it('D10: a feed that goes on leaves out what the session is owed from the logs s
   ].map((value) => ({ ...messageOf(value.topic, value.log), ...value }))
   for (const storesQos0 of [false, true]) {
     const client = new Client()
-    client.room = Number.POSITIVE_INFINITY
+    client.capacity = Number.POSITIVE_INFINITY
     client.storesQos0 = storesQos0
     const meta = { retainedReader: async () => async () => ({ values, isLast: true }) }
     const clock = { realtime: () => 0 } as unknown as Clock
@@ -194,12 +194,12 @@ it('D10: a feed that goes on leaves out what the session is owed from the logs s
   }
 })
 
-it('a topic of which a message was sent live is left out by the feeds that were there then, and not by later ones', async () => {
+it('a topic delivered live is skipped by existing feeds, but not by later ones', async () => {
   const view = new View()
   const touched = new TouchedTopics()
   const clients = ['t/0001', 't/0002'].map((topic) => {
     const client = new Client()
-    client.room = Number.POSITIVE_INFINITY
+    client.capacity = Number.POSITIVE_INFINITY
     const feed = feedOf(view, client, new FeedScheduler())
     feed.watch(touched)
     touched.touch(topic)
@@ -212,7 +212,7 @@ it('a topic of which a message was sent live is left out by the feeds that were 
   assert.deepEqual(missing, [['t/0001', 't/0002'], ['t/0002']])
 })
 
-it('of topics without end the newest are remembered as sent live, and the oldest are forgotten', () => {
+it('the set of topics delivered live is bounded, and evicts the oldest', () => {
   const touched = new TouchedTopics()
   for (let at = 0; at < 200_000; at++) touched.touch(`t/${at}`)
   const remembered = [0, 200_000 - 65_536, 199_999].map((at) => touched.isTouchedAfter(`t/${at}`, 0))

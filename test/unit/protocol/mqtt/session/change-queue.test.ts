@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Packets that change subscriptions keep their order, and those of one kind that wait are handled together.
+// Subscription changes keep their order, and queued packets of the same type are batched.
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { setImmediate as settled } from 'node:timers/promises'
 import { ChangeQueue } from '../../../../../src/protocol/mqtt/session/change-queue.ts'
 
-function queueByHand() {
+function manualQueue() {
   const failures: unknown[] = []
   const queue = new ChangeQueue({ context: { changes: { enter: () => undefined } }, failed: (error: unknown) => failures.push(error) })
   const steps: string[] = []
@@ -29,8 +29,8 @@ function queueByHand() {
   return { queue, steps, failures, add, endStep, endAll }
 }
 
-it('a packet joins those before it that are of its kind and have not begun, unless it must go alone or they are many', async () => {
-  const { steps, add, endAll } = queueByHand()
+it('a packet is batched with queued packets of its type, unless it must run alone or the batch is full', async () => {
+  const { steps, add, endAll } = manualQueue()
   add('subscribe', 1)
   add('subscribe', 2)
   await settled()
@@ -47,8 +47,8 @@ it('a packet joins those before it that are of its kind and have not begun, unle
   assert.deepEqual(steps.slice(1), ['subscribe 3,4', 'unsubscribe 5,6', 'subscribe 7', 'subscribe 8', 'subscribe 9', 'subscribe 10'])
 })
 
-it('has no room while many filters wait, and refuses a packet only far beyond that', async () => {
-  const { queue, add, endAll } = queueByHand()
+it('the queue applies backpressure when many filters are pending, and refuses packets only far beyond that', async () => {
+  const { queue, add, endAll } = manualQueue()
   let count = 0
   while (queue.hasCapacity) add('subscribe', count++)
   assert.equal(count, 1001)
@@ -58,8 +58,8 @@ it('has no room while many filters wait, and refuses a packet only far beyond th
   assert.ok(queue.hasCapacity && add('subscribe', count))
 })
 
-it('a failure is told to the session, and what has not begun when the queue is closed is dropped', async () => {
-  const { queue, steps, failures, add, endStep } = queueByHand()
+it('a failure is reported to the session, and closing the queue drops unstarted changes', async () => {
+  const { queue, steps, failures, add, endStep } = manualQueue()
   const failure = new Error('no leader')
   add('subscribe', 1)
   add('unsubscribe', 2)

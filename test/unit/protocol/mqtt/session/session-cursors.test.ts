@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// D5: what a save of a session's cursors holds, and where a session goes on in logs that came while its client was away.
+// D5: what a session's cursor save contains, and where the session resumes in logs created while it was offline.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cursor, Subscription } from '#contract/record/session'
@@ -45,7 +45,7 @@ const subscriptionTo = (filter: string, since: Subscription['since']): Subscript
 
 const cursorOf = (log: number, next: number): Cursor => ({ log, next, seen: next, inFlight: [] })
 
-test('a save holds the logs that have moved since they were saved, and all that have something in flight', () => {
+test('a save includes logs whose cursor changed, and all logs with in-flight messages', () => {
   const { store, cursors, outbound, saved } = setUp()
   const [a, b, c] = ['a', 'b', 'c'].map((topic) => store.create(topic)) as [number, number, number]
   assert.deepEqual(saved(), [])
@@ -64,7 +64,7 @@ test('a save holds the logs that have moved since they were saved, and all that 
   assert.deepEqual(saved(), [])
 })
 
-test('the order of sending is that of one moment, over all logs with something in flight', () => {
+test('the saved send order is one consistent snapshot of all logs with in-flight messages', () => {
   const { store, cursors, outbound } = setUp()
   const own = store.create('a')
   const first = outbound.push(own, 0, 1)
@@ -80,14 +80,14 @@ test('the order of sending is that of one moment, over all logs with something i
   ])
 })
 
-test('with the client goes the place in every durable log that it shares with others', () => {
+test('a disconnect saves the position in every shared durable log', () => {
   const { store, cursors, followed, saved } = setUp()
   followed.push(store.create('a'))
   cursors.close()
   assert.deepEqual(saved(), [DURABLE])
 })
 
-test('a last save that is late has the places of when the client went: what came since is still owed', () => {
+test('a delayed final save uses the positions at disconnect, so later messages stay in the backlog', () => {
   const store = new FakeShardStore()
   const consumer = new Consumer(store, {} as ConsumerSink)
   const owner = { context: { store, durableLogs: durableLogsOf(store) }, persistent: true, consumer, outbound: new OutboundWindow(10) }
@@ -109,16 +109,16 @@ test('a last save that is late has the places of when the client went: what came
   )
 })
 
-test('a session goes on at its cursors, where its subscriptions began, and at the beginning of logs that came later', async () => {
+test("a session resumes at its cursors, at its subscriptions' start positions, and at the start of newer logs", async () => {
   const { store, cursors, restored } = setUp()
   const known = store.create('a/known')
   const begun = store.create('a/begun')
   store.store(DURABLE, batchOf('x', ['1', '2', '3']))
   for (const log of [known, begun]) store.store(log, batchOf('a', ['1', '2', '3']))
   const later = store.create('a/later')
-  const fleeting = store.create('a/fleeting', 'memory')
+  const transient = store.create('a/fleeting', 'memory')
   const unmatched = store.create('b')
-  for (const log of [later, fleeting, unmatched]) store.store(log, batchOf('a', ['1']))
+  for (const log of [later, transient, unmatched]) store.store(log, batchOf('a', ['1']))
   const since = [DURABLE, known, begun].map((log) => ({ log, position: 1 }))
   const concerned = new MatchingLogs(store)
   await concerned.register('a/+')
@@ -140,7 +140,7 @@ test('of overlapping subscriptions the one that began first decides, and a curso
   assert.deepEqual(restored.at(-1), `${own}: 2, 2`)
 })
 
-test('Q20: what a session had not read of a log that was removed is read once more, to be told; then its place is saved', () => {
+test('Q20: a removed log with unread records is read once more to report the loss, and then its cursor is saved', () => {
   const { store, cursors, restored, saved } = setUp()
   const [behind, read] = [store.create('a'), store.create('b')]
   for (const log of [behind, read]) {
@@ -153,7 +153,7 @@ test('Q20: what a session had not read of a log that was removed is read once mo
   assert.deepEqual(saved(), [behind])
 })
 
-test('a log of one topic with nothing new is not followed: what comes is live', async () => {
+test('a dedicated log without a backlog is not read, and new records arrive live', async () => {
   const { store, cursors, restored } = setUp()
   const own = store.create('a')
   store.store(own, batchOf('a', ['1']))

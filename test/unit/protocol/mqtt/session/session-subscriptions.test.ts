@@ -32,7 +32,7 @@ function withAll(...all: readonly Subscription[]): SessionSubscriptions {
   return subscriptions
 }
 
-test('[MQTT-3.3.4-2] the claim is that of the live route: the highest QoS and all identifiers of what matches', () => {
+test('[MQTT-3.3.4-2] backlog matching agrees with live routing: the highest QoS and all matching subscription identifiers', () => {
   const all = [
     subscription('a/#', { identifier: 1 }),
     subscription('a/+', { qos: 2, identifier: 2, noLocal: true }),
@@ -46,7 +46,7 @@ test('[MQTT-3.3.4-2] the claim is that of the live route: the highest QoS and al
     assert.deepEqual(sorted(subscriptions.claim(topic, LOG, 0)), sorted(table.route(topic)[0]), topic)
 })
 
-test('a record from before a subscription began is not claimed by it, whatever was asked first', () => {
+test('a subscription does not match records older than itself, regardless of lookup order', () => {
   const subscriptions = withAll(
     subscription('a', { qos: 2, since: [{ log: LOG, position: 10 }] }),
     subscription('+', { since: [{ log: LOG, position: 5 }] }),
@@ -56,11 +56,11 @@ test('a record from before a subscription began is not claimed by it, whatever w
     [20, 10, 9, 5, 4, 9, 10].map((position) => qosAt(position)),
     [2, 2, 1, 1, undefined, 1, 2],
   )
-  // In a log that came later they have missed nothing.
+  // In a log created later, the subscriptions match from the first record.
   assert.equal(qosAt(0, LOG + 1), 2)
 })
 
-test('a change of the subscriptions changes the claims on topics that were asked for before', () => {
+test('a subscription change invalidates cached topic matches', () => {
   const subscriptions = withAll()
   const qos = (): number | undefined => subscriptions.claim('a', LOG, 0)?.qos
   assert.equal(qos(), undefined)
@@ -75,12 +75,12 @@ test('a change of the subscriptions changes the claims on topics that were asked
   assert.equal(qos(), undefined)
 })
 
-test('any number of topics can be claimed', () => {
+test('any number of topics can be matched', () => {
   const subscriptions = withAll(subscription('many/#'))
   for (let at = 0; at < 5000; at++) assert.equal(subscriptions.claim(`many/${at % 3000}`, LOG, at)?.qos, 1)
 })
 
-test('a session with many subscriptions claims what one with few does, and keeps its list of filters until one changes', () => {
+test('matching gives the same result for many and few subscriptions, and the filter list is cached until one changes', () => {
   const few = [subscription('a/#', { identifier: 1 }), subscription('+/b', { qos: 2, identifier: 2 }), subscription('a/b', { qos: 0 })]
   const others = Array.from({ length: 100 }, (_, at) => subscription(`other/${at}/+`))
   const [short, long] = [withAll(...few), withAll(...others, ...few)]
@@ -95,7 +95,7 @@ test('a session with many subscriptions claims what one with few does, and keeps
   assert.deepEqual([filters.length, long.filters(false).length], [102, 101])
 })
 
-test('the claim on a topic looks at no subscription that does not match it, however many there are', () => {
+test('a topic lookup visits only matching subscriptions, regardless of their total number', () => {
   let looks = 0
   const watched = (filter: string): Subscription => ({
     ...subscription(filter),
@@ -111,7 +111,7 @@ test('the claim on a topic looks at no subscription that does not match it, howe
   assert.ok(looks <= 2000, `${looks} looks`)
 })
 
-test('of many subscriptions, one is found while others with wildcards in the same places come, are replaced and go', () => {
+test('a subscription is still found while others of the same wildcard shape are added, replaced and removed', () => {
   const subscriptions = withAll(...Array.from({ length: 100 }, (_, at) => subscription(`exact/${at}`)))
   for (const filter of ['a/+/x', 'b/+/x', 'b/+/x']) subscriptions.set(filter, subscription(filter))
   for (const filter of ['b/+/x', 'b/+/x', 'c/+/x']) subscriptions.delete(filter)

@@ -11,7 +11,7 @@ const asking = (...values: readonly string[]): SubscribePacket => ({
   userProperties: [['other', 'x'], ...values.map((value) => ['replay-from', value] as const)],
 })
 
-test('D8: replay-from names a beginning', () => {
+test('D8: replay-from specifies a start position', () => {
   const beginnings = {
     earliest: { kind: 'earliest' },
     latest: { kind: 'latest' },
@@ -23,7 +23,7 @@ test('D8: replay-from names a beginning', () => {
   assert.deepEqual(readReplay(asking()), { kind: 'read', start: undefined })
 })
 
-test('D8: what names no beginning, or two of them, is malformed', () => {
+test('D8: an invalid or repeated start position is malformed', () => {
   for (const values of [[''], ['first'], ['-1'], ['1.5'], ['9007199254740993'], ['2026-01-01'], ['earliest', 'earliest']])
     assert.equal(readReplay(asking(...values)).kind, 'malformed', values.join())
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AutoSubscriber } from '../../../../../src/protocol/mqtt/topic/auto-subscribe.ts'
 
-test('templates are filled for each client, and what is left out of a rule is as in a plain SUBSCRIBE', () => {
+test('templates are expanded per client, and omitted options use the SUBSCRIBE defaults', () => {
   const subscriber = new AutoSubscriber([
     { filter: 'inbox/%c/#', qos: 1 },
     { filter: 'user/%u', qos: 2, noLocal: true, retainAsPublished: true, retainHandling: 2 },
@@ -14,7 +14,7 @@ test('templates are filled for each client, and what is left out of a rule is as
   ])
 })
 
-test('a client without the name, or with a wildcard in it, does not get the subscription', () => {
+test("a client gets no subscription if a placeholder's value is missing or contains a wildcard", () => {
   const subscriber = new AutoSubscriber([
     { filter: 'inbox/%c', qos: 1 },
     { filter: 'user/%u', qos: 1 },

@@ -12,7 +12,7 @@ const rule = (changes: Partial<RewriteSetting> = {}): RewriteSetting => ({
   ...changes,
 })
 
-test('a topic becomes what the template makes of the groups and of the client', () => {
+test('a topic is rewritten from the template, using capture groups and client placeholders', () => {
   const rewriter = new TopicRewriter(10, [rule({ to: 'x/%c/%u/$2/$1' })])
   assert.equal(rewriter.topic('old/room/a/b', NAMES), 'x/c1/ann/a/b/room')
   assert.equal(rewriter.filter('old/+/a/#', NAMES), undefined, 'with # in the middle it is no filter')
@@ -20,7 +20,7 @@ test('a topic becomes what the template makes of the groups and of the client', 
   assert.equal(rewriter.topic('other', NAMES), 'other')
 })
 
-test('the first rule decides whose filter and regex both fit', () => {
+test('the first rule whose filter and regex both match applies', () => {
   const rewriter = new TopicRewriter(10, [
     rule({ filter: 'other/#', to: 'never' }),
     rule({ regex: '^old/none', to: 'never' }),
@@ -36,7 +36,7 @@ test('a rule is for publishing, for subscribing, or for both', () => {
   assert.equal(rewriter.filter('old/a/b', NAMES), 's')
 })
 
-test('what is no topic is refused: wildcards, too many levels, too long, and names with a meaning of their own', () => {
+test('an invalid result is refused: wildcards, too many levels, too long, or a reserved name', () => {
   const to = (template: string) => new TopicRewriter(4, [rule({ to: template })]).topic('old/a/b', NAMES)
   for (const template of ['a/+', '#', 'a/b/c/d/e', '$delayed/1/x', '$share/g/x', '$exclusive/x', 'x'.repeat(70_000)]) {
     assert.equal(to(template), undefined, template.slice(0, 20))
@@ -44,7 +44,7 @@ test('what is no topic is refused: wildcards, too many levels, too long, and nam
   assert.equal(to('a/b/c/d'), 'a/b/c/d')
 })
 
-test('a name with a wildcard in it makes nothing: it would reach what is not its own', () => {
+test("a client name with a wildcard is not substituted, since it would reach other clients' topics", () => {
   const rewriter = new TopicRewriter(10, [rule({ action: 'subscribe', to: 'inbox/%c' })])
   assert.equal(rewriter.filter('old/a/b', { clientId: '#', userName: undefined }), undefined)
   assert.equal(rewriter.filter('old/a/b', { clientId: 'c', userName: undefined }), 'inbox/c')
@@ -52,14 +52,14 @@ test('a name with a wildcard in it makes nothing: it would reach what is not its
   assert.equal(byUser.topic('old/a/b', { clientId: 'c', userName: undefined }), undefined, 'nor does a name that is not there')
 })
 
-test('a topic too long to be looked at does not pass by its rule', () => {
+test('a topic too long to match cannot bypass its rule', () => {
   const rewriter = new TopicRewriter(10, [rule()])
   assert.equal(rewriter.topic(`old/a/${'b'.repeat(2_000)}`, NAMES), undefined)
   const other = `other/${'b'.repeat(2_000)}`
   assert.equal(rewriter.topic(other, NAMES), other)
 })
 
-test('other rules are another object, so that what was found by the earlier ones can be told', () => {
+test('new rules get a new object identity, so that stale cached results can be detected', () => {
   const rewriter = new TopicRewriter(10, [])
   const before = rewriter.rules
   assert.equal(rewriter.topic('old/a/b', NAMES), 'old/a/b')

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { Clock } from '#base/port/clock'
 import { HeldPackets } from '../../../../../src/protocol/mqtt/window/held-packets.ts'
 
-/** Commits end when the test says so, after so long. */
+/** The test decides when each commit completes and how long it took. */
 function bench(onConfirm = (): void => undefined) {
   let nowMs = 0
   const ends: (() => void)[] = []
@@ -31,7 +31,7 @@ function bench(onConfirm = (): void => undefined) {
   return { packets, sent, confirmed, turn, commit }
 }
 
-test('packets leave in order once the state that they rest on is committed', async () => {
+test('packets are sent in order once the state that they depend on is committed', async () => {
   const { packets, sent, confirmed, turn, commit } = bench()
   packets.add(Buffer.from('a'), 1)
   packets.add(Buffer.from('b'))
@@ -44,7 +44,7 @@ test('packets leave in order once the state that they rest on is committed', asy
   assert.deepEqual([sent, confirmed, packets.waiting], [['a', 'b', 'c'], [], false])
 })
 
-test('messages that are withdrawn do not leave, whether or not their commit has begun; all else does', async () => {
+test('only withdrawn messages are left unsent, whether or not their commit has started', async () => {
   const { packets, sent, turn, commit } = bench()
   for (const [text, packetId] of [
     ['a', 1],
@@ -68,7 +68,7 @@ test('messages that are withdrawn do not leave, whether or not their commit has 
   assert.deepEqual(sent, ['release', 'b', 'd'])
 })
 
-test('messages that are kept are not withdrawn any more, and leave in their order', async () => {
+test('messages marked as kept can no longer be withdrawn, and are sent in order', async () => {
   const { packets, sent, turn, commit } = bench()
   packets.add(Buffer.from('a'), 1)
   packets.add(Buffer.from('b'), 2)
@@ -85,7 +85,7 @@ test('messages that are kept are not withdrawn any more, and leave in their orde
   assert.deepEqual(sent, ['a', 'c'])
 })
 
-test('a node that was held up confirms first that the messages are still its to send', async () => {
+test('a stalled node confirms that it still owns the messages before sending them', async () => {
   const { packets, sent, confirmed, turn, commit } = bench(() => packets.withdraw(() => true))
   packets.add(Buffer.from('a'), 1)
   await turn()

@@ -15,7 +15,7 @@ function answered(window: InboundWindow): [number, number, number][] {
   return answers
 }
 
-test('[MQTT-4.6.0-2] answers leave in the order of the messages, whatever the order in which they are stored', () => {
+test('[MQTT-4.6.0-2] acks are sent in publish order, regardless of storage order', () => {
   const window = new InboundWindow()
   const tags = [window.push(10, PUBACK), window.push(11, PUBREC), window.push(12, PUBACK)] as const
   window.settle(tags[2], 0)
@@ -30,7 +30,7 @@ test('[MQTT-4.6.0-2] answers leave in the order of the messages, whatever the or
   assert.equal(window.size, 0)
 })
 
-test('a window grows with what is waiting, and keeps what is settled in it', () => {
+test('the window grows with pending messages, and preserves settled entries', () => {
   const window = new InboundWindow()
   const tags = Array.from({ length: 1000 }, (_, at) => window.push(at + 1, at % 2 === 0 ? PUBACK : PUBREC))
   for (const tag of tags.slice(500)) window.settle(tag, 0)

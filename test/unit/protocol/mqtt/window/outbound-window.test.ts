@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { OutboundWindow } from '../../../../../src/protocol/mqtt/window/outbound-window.ts'
 
-test('packet ids are dealt in turn, from 1, and never zero', () => {
+test('packet ids are allocated sequentially from 1, and are never zero', () => {
   const window = new OutboundWindow(10)
   for (let expected = 1; expected <= 65_535; expected++) {
     const packetId = window.push(0, expected, 1)
@@ -14,7 +14,7 @@ test('packet ids are dealt in turn, from 1, and never zero', () => {
   assert.equal(window.push(0, 0, 1), 1)
 })
 
-test('Q6 an id that is in flight is not dealt again after the ids wrap', () => {
+test('Q6 an id that is in flight is not reused after the ids wrap', () => {
   const window = new OutboundWindow(10)
   assert.equal(window.push(0, 0, 2), 1)
   for (let count = 0; count < 65_534; count++) window.finish(window.push(0, count, 1))
@@ -22,7 +22,7 @@ test('Q6 an id that is in flight is not dealt again after the ids wrap', () => {
   assert.equal(window.qos(1), 2)
 })
 
-test('ids of an earlier connection are kept, in their order, with what was known of each', () => {
+test('packet ids of a previous connection are restored with their order and state', () => {
   const window = new OutboundWindow(3)
   const before = [
     { log: 1, order: 0, packetId: 700, position: 5, qos: 2 as const, released: true },
@@ -40,7 +40,7 @@ test('ids of an earlier connection are kept, in their order, with what was known
   )
 })
 
-test('an id that is not in flight is nobody’s', () => {
+test('looking up an id that is not in flight finds nothing', () => {
   const window = new OutboundWindow(4)
   assert.equal(window.finish(1), -1)
   const packetId = window.push(2, 0, 1)
@@ -75,7 +75,7 @@ test('the window behaves like a map in order of insertion, whatever the order of
   )
 })
 
-test('D11 a message of a shared group is known by its group, also after the ring has grown and the connection has changed', () => {
+test('D11 a shared-subscription message keeps its group after the ring grows and the client reconnects', () => {
   const window = new OutboundWindow(100)
   const own = window.push(0, 1, 1)
   const shared = window.push(3, 7, 2, 9)

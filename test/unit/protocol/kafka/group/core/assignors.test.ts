@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the coordinator shares partitions out.
+// Server-side partition assignment.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { must } from '#base/assert'
@@ -12,7 +12,7 @@ const range = must(ASSIGNORS.get('range'), 'it exists')
 const fresh = (name: string, ...topicIds: string[]): Subscriber => ({ name, topicIds, target: NO_PARTITIONS })
 
 describe('the assignors', () => {
-  it('uniform moves no more than the share of a member that comes', () => {
+  it("uniform moves only a new member's share of the partitions", () => {
     const counts = new Map([
       [A, 50],
       [B, 7],
@@ -29,7 +29,7 @@ describe('the assignors', () => {
     }
   })
 
-  it('uniform levels members with different subscriptions', () => {
+  it('uniform balances members with different subscriptions', () => {
     const targets = uniform(
       [fresh('x', A, B), fresh('y', A), fresh('z', B, C)],
       new Map([
@@ -44,7 +44,7 @@ describe('the assignors', () => {
     )
   })
 
-  it('range gives a member the same partitions of topics that are alike', () => {
+  it('range gives a member the same partition numbers of equally sized topics', () => {
     const targets = range(
       [fresh('y', A, B), fresh('x', A, B)],
       new Map([

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups of the consumer protocol: stories, and seeded runs with clients that are slow, lose answers and die.
+// Consumer-protocol groups: scripted scenarios, and seeded runs with slow clients, lost responses and crashes.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { must } from '#base/assert'
@@ -77,7 +77,7 @@ describe('a group of the consumer protocol', () => {
     assert.deepEqual([world.pass(1000), world.pass(30_000)], [['a'], []])
   })
 
-  it('hands a partition on only after its owner has confirmed that it has given it up', () => {
+  it('reassigns a partition only after its owner confirms the revocation', () => {
     const { world, all } = growing()
     const commit = (generation: number): number => world.group.checkCommit({ memberId: 'a', instanceId: null, generation })
     const { epoch, assignment: kept = NO_PARTITIONS } = world.heartbeat('a', 1)
@@ -111,7 +111,7 @@ describe('a group of the consumer protocol', () => {
     assert.equal(world.heartbeat('a', 3, { owned }).error, KAFKA_ERROR.fencedMemberEpoch)
   })
 
-  it('keeps the partitions of a static member that is away for its successor', () => {
+  it("reserves an offline static member's partitions for its next instance", () => {
     const world = new World()
     world.grow('t', 4)
     const instance = { instanceId: 'one' }
@@ -131,7 +131,7 @@ describe('a group of the consumer protocol', () => {
     assert.equal(world.group.bytes, 0)
   })
 
-  it('never has a partition read by two members, and always comes to rest', () => {
+  it('never has a partition read by two members, and always converges', () => {
     for (let seed = 1; seed <= 60; seed++) {
       try {
         new Run(seed).play()
@@ -148,11 +148,11 @@ interface Client {
   readonly assignor: string
   subscription: { topicNames: readonly string[]; regex: string }
   epoch: number
-  /** What it reads now. */
+  /** The partitions that the client currently consumes. */
   owned: PartitionSet
-  /** What it was told and has not acted on yet. */
-  told: PartitionSet | undefined
-  /** What the coordinator has been told of `owned`; undefined when the next heartbeat has to say everything. */
+  /** The assignment that the client has received but not yet applied. */
+  pendingAssignment: PartitionSet | undefined
+  /** The value of `owned` last reported to the coordinator; undefined if the next heartbeat must be a full one. */
   reported: PartitionSet | undefined
 }
 
@@ -172,7 +172,7 @@ class Run {
 
   play(): void {
     for (let step = 0; step < 300; step++) {
-      this.#disturb()
+      this.#injectFault()
       const client = this.#pick([...this.#clients])
       if (client !== undefined && this.#random.chance(0.6)) this.#beat(client, this.#random.chance(0.1))
       else if (client !== undefined) act(client)
@@ -183,10 +183,10 @@ class Run {
       for (const client of this.#clients) act(client)
       this.#pass(5000)
     }
-    this.#checkRest()
+    this.#checkConverged()
   }
 
-  #disturb(): void {
+  #injectFault(): void {
     const world = this.#world
     const client = this.#pick([...this.#clients])
     const name = must(this.#pick(NAMES), 'there are names')
@@ -210,7 +210,7 @@ class Run {
     const name = `i${this.#random.range(0, 5)}`
     const instanceId = [...this.#clients].some((client) => client.instanceId === name) || this.#random.chance(0.5) ? null : name
     const assignor = this.#random.chance(0.3) ? 'range' : 'uniform'
-    const fresh = { epoch: 0, owned: NO_PARTITIONS, told: undefined, reported: undefined }
+    const fresh = { epoch: 0, owned: NO_PARTITIONS, pendingAssignment: undefined, reported: undefined }
     this.#clients.add({ id: `m${this.#count++}`, instanceId, assignor, subscription: this.#subscription(), ...fresh })
   }
 
@@ -225,7 +225,7 @@ class Run {
     client.reported = isAnswerLost ? undefined : owned
     if (isAnswerLost) return
     if (answer.error !== KAFKA_ERROR.none) lose(client)
-    else Object.assign(client, { epoch: answer.epoch, told: answer.assignment ?? client.told })
+    else Object.assign(client, { epoch: answer.epoch, pendingAssignment: answer.assignment ?? client.pendingAssignment })
   }
 
   /** A member that was removed stops reading by its own timeouts. */
@@ -239,7 +239,7 @@ class Run {
     assert.equal(new Set(read).size, read.length, 'no partition is read twice')
   }
 
-  #checkRest(): void {
+  #checkConverged(): void {
     const world = this.#world
     const wanted = (client: Client): readonly string[] =>
       [...client.subscription.topicNames, ...world.matching(client.subscription.regex)].flatMap((name) => {
@@ -262,10 +262,10 @@ class Run {
 }
 
 function act(client: Client): void {
-  client.owned = client.told ?? client.owned
-  client.told = undefined
+  client.owned = client.pendingAssignment ?? client.owned
+  client.pendingAssignment = undefined
 }
 
 function lose(client: Client): void {
-  Object.assign(client, { epoch: 0, owned: NO_PARTITIONS, told: undefined, reported: undefined })
+  Object.assign(client, { epoch: 0, owned: NO_PARTITIONS, pendingAssignment: undefined, reported: undefined })
 }

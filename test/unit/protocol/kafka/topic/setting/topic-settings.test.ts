@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the settings of a topic accept, and what they make the logs keep.
+// Validation of topic settings, and the retention that they imply.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { KAFKA_ERROR } from '../../../../../../src/protocol/kafka/codec/kafka-error.ts'
@@ -21,12 +21,12 @@ const setAll = (values: Readonly<Record<string, string>>) =>
   )
 
 describe('the settings of a topic', () => {
-  it('accept all that they show, as tools that copy a topic send it back', () => {
+  it('accept every value that they describe, since topic-copying tools send those back', () => {
     const shown = Object.fromEntries([...TOPIC_SETTINGS].map(([name, { defaultValue }]) => [name, defaultValue(CONFIG)]))
     assert.deepEqual(setAll(shown), shown)
   })
 
-  it('accept values as Kafka does, and keep them in one spelling', () => {
+  it('accept values as Kafka does, and normalize them', () => {
     assert.deepEqual(setAll({ 'cleanup.policy': ' compact, delete', preallocate: 'TRUE', 'retention.ms': '9223372036854775807' }), {
       'cleanup.policy': 'compact,delete',
       preallocate: 'true',

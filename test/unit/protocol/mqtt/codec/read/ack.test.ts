@@ -25,7 +25,7 @@ test('A reason code may come alone, with an empty section, or with properties', 
   }
 })
 
-test('[MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1] only the reason codes of the packet', () => {
+test('[MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1] only reason codes defined for the packet type are accepted', () => {
   const allowed = {
     4: [0, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99],
     5: [0, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99],

@@ -24,7 +24,7 @@ const refused = (...parts: readonly string[]): number | undefined => refusal(con
 const MQTT4 = `${text('MQTT')}04`
 const MQTT5 = `${text('MQTT')}05`
 
-test('CONNECT of 3.1.1 with everything in it', () => {
+test('CONNECT of 3.1.1 with all fields', () => {
   const connect = accepted(MQTT4, 'ee 003c', text('client'), text('will/topic'), text('gone'), text('user'), text('secret'))
   assert.deepEqual(connect, {
     version: 4,
@@ -95,7 +95,7 @@ test('CONNECT: what a missing session expiry means in each version', () => {
   assert.equal(accepted(MQTT5, '00 0000 00', text('c')).sessionExpirySeconds, 0)
 })
 
-test('[MQTT-3.1.2-1] [MQTT-3.1.2-2] name and level go together, and the dialect of the answer is known', () => {
+test("[MQTT-3.1.2-1] [MQTT-3.1.2-2] protocol name and level must match, and determine the reply's version", () => {
   const table: readonly (readonly [body: string, code: number, dialect: number])[] = [
     [`${text('MQTT')}06 02 0000 00${text('c')}`, 0x84, 5],
     [`${text('MQTT')}06 02 0000 00${text('')}`, 0x84, 5],
@@ -148,7 +148,7 @@ test('[MQTT-3.1.2-11] [MQTT-3.1.2-12] [MQTT-3.1.2-13] will flags agree with each
   assert.equal(refused(MQTT5, '1e 0000 00', text('c'), '00', text('w'), text('')), 0x81, 'QoS 3')
 })
 
-test('[MQTT-3.1.2-9] [MQTT-3.1.2-17] [MQTT-3.1.2-19] what the flags announce is there, and nothing else', () => {
+test('[MQTT-3.1.2-9] [MQTT-3.1.2-17] [MQTT-3.1.2-19] the payload has exactly the fields that the flags declare', () => {
   assert.equal(refused(MQTT4, '06 0000', text('c')), 0x81, 'no will')
   assert.equal(refused(MQTT4, '06 0000', text('c'), text('w')), 0x81, 'no will payload')
   assert.equal(refused(MQTT4, '82 0000', text('c')), 0x81, 'no user name')
@@ -187,7 +187,7 @@ test('The will topic is a topic name', () => {
   assert.equal(refused(MQTT4, '06 0000', text('c'), text('/'.repeat(256)), text('')), 0x90)
 })
 
-test('CONNECT properties: values, repetition, place', () => {
+test('CONNECT properties: invalid values, duplicates and disallowed properties', () => {
   const table: readonly (readonly [properties: string, code: number, why: string])[] = [
     [section('21 0000'), 0x82, 'receive maximum 0'],
     [section('27 00000000'), 0x82, 'maximum packet size 0'],
@@ -210,11 +210,11 @@ test('CONNECT properties: values, repetition, place', () => {
   assert.equal(refused(MQTT5, '06 0000 00', text('c'), section(`08${text('+')}`), text('w'), text('')), 0x81, 'a wildcard to reply to')
 })
 
-test('An empty client id is passed on: it is for the session to judge', () => {
+test('An empty client id is passed on for the session to validate', () => {
   assert.equal(accepted(MQTT4, '00 0000', text('')).clientId, '')
 })
 
-test('Names of user properties are only names', () => {
+test('User property names have no special meaning', () => {
   const properties = section(`26${text('__proto__')}${text('x')}`, `26${text('constructor')}${text('y')}`)
   assert.deepEqual(accepted(MQTT5, '02 0000', properties, text('c')).userProperties, [
     ['__proto__', 'x'],

@@ -12,7 +12,7 @@ test('PINGREQ has no body', () => {
 
 const NORMAL = { reasonCode: 0, sessionExpirySeconds: undefined, reasonString: undefined, userProperties: [] }
 
-test('DISCONNECT may be cut short', () => {
+test('DISCONNECT may omit its reason code and properties', () => {
   for (const version of [3, 4, 5] as const) assert.deepEqual(received(version, 'e000'), { call: 'disconnect', packet: NORMAL })
   assert.deepEqual(received(5, 'e00104'), { call: 'disconnect', packet: { ...NORMAL, reasonCode: 4 } })
   assert.deepEqual(received(5, 'e0020400'), { call: 'disconnect', packet: { ...NORMAL, reasonCode: 4 } })
@@ -30,7 +30,7 @@ test('[MQTT-3.14.1-1] flags of DISCONNECT are zero', () => {
   for (let flags = 1; flags < 16; flags++) assert.equal(refusal(received(4, packet(0xe0 | flags))), 0x81)
 })
 
-test('[MQTT-3.14.2-1] only the reason codes that a client may give', () => {
+test('[MQTT-3.14.2-1] only client reason codes are accepted', () => {
   const allowed = [0x00, 0x04, 0x80, 0x81, 0x82, 0x83, 0x90, 0x93, 0x94, 0x95, 0x96, 0x97, 0x98, 0x99]
   for (let code = 0; code < 256; code++) {
     const call = received(5, packet(0xe0, code.toString(16).padStart(2, '0')))
@@ -46,7 +46,7 @@ test('DISCONNECT: lengths, and properties out of place', () => {
   assert.equal(refusal(received(5, packet(0xe0, '00', section('11 00000001', '11 00000001')))), 0x82, 'twice')
 })
 
-test('AUTH with everything in it', () => {
+test('AUTH with all fields', () => {
   const properties = section(`15${text('SCRAM')}`, `16${text('data')}`, `1f${text('why')}`, `26${text('k')}${text('v')}`)
   assert.deepEqual(received(5, packet(0xf0, '19', properties)), {
     call: 'auth',

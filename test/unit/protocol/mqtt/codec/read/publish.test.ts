@@ -28,7 +28,7 @@ test('PUBLISH in 3.1, 3.1.1 and 5', () => {
   })
 })
 
-test('[MQTT-3.3.2-17] [MQTT-3.3.2-18] properties to pass on are taken out unaltered and in order, the others are not', () => {
+test('[MQTT-3.3.2-17] [MQTT-3.3.2-18] only forwarded properties are extracted, unaltered and in order', () => {
   const kept = [
     `26${text('b')}${text('1')}`,
     '01 01',
@@ -119,7 +119,7 @@ test('Topics with too many levels are refused, long ones are not', () => {
   assert.equal(published(received(4, packet(0x30, text(longest)), limits)).topic, longest)
 })
 
-test('Lengths agree with each other', () => {
+test('Inconsistent lengths are rejected', () => {
   const wrong: readonly (readonly [version: 4 | 5, hex: string])[] = [
     [4, packet(0x30)],
     [4, packet(0x30, '00')],
@@ -141,7 +141,7 @@ test('Lengths agree with each other', () => {
   for (const [version, hex] of wrong) assert.equal(refusal(received(version, hex)), 0x81, hex)
 })
 
-test('PUBLISH properties: values, repetition, place', () => {
+test('PUBLISH properties: invalid values, duplicates and disallowed properties', () => {
   const table: readonly (readonly [property: string, code: number, why: string])[] = [
     ['01 02', 0x82, 'payload format 2'],
     ['01 00 01 00', 0x82, 'payload format twice'],
@@ -174,7 +174,7 @@ test('User properties over the limit are refused', () => {
   assert.equal(refusal(received(5, packet(0x30, text('t'), section(one, one, one, one)), limits)), 0x97)
 })
 
-test('A topic that was accepted does not vouch for another one', () => {
+test('A cached valid topic does not skip validation of a different one', () => {
   const recorder = connected(4)
   const topics = [
     'sensor/1',
@@ -191,7 +191,7 @@ test('A topic that was accepted does not vouch for another one', () => {
     'sensor/1',
     'sensor',
   ]
-  // The payload goes on like the topic before: what lies behind a topic must not be taken for a part of it.
+  // The payload continues like the previous topic, and must not be mistaken for part of this topic.
   for (const topic of topics) recorder.reader.push(bytesOf(packet(0x30, text(topic), Buffer.from('/1').toString('hex'))))
   assert.deepEqual(
     recorder.calls.map((call) => published(call).topic),

@@ -29,7 +29,7 @@ function conversation(version: 3 | 4 | 5): Buffer {
 
 const kinds = (calls: readonly Recorded[]): string[] => calls.map(({ call }) => call)
 
-test('A stream means the same however it is split', () => {
+test('A stream parses the same however it is split', () => {
   for (const version of [3, 4, 5] as const) {
     const stream = conversation(version)
     const whole = new Recorder()
@@ -50,7 +50,7 @@ test('A stream means the same however it is split', () => {
   }
 })
 
-test('A stream means the same when the reader pauses after every packet, at every split', () => {
+test('A stream parses the same when the reader pauses after every packet, at every split', () => {
   const stream = conversation(5)
   const whole = new Recorder()
   whole.reader.push(Buffer.from(stream))
@@ -84,7 +84,7 @@ test('A stream means the same when the reader pauses after every packet, at ever
   }
 })
 
-test('A stream means the same when every PUBLISH is held, at every split', () => {
+test('A stream parses the same when every PUBLISH is held, at every split', () => {
   const stream = conversation(5)
   const whole = new Recorder()
   whole.reader.push(Buffer.from(stream))
@@ -118,7 +118,7 @@ test('A reader that is paused while it holds a PUBLISH stays paused when that is
   assert.deepEqual(kinds(recorder.calls), ['publish'])
 })
 
-test('Resuming while a packet is handed over goes on in the same loop', () => {
+test('Resuming from inside a packet handler continues the same parse loop', () => {
   const recorder = new Recorder()
   recorder.after = () => {
     recorder.reader.pause()
@@ -133,7 +133,7 @@ test('Resuming while a packet is handed over goes on in the same loop', () => {
   assert.deepEqual(split.calls, recorder.calls)
 })
 
-test('Nothing follows the CONNECT before it is answered', () => {
+test('No packet after CONNECT is dispatched until CONNECT is answered', () => {
   const recorder = new Recorder()
   recorder.after = ({ call }) => call === 'connect' && recorder.reader.pause()
   recorder.reader.push(conversation(4))
@@ -179,7 +179,7 @@ test('A large UNSUBSCRIBE is decoded in slices, ahead of the packets behind it',
   }
 })
 
-test('A paused reader takes a bounded number of bytes', () => {
+test('A paused reader buffers a bounded number of bytes', () => {
   const recorder = connected(4, { keptSizeMax: 1000 })
   recorder.reader.pause()
   for (let sent = 0; sent < 1000; sent += 10) recorder.reader.push(Buffer.from('c000c000c000c000c000', 'hex'))
@@ -189,7 +189,7 @@ test('A paused reader takes a bounded number of bytes', () => {
   assert.equal(recorder.reader.carriedBytes, 0)
 })
 
-test('A pause in the middle of a large packet does not count the part that was there before', () => {
+test('A pause within a large packet does not count the bytes already buffered', () => {
   const recorder = connected(4, { keptSizeMax: 10 })
   const large = bytesOf(packet(0x30, text('t'), '00'.repeat(5000)))
   recorder.reader.push(large.subarray(0, 4000))
@@ -200,7 +200,7 @@ test('A pause in the middle of a large packet does not count the part that was t
   assert.deepEqual(kinds(recorder.calls), ['publish'])
 })
 
-test('After stop nothing is handed over, in the middle of a chunk or later', () => {
+test('No packet is dispatched after stop, in the same chunk or later', () => {
   const recorder = new Recorder()
   recorder.after = () => recorder.calls.length === 3 && recorder.reader.stop()
   recorder.reader.push(conversation(4))
@@ -209,7 +209,7 @@ test('After stop nothing is handed over, in the middle of a chunk or later', () 
   assert.equal(recorder.calls.length, 3)
 })
 
-test('After a problem nothing is handed over', () => {
+test('No packet is dispatched after a parse error', () => {
   const recorder = connected(4)
   recorder.reader.push(Buffer.from('c000f000c000', 'hex'))
   recorder.reader.push(Buffer.from('c000', 'hex'))
@@ -254,7 +254,7 @@ test('A packet over the limit is refused by its header, before its bytes', () =>
   assert.equal(over.reader.carriedBytes, 0)
 })
 
-test('Before CONNECT is read, no more is taken than a CONNECT may have', () => {
+test('Input before CONNECT is limited to the maximum CONNECT size', () => {
   const recorder = new Recorder({ packetSizeMax: 10_000_000 })
   recorder.reader.push(Buffer.from([0x10]))
   recorder.reader.push(Buffer.from([0xff, 0xff]))
@@ -263,7 +263,7 @@ test('Before CONNECT is read, no more is taken than a CONNECT may have', () => {
   assert.deepEqual(recorder.calls.map(refusal), [0x95])
 })
 
-test('A client that drips one large packet costs what it has sent, not what it has announced', () => {
+test('A slowly sent large packet uses memory for the bytes received, not its declared size', () => {
   const recorder = connected(4)
   recorder.reader.push(Buffer.from([0x30, 0xf0, 0xff, 0x3f]))
   for (let sent = 4; sent < 100_000; sent++) {
@@ -315,7 +315,7 @@ test('[MQTT-1.5.5-1] a remaining length is in its shortest form in MQTT 5; 3.x d
   }
 })
 
-test('A CONNECT that is announced too large is refused as soon as it has said how it can be answered', () => {
+test('An oversized CONNECT is refused as soon as its protocol version is known', () => {
   const recorder = new Recorder()
   const beginning = bytesOf(`10 ffffff7f ${text('MQTT')} 05 02`)
   for (const byte of beginning.subarray(0, -1)) recorder.reader.push(Buffer.of(byte))
@@ -324,14 +324,14 @@ test('A CONNECT that is announced too large is refused as soon as it has said ho
   assert.deepEqual([recorder.calls.map(refusal), recorder.reader.version], [[0x95], 5])
 })
 
-test('The largest CONNECT that clients can write is taken: every field 64 KiB', () => {
+test('The largest possible CONNECT, with every field at 64 KiB, is accepted', () => {
   const longest = text('x'.repeat(65_535))
   const recorder = new Recorder()
   recorder.reader.push(bytesOf(packet(0x10, text('MQTT'), '04 c6 0000', longest, longest, longest, longest, longest)))
   assert.deepEqual(kinds(recorder.calls), ['connect'])
 })
 
-test('What a packet carries outlives the chunk it came in', () => {
+test('Packet fields stay valid after the input chunk is reused', () => {
   const recorder = new Recorder()
   const chunk = bytesOf(
     packet(0x10, text('MQTT'), '05 c6 0000 00', text('c'), section(`03${text('t')}`), text('w'), text('gone'), text('u'), text('p')),

@@ -94,12 +94,12 @@ test('[MQTT-3.8.3-5] reserved bits of the options are zero', () => {
   assert.equal(refusal(received(5, packet(0x82, '0001 00', text('a'), '30'))), 0x82, 'retain handling 3')
 })
 
-test('[MQTT-3.8.3-4] no local does not go with a shared subscription', () => {
+test('[MQTT-3.8.3-4] No Local is invalid on a shared subscription', () => {
   assert.equal(refusal(received(5, packet(0x82, '0001 00', text('$share/g/a'), '04'))), 0x82)
   assert.equal(refusal(received(5, packet(0x82, '0001 00', text('$shared/a'), '04'))), undefined)
 })
 
-test('SUBSCRIBE properties: values, repetition, place', () => {
+test('SUBSCRIBE properties: invalid values, duplicates and disallowed properties', () => {
   const table: readonly (readonly [properties: string, code: number])[] = [
     [section('0b 00'), 0x82],
     [section('0b 01 0b 02'), 0x82],
@@ -113,7 +113,7 @@ test('SUBSCRIBE properties: values, repetition, place', () => {
   assert.equal(refusal(received(5, packet(0xa2, '0001', section('0b 01'), text('a')))), 0x81)
 })
 
-test('Lengths agree with each other', () => {
+test('Inconsistent lengths are rejected', () => {
   assert.equal(refusal(received(4, packet(0x82, '00'))), 0x81)
   assert.equal(refusal(received(4, packet(0x82, '0001', text('a')))), 0x81, 'options missing')
   assert.equal(refusal(received(4, packet(0x82, '0001', text('a'), '00', '00'))), 0x81, 'half a length')
@@ -130,7 +130,7 @@ test('Filters over the limits of count and levels are refused', () => {
   assert.equal(refusal(received(4, packet(0x82, '0001', text('a/b/c/d'), '00'), limits)), 0x8f)
 })
 
-test('A SUBSCRIBE of a 3.x bridge asks for what a bridge needs: nothing of its own comes back, and RETAIN stays as published', () => {
+test('SUBSCRIBE from a 3.x bridge implies No Local and Retain As Published', () => {
   const optionsOf = (level: string, filter: string): readonly boolean[] => {
     const recorder = new Recorder()
     recorder.reader.push(bytesOf(packet(0x10, text('MQTT'), level, '02 0000', text('c')) + packet(0x82, '0001', text(filter), '01')))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Security with outside sources that are really asked, on a clock that can be set.
+// Security with real external authentication sources and a settable clock.
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
